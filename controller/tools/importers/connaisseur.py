@@ -1,8 +1,8 @@
 """Translates the Helm values or configuration of Connaisseur 3 into drafts of Sigward's policies.
 
-Connaisseur has a list of rules (`policy`). Each has an image pattern, and names a validator with the trusted keys
+Connaisseur has a list of rules (`policy`). A rule has an image pattern, and names a validator with the trusted keys
 (`trustRoots`). A pattern matches anywhere in the image's name. Only the most specific matching rule applies, whereas
-Sigward applies every matching policy. So the draft of each rule excludes the images of all rules that win over it.
+Sigward applies every matching policy. So a rule's draft excludes the images of all rules that win over it.
 
 The meaning of the fields is from https://github.com/sse-secure-systems/connaisseur/tree/master/internal (config/config.go,
 policy/match.go, validator/).
@@ -14,35 +14,46 @@ from typing import Final
 from controller.base.structs import replace
 from controller.tools.importers import scopes, selectors, signers, sigstore
 from controller.tools.importers.source import Node
-from controller.tools.importers.translation import LOGINS, Draft, Json, NoteLevel, Translation, UntranslatableError
+from controller.tools.importers.translation import (
+    REGISTRY_ACCESS_ADVICE,
+    Draft,
+    Json,
+    NoteLevel,
+    Translation,
+    UntranslatableError,
+)
 
 _NAMING: Final = scopes.Naming(long_hub=True, keeps_tag=True)
-_LABEL: Final = "securesystemsengineering.connaisseur/webhook"
-_CHART: Final = "set the equivalent in Sigward's chart (docs/reference/settings.md)"
+_NAMESPACE_LABEL: Final = "securesystemsengineering.connaisseur/webhook"
+_CHART_ADVICE: Final = "set the equivalent in Sigward's chart (docs/reference/settings.md)"
 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:
-    """Translate each configuration."""
+    """Translate the configurations."""
     for document in documents:
-        with run.completely([document]):
+        with run.blocking_unread_fields([document]):
             # Helm values have the configuration under `application`; a plain configuration file has it at the top.
-            config, first_draft = document["application"] or document, len(run.drafts)
-            # Report the other settings at both levels, or once if the two are the same node.
-            for parent in dict.fromkeys((document, config)):
-                others = [
-                    name for name in parent.fields() if name not in {"application", "validators", "policy", "features"}
-                ]
-                run.leave_out(parent, others, _CHART)
-            _rules(run, config)
-            _features(run, config["features"], run.drafts[first_draft:])
+            config = document["application"] or document
+            first_draft = len(run.drafts)
+            _report_settings(run, document)
+            if config is not document:
+                _report_settings(run, config)
+            _add_drafts(run, config)
+            _apply_features(run, config["features"], run.drafts[first_draft:])
 
 
-def _features(run: Translation, features: Node, drafts: Sequence[Draft]) -> None:
+def _report_settings(run: Translation, parent: Node) -> None:
+    """Report the fields that configure Connaisseur's installation, and not its checks."""
+    settings = [name for name in parent.fields() if name not in {"application", "validators", "policy", "features"}]
+    run.leave_out(parent, settings, _CHART_ADVICE)
+
+
+def _apply_features(run: Translation, features: Node, drafts: Sequence[Draft]) -> None:
     """Apply `features` to all drafts: the label that selects namespaces, and `detectionMode`, which only warns."""
     terms = []
     if (namespaced := features["namespacedValidation"]).value:
         mode = namespaced["mode"].choice("ignore", "validate")
-        terms = [selectors.term(_LABEL, [mode], "In" if mode == "validate" else "NotIn")]
+        terms = [selectors.term(_NAMESPACE_LABEL, [mode], "In" if mode == "validate" else "NotIn")]
     for draft in drafts:
         draft.mode = "Warn" if features["detectionMode"].flag() else "Enforce"
         draft.selectors["namespaceSelector"] = terms
@@ -50,43 +61,43 @@ def _features(run: Translation, features: Node, drafts: Sequence[Draft]) -> None
     run.leave_out(features, others, "Sigward checks every image that a request adds, in every kind of workload")
 
 
-def _rules(run: Translation, config: Node) -> None:
-    """Add a draft for each rule, and one that refuses the images that no rule matches."""
+def _add_drafts(run: Translation, config: Node) -> None:
+    """Add a draft per rule, and a draft that refuses the images that no rule matches."""
     rules = list(config["policy"].required())
     scope_of = {rule: _scope(run, rule["pattern"].required()) for rule in rules}
-    used: dict[Node, set[str]] = {}  # the names of the trust roots that rules use, by validator
+    used_roots: dict[Node, set[str]] = {}  # the names of the trust roots that rules use, by validator
     for rule in rules:
         pattern = rule["pattern"].text()
-        draft = run.add(Draft(rule, f"connaisseur-{pattern}", scopes.at_least([scope_of[rule]])))
-        for other in rules:
-            if other is rule or not _may_overlap(pattern, other["pattern"].text()):
+        draft = run.add(Draft(rule, f"connaisseur-{pattern}", scopes.possible_images([scope_of[rule]])))
+        for rival in rules:
+            if rival is rule or not _may_overlap(pattern, rival["pattern"].text()):
                 continue
-            if _wins(other["pattern"].text(), pattern):
-                draft.excluded += scope_of[other].at_most
+            if _wins(rival["pattern"].text(), pattern):
+                draft.excluded += scope_of[rival].certain
             # Neither rule wins for every image, so neither excludes the other.
-            elif not _wins(pattern, other["pattern"].text()):
-                problem = f"an image that also matches the rule in line {other.line} must pass both"
+            elif not _wins(pattern, rival["pattern"].text()):
+                problem = f"an image that also matches the rule in line {rival.line} must pass both"
                 run.stricter(rule["pattern"], problem, "separate them with match.excludeImages")
         with run.attempt(rule, draft):
-            validator = _named(config["validators"], rule["validator"])
-            used.setdefault(validator, set()).add(rule["with"]["trustRoot"].text("default"))
+            validator = _find_by_name(config["validators"], rule["validator"])
+            used_roots.setdefault(validator, set()).add(rule["with"]["trustRoot"].text("default"))
             with run.attempt(validator, draft):
-                _validator(run, draft, validator, rule["with"])
+                _apply_validator(run, draft, validator, rule["with"])
             # The translation may have stopped halfway. Do not report the unread options as unknown fields too.
             if draft.blockers:
-                rule["with"].handled()
-    _report_unused(run, config["validators"], used)
+                rule["with"].mark_read()
+    _report_unused(run, config["validators"], used_roots)
     scopes.reject_others(run, config["policy"], "Connaisseur", scope_of.values())
 
 
-def _report_unused(run: Translation, validators: Node, used: Mapping[Node, set[str]]) -> None:
+def _report_unused(run: Translation, validators: Node, used_roots: Mapping[Node, set[str]]) -> None:
     for validator in validators:
-        if validator not in used:
-            run.note(validator.handled(), "is left out", "no rule uses this validator")
+        if validator not in used_roots:
+            run.note(validator.mark_read(), "is left out", "no rule uses this validator")
             continue
         for root in validator["trustRoots"]:
-            if used[validator].isdisjoint({"*", root["name"].text()}):
-                run.note(root.handled(), "is left out", "no rule uses this trust root")
+            if used_roots[validator].isdisjoint({"*", root["name"].text()}):
+                run.note(root.mark_read(), "is left out", "no rule uses this trust root")
 
 
 def _scope(run: Translation, node: Node) -> scopes.ImportedScope:
@@ -94,45 +105,56 @@ def _scope(run: Translation, node: Node) -> scopes.ImportedScope:
     glob = scopes.across_segments(f"{node.text()}*")
     if not scopes.literal_registry(glob):
         return scopes.glob_scope(run, node, f"**{glob}", _NAMING)
-    # For Connaisseur, `example.com/*` also matches `evil.test/example.com/x`. Such an image (`anywhere`) gets the
-    # requirements, but only an image of the named registry (`anchored`) is exempted from other rules.
+    # Connaisseur searches the whole name, so `example.com/*` also matches `evil.test/example.com/x`. The rule checks such
+    # an image too (`anywhere`). But rules with a lower priority exclude only the images of `example.com` (`anchored`).
     host, _, path = glob.partition("/")
     naming = replace(_NAMING, long_hub=host.endswith(".docker.io"))
     anchored = scopes.glob_scope(run, node, glob, naming)
     anywhere = scopes.glob_scope(run, node, f"**{host.lower()}/{path}", naming)
-    return scopes.ImportedScope(anchored.at_least + anywhere.at_least, anchored.at_most)
+    return scopes.ImportedScope(anchored.possible + anywhere.possible, anchored.certain)
 
 
-def _may_overlap(*patterns: str) -> bool:
+def _may_overlap(pattern: str, rival: str) -> bool:
     """Whether an image may match both patterns. Only two patterns with different literal beginnings cannot."""
-    if not all(map(scopes.literal_registry, patterns)):
+    if not scopes.literal_registry(pattern) or not scopes.literal_registry(rival):
         return True
-    short, long = sorted((scopes.literal_prefix(pattern).removeprefix("index.") for pattern in patterns), key=len)
-    return long.startswith(short)
+    # `index.docker.io` and `docker.io` are the same registry.
+    prefix = scopes.literal_prefix(pattern).removeprefix("index.")
+    rival_prefix = scopes.literal_prefix(rival).removeprefix("index.")
+    return prefix.startswith(rival_prefix) or rival_prefix.startswith(prefix)
 
 
-def _wins(pattern: str, other: str) -> bool:
-    """Whether Connaisseur prefers `pattern` for every image.
+def _wins(pattern: str, rival: str) -> bool:
+    """Whether Connaisseur prefers `pattern` to `rival` for every image that matches both.
 
-    It compares the number of segments, then each segment's common prefix with the image, then each segment's length.
+    It prefers more segments, then segments with a longer common prefix with the image, then longer segments.
     """
-    ours, theirs = pattern.split("/"), other.split("/")
-    if len(ours) != len(theirs):
-        return len(ours) > len(theirs)
-    # First way to win: whatever the image is, no segment of ours has a shorter common prefix with it, and if all are equal,
-    # our longer segments break the tie.
-    prefixes = zip(map(scopes.literal_prefix, ours), map(scopes.literal_prefix, theirs), strict=True)
-    has_no_shorter_prefix = all(our_prefix.startswith(their_prefix) for our_prefix, their_prefix in prefixes)
-    if has_no_shorter_prefix and list(map(len, ours)) > list(map(len, theirs)):
-        return True
-    # Or the pattern continues literally where `other` has its first wildcard: `example.com/shop*` beats `example.com/*`.
-    start, other_start = scopes.literal_prefix(pattern), scopes.literal_prefix(other)
-    continuation = start.removeprefix(other_start).partition("/")[0]
-    return bool(scopes.literal_registry(other) and start.startswith(other_start) and continuation)
+    segments, rival_segments = pattern.split("/"), rival.split("/")
+    if len(segments) != len(rival_segments):
+        return len(segments) > len(rival_segments)
+    return _has_longer_segments(segments, rival_segments) or _continues_at_wildcard(pattern, rival)
 
 
-def _named(items: Node, name: Node) -> Node:
-    """Return the item of a list that has the name in the field `name`; by default the item `default`."""
+def _has_longer_segments(segments: Sequence[str], rival_segments: Sequence[str]) -> bool:
+    """Whether `segments` cannot lose by their common prefix with an image, and win by length: `*/web*` against `*/*`."""
+    for segment, rival_segment in zip(segments, rival_segments, strict=True):
+        if not scopes.literal_prefix(segment).startswith(scopes.literal_prefix(rival_segment)):
+            return False
+    # The first segments that differ in length decide.
+    return [len(segment) for segment in segments] > [len(segment) for segment in rival_segments]
+
+
+def _continues_at_wildcard(pattern: str, rival: str) -> bool:
+    """Whether `pattern` has literal text at the first wildcard of `rival`: `example.com/shop*` against `example.com/*`."""
+    prefix, rival_prefix = scopes.literal_prefix(pattern), scopes.literal_prefix(rival)
+    if not scopes.literal_registry(rival) or not prefix.startswith(rival_prefix):
+        return False
+    rest_of_segment = prefix.removeprefix(rival_prefix).partition("/")[0]
+    return bool(rest_of_segment)
+
+
+def _find_by_name(items: Node, name: Node) -> Node:
+    """Return the item that the field `name` refers to. An absent field refers to the item called `default`."""
     wanted = name.text("default")
     for item in items:
         if item["name"].text() == wanted:
@@ -141,10 +163,10 @@ def _named(items: Node, name: Node) -> Node:
     raise UntranslatableError(name, f"{items.path} has no entry {wanted}", advice)
 
 
-def _validator(run: Translation, draft: Draft, validator: Node, options: Node) -> None:
+def _apply_validator(run: Translation, draft: Draft, validator: Node, options: Node) -> None:
     """Add the requirements of a validator to the draft. `options` is the rule's `with`."""
     kind = validator["type"].required().text()
-    run.leave_out(validator, ["auth", "cert"], LOGINS)
+    run.leave_out(validator, ["auth", "cert"], REGISTRY_ACCESS_ADVICE)
     if options["mode"].choice("mutate", "insecureValidateOnly") == "insecureValidateOnly":
         draft.keep_tag_reason = "mode insecureValidateOnly of Connaisseur"
     if kind == "static":
@@ -159,15 +181,15 @@ def _validator(run: Translation, draft: Draft, validator: Node, options: Node) -
         raise UntranslatableError(validator["trust_roots"], "this is the format of Connaisseur 2", "convert it to version 3")
     roots = validator["trustRoots"].required()
     uses_all = options["trustRoot"].text() == "*"
-    chosen = list(roots) if uses_all else [_named(roots, options["trustRoot"])]
+    chosen = list(roots) if uses_all else [_find_by_name(roots, options["trustRoot"])]
     if kind == "notation":
-        draft.require_signature(roots, [draft.trust("notation", _notation(run, validator, chosen, options))])
+        draft.require_signature(roots, [draft.trust("notation", _notation_authority(run, validator, chosen, options))])
     else:
-        _cosign(run, draft, validator["host"], chosen, options)
+        _require_cosign(run, draft, validator["host"], chosen, options)
 
 
-def _cosign(run: Translation, draft: Draft, host: Node, roots: Sequence[Node], options: Node) -> None:
-    """Trust the keys or identities in `roots`, and require each in `required`, and `threshold` of all."""
+def _require_cosign(run: Translation, draft: Draft, host: Node, roots: Sequence[Node], options: Node) -> None:
+    """Trust the keys or identities in `roots`, and require signatures as the options `required` and `threshold` say."""
     instance = sigstore.Instance(
         host["rekor"],
         log=options["verifyInTransparencyLog"].flag(default=True),
@@ -181,14 +203,17 @@ def _cosign(run: Translation, draft: Draft, host: Node, roots: Sequence[Node], o
         with run.attempt(root):
             if key := root["key"]:
                 keys = signers.first_key(run, key, key.text())
-                authority = signers.keyed(run, key, keys, instance.log_root(run, draft, root))
+                authority = signers.key_authority(run, key, keys, instance.log_root(run, draft, root))
             else:
-                authority = instance.keyless(run, draft, root, [signers.identity(run, root["keyless"], suffix="Regex")])
+                authority = instance.keyless_authority(
+                    run, draft, root, [signers.identity(run, root["keyless"], suffix="Regex")]
+                )
             names[root["name"].text()] = draft.trust(root["name"].text(), authority)
     threshold, required = options["threshold"].count(), options["required"].texts()
     for name in required:
-        # If a required trust root is unknown or untranslated, the empty list raises an error, which blocks the draft.
-        draft.require_signature(options["required"], [names[name]] if name in names else [])
+        # An unknown or untranslated trust root has no authority. `require_signature` then raises, which blocks the draft.
+        authority_names = [names[name]] if name in names else []
+        draft.require_signature(options["required"], authority_names)
     if threshold or not required:
         count = 1
         if options["trustRoot"].text() == "*":  # without a threshold, every trust root must sign
@@ -196,7 +221,7 @@ def _cosign(run: Translation, draft: Draft, host: Node, roots: Sequence[Node], o
         draft.require_signature(options, names.values(), count)
 
 
-def _notation(run: Translation, validator: Node, roots: Sequence[Node], options: Node) -> Json:
+def _notation_authority(run: Translation, validator: Node, roots: Sequence[Node], options: Node) -> Json:
     """Return an x509 authority with the certificates of the trust roots."""
     advice = "the level is Strict; set x509.level and x509.verifyTimestamp to relax it"
     run.leave_out(options, ["verificationLevel", "verifyTimestamp"], advice, NoteLevel.STRICTER)
@@ -209,4 +234,4 @@ def _notation(run: Translation, validator: Node, roots: Sequence[Node], options:
                 stores.setdefault(store, []).append(first)
                 if others:
                     run.note(pem, "only the first certificate counts, as in the original", "add others that you trust")
-    return signers.certified(run, validator, stores)
+    return signers.x509_authority(run, validator, stores)

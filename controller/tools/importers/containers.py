@@ -10,7 +10,7 @@ The meaning of the fields is from https://github.com/containers/image/blob/main/
 import base64
 import re
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from controller.tools.importers import scopes, signers, sigstore
@@ -22,28 +22,38 @@ _COMPARED_BY_REPOSITORY: Final = ("matchRepository", "matchRepoDigestOrExact", "
 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:
-    """Translate the transport `docker` of each file."""
+    """Translate the transport `docker` of the files."""
     for document in documents:
-        with run.completely([document]):
+        with run.blocking_unread_fields([document]):
             transports = document["transports"]
             others = [name for name in transports.fields() if name != "docker"]
             run.leave_out(transports, others, "Kubernetes pulls images only with the transport docker")
-            rules = transports["docker"].fields()
-            # The file's `default` becomes the empty scope, unless the transport has this scope itself.
-            has_own_default = rules.setdefault("", document["default"].required()) is not document["default"]
-            if has_own_default:
-                run.leave_out(document, ["default"], "the transport docker has its own default")
-            scope_of = {name: read_scope(run, node, name) for name, node in rules.items()}
-            for name, node in rules.items():
-                more_specific = scopes.at_most(scope for other, scope in scope_of.items() if contains(name, other))
-                draft = run.add(
-                    Draft(node, f"containers-{name or 'default'}", scopes.at_least([scope_of[name]]), more_specific)
-                )
-                for requirement in node.required():
-                    with run.attempt(requirement, draft):
-                        _requirement(run, draft, requirement)
-                if not draft.requirements and not draft.blockers:
-                    draft.allow("insecureAcceptAnything in policy.json")
+            _add_drafts(run, _rules_by_scope(run, document))
+
+
+def _rules_by_scope(run: Translation, document: Node) -> dict[str, Node]:
+    """Return the lists of requirements by their scope. The file's `default` gets the empty scope, unless that is taken."""
+    rules = document["transports"]["docker"].fields()
+    file_default = document["default"].required()
+    if "" in rules:
+        run.leave_out(document, ["default"], "the transport docker has its own default")
+    else:
+        rules[""] = file_default
+    return rules
+
+
+def _add_drafts(run: Translation, rules: Mapping[str, Node]) -> None:
+    """Add a draft per scope, which excludes the more specific scopes."""
+    scope_of = {name: read_scope(run, node, name) for name, node in rules.items()}
+    for name, node in rules.items():
+        images = scopes.possible_images([scope_of[name]])
+        excluded = scopes.certain_images(scope for inner_name, scope in scope_of.items() if contains(name, inner_name))
+        draft = run.add(Draft(node, f"containers-{name or 'default'}", images, excluded))
+        for requirement in node.required():
+            with run.attempt(requirement, draft):
+                _add_requirement(run, draft, requirement)
+        if not draft.requirements and not draft.blockers:
+            draft.allow("insecureAcceptAnything in policy.json")
 
 
 def read_scope(run: Translation, node: Node, name: str) -> scopes.ImportedScope:
@@ -57,7 +67,8 @@ def read_scope(run: Translation, node: Node, name: str) -> scopes.ImportedScope:
     canonical = registry + name.removeprefix(host)
     has_tag_or_digest = bool(re.search(r"[:@]", path))
     is_literal = bool(registry) and not re.search(r"[*?]", name)
-    if not is_literal or not (has_tag_or_digest or scopes.is_pattern(f"{canonical}/**")):
+    is_valid = is_literal and (has_tag_or_digest or scopes.is_pattern(f"{canonical}/**"))
+    if not is_valid:
         raise node.invalid("a registry, *.DOMAIN, or the full name of a namespace, repository or image", ascii(name[:80]))
     if has_tag_or_digest:
         scope = scopes.glob_scope(run, node, canonical, scopes.Naming())
@@ -65,42 +76,43 @@ def read_scope(run: Translation, node: Node, name: str) -> scopes.ImportedScope:
         # The scope covers the repository of this name and all below it. A bare registry is no repository, and is filtered
         # out.
         scope = scopes.ImportedScope.exactly(*filter(scopes.is_pattern, (canonical, f"{canonical}/**")))
-    # With another spelling, such as `index.docker.io`, the original may not apply the scope to the images that Sigward
-    # matches. They are then checked, but not exempted from wider scopes.
     if registry == host:
         return scope
+    # The scope has a spelling such as `index.docker.io`. Sigward applies it to `docker.io` too, and the original may not.
+    # So its images are checked, but wider scopes do not exclude them.
     run.stricter(node, f"Sigward reads {host} as {registry}, so this scope exempts nothing", f"write {registry}")
-    return scopes.ImportedScope(scope.at_least, ())
+    return scopes.ImportedScope(scope.possible, ())
 
 
 def contains(outer: str, inner: str) -> bool:
     """Whether `inner` is a more specific scope within `outer`."""
-    # No scope is within itself, and the empty scope (the default) contains every other.
-    if outer == inner or not outer:
-        return outer != inner
+    if outer == inner:
+        return False
+    if not outer:  # the default scope
+        return True
     if outer.startswith("*"):
         return re.split(r"[:/]", inner)[0].endswith(outer[1:])
     separators = "/:@" if "/" in outer else "/"  # after a bare host, `:` would begin the port of another registry
     return inner.startswith(tuple(outer + separator for separator in separators))
 
 
-def _requirement(run: Translation, draft: Draft, node: Node) -> None:
-    """Add one requirement of a scope to the draft. `insecureAcceptAnything` adds nothing."""
+def _add_requirement(run: Translation, draft: Draft, node: Node) -> None:
+    """Add a scope's requirement to the draft. `insecureAcceptAnything` adds nothing."""
     match node["type"].required().choice("insecureAcceptAnything", "reject", "signedBy", "sigstoreSigned"):
         case "reject":
             draft.reject("The policy refuses these images.")
         case "signedBy":
             # Raises for any other value.
             node["keyType"].choice("GPGKeys")
-            _signed_identity(run, draft, node["signedIdentity"])
-            keyring = "".join(map(_armored, _contents(run, node, "key")))
-            authority = signers.checked(run, node, {"openpgp": {"keyring": {"armored": keyring}}})
+            _check_openpgp_identity(run, draft, node["signedIdentity"])
+            keyring = "".join(map(_armored, _read_contents(run, node, "key")))
+            authority = signers.validate_authority(run, node, {"openpgp": {"keyring": {"armored": keyring}}})
             draft.require_signature(node, [draft.trust("openpgp", authority)])
             run.note(node, "registries.d is not read", "copy its lookaside addresses to registries.HOST.lookaside")
         case "sigstoreSigned":
             identity = node["signedIdentity"]
             name = signed_name(run, draft, identity, identity["type"].text("matchRepoDigestOrExact"), identity)
-            draft.require_signature(node, [draft.trust("sigstore", _sigstore(run, draft, node))], signedName=name)
+            draft.require_signature(node, [draft.trust("sigstore", _sigstore_authority(run, draft, node))], signedName=name)
         case _:
             pass
 
@@ -112,7 +124,7 @@ def signed_name(run: Translation, draft: Draft, node: Node, kind: str, remap: No
     `kind` is the type of the `signedIdentity`, and `remap` has the prefixes of `remapIdentity`.
     """
     if "signed-name" in run.without or kind not in _COMPARED_BY_REPOSITORY:
-        run.lacks([draft], node.handled(), "signed-name")
+        run.block_missing_check([draft], node.mark_read(), "signed-name")
         return ""
     if kind in {"matchRepoDigestOrExact", "matchExact"}:
         problem = "the signed repository is compared, but not the tag: any signed image of a repository passes with any tag"
@@ -124,20 +136,21 @@ def signed_name(run: Translation, draft: Draft, node: Node, kind: str, remap: No
     return "Repository"
 
 
-def _signed_identity(run: Translation, draft: Draft, node: Node) -> None:
+def _check_openpgp_identity(run: Translation, draft: Draft, node: Node) -> None:
     """Check the `signedIdentity` of an OpenPGP signature. For these, Sigward always applies `matchRepoDigestOrExact`."""
     kind = node["type"].text("matchRepoDigestOrExact")
     if kind == "matchRepository":
         run.stricter(node, "the signed tag must also be the tag of the Pod", "use the signed tag, or only the digest")
     elif kind != "matchRepoDigestOrExact":
         advice = "for a mirror, add the setting remap; then remove signedIdentity, and import again"
-        run.block([draft], node.handled(), "Sigward compares names only as matchRepoDigestOrExact does", advice)
+        run.block([draft], node.mark_read(), "Sigward compares names only as matchRepoDigestOrExact does", advice)
 
 
-def _contents(run: Translation, node: Node, stem: str) -> list[bytes]:
+def _read_contents(run: Translation, node: Node, stem: str) -> list[bytes]:
     """Read the fields `keyPath`, `keyPaths`, `keyData` and `keyDatas`, if `stem` is `key`. At most one may exist."""
-    path, paths, data, datas = fields = [node[stem + ending] for ending in ("Path", "Paths", "Data", "Datas")]
-    if sum(map(bool, fields)) > 1:
+    path, paths, data, datas = (node[stem + ending] for ending in ("Path", "Paths", "Data", "Datas"))
+    present_fields = [field for field in (path, paths, data, datas) if field]
+    if len(present_fields) > 1:
         raise node.invalid(f"only one of {stem}Path, {stem}Paths, {stem}Data and {stem}Datas")
     from_files = [run.read_file(file) for file in (path, *paths) if file]
     inline = [encoded.decoded() for encoded in (data, *datas) if encoded]
@@ -152,28 +165,33 @@ def _armored(keyring: bytes) -> str:
     return f"-----BEGIN PGP PUBLIC KEY BLOCK-----\n\n{lines}\n-----END PGP PUBLIC KEY BLOCK-----\n"
 
 
-def own_pki(node: Node) -> UntranslatableError:
+def private_pki_error(node: Node) -> UntranslatableError:
     """Return the error for certificates of a company's own CA."""
     advice = "write an x509 authority with the signer's subject (docs/guides/policies/certificates.md)"
     return UntranslatableError(node, "Sigward selects no certificates by email or host name", advice)
 
 
-def _sigstore(run: Translation, draft: Draft, node: Node) -> Json:
+def _sigstore_authority(run: Translation, draft: Draft, node: Node) -> Json:
     """Return the authority of a requirement `sigstoreSigned`: keyless if it has `fulcio`, and otherwise with keys."""
     if node["pki"]:
-        raise own_pki(node["pki"])
+        raise private_pki_error(node["pki"])
     fulcio = node["fulcio"]
-    # `rekor` is empty if the requirement names no key of Rekor, and then no log entry is needed.
-    rekor, *further = [signers.as_text(pem) for pem in _contents(run, node, "rekorPublicKey")] or [""]
-    ca = "\n".join(map(signers.as_text, _contents(run, fulcio, "ca")))
-    if further and not rekor:
+    rekor_keys = [signers.as_text(pem) for pem in _read_contents(run, node, "rekorPublicKey")]
+    rekor = rekor_keys[0] if rekor_keys else ""  # without a key of Rekor, no log entry is needed
+    further_rekor_keys = rekor_keys[1:]
+    ca = "\n".join(map(signers.as_text, _read_contents(run, fulcio, "ca")))
+    if further_rekor_keys and not rekor:
         raise node.invalid("a public key of Rekor in each file")
     # policy.json has no address of Rekor, and checks no SCT (the proof that a certificate is in a CT log).
-    instance = sigstore.Instance(node.absent(), log=bool(rekor), sct=False, rekor=rekor, further_rekor=further, fulcio=ca)
+    instance = sigstore.Instance(
+        node.absent(), log=bool(rekor), sct=False, rekor=rekor, further_rekor=further_rekor_keys, fulcio=ca
+    )
     if not fulcio:
-        keys = [key for pem in _contents(run, node, "key") for key in signers.first_key(run, node, signers.as_text(pem))]
-        return signers.keyed(run, node, keys, instance.log_root(run, draft, node))
+        keys = [
+            key for pem in _read_contents(run, node, "key") for key in signers.first_key(run, node, signers.as_text(pem))
+        ]
+        return signers.key_authority(run, node, keys, instance.log_root(run, draft, node))
     issuer, email = (fulcio[name].required().text() for name in ("oidcIssuer", "subjectEmail"))
     if not ca or not rekor or ":" in email:
         raise fulcio.invalid("a CA, a public key of Rekor, and an email address")
-    return instance.keyless(run, draft, fulcio, [{"issuer": {"exact": issuer}, "subject": {"exact": email}}])
+    return instance.keyless_authority(run, draft, fulcio, [{"issuer": {"exact": issuer}, "subject": {"exact": email}}])

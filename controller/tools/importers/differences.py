@@ -1,8 +1,8 @@
 """Reports where Sigward always behaves differently from the tool whose policies are imported.
 
-No field of a policy can turn these differences off, so they cannot be translated. `_DIFFERENCES` lists each with a test
+No field of a policy can turn these differences off, so they cannot be translated. `_DIFFERENCES` lists them with a test
 that tells whether it matters for a draft (a translated policy), and with the text for the user. `tools` calls `report`
-after each tool's translation.
+after a tool's translation.
 """
 
 import re
@@ -10,8 +10,29 @@ from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase
 from typing import Final
 
+from msgspec import Struct
+
 from controller.tools.importers import sigstore
 from controller.tools.importers.translation import EVERY_IMAGE, Draft, Note, NoteLevel, Translation
+
+
+class _ToolDifference(Struct, frozen=True):
+    """The note about a difference, and a test for the drafts that it affects."""
+
+    affects: Callable[[Draft], bool]
+    level: NoteLevel
+    problem: str
+    advice: str
+
+
+def report(run: Translation, drafts: Sequence[Draft]) -> None:
+    """Add a note per difference that can affect the drafts of a tool, at the first rule that it affects."""
+    for difference in _DIFFERENCES:
+        rules = list(dict.fromkeys(draft.node for draft in drafts if difference.affects(draft)))
+        if not rules:
+            continue
+        where = f"in this rule and in {len(rules) - 1} more, " if len(rules) > 1 else ""
+        run.notes.append(Note(rules[0], difference.level, where + difference.problem, difference.advice))
 
 
 def _trusts_cosign(draft: Draft) -> bool:
@@ -36,8 +57,8 @@ def _exempts_docker_hub(draft: Draft) -> bool:
 
     Another tool may exempt `docker.io/x` and still check `index.docker.io/x`. For Sigward, both are the same image.
     """
-    # `keeps_name` marks the draft that refuses unmatched images. It excludes only images that other drafts check.
-    if draft.keeps_name:
+    # This draft excludes only images that other drafts check, so its exclusions exempt nothing.
+    if draft.is_for_unmatched:
         return False
     # A draft exempts the images that it excludes or, if it demands no signature, the images that it matches.
     exempt = draft.excluded
@@ -67,41 +88,44 @@ def _names_public_instance(draft: Draft) -> bool:
     return bool(re.search(r"(fulcio|rekor)\.sigstore\.dev", str(draft.node.value)))
 
 
-_OWN_INSTANCE: Final = f"if flags or variables of the other tool name your own, replace {sigstore.PUBLIC} with a TrustRoot"
-_DIFFERENCES: Final[Sequence[tuple[Callable[[Draft], bool], NoteLevel, str, str]]] = (
-    (
-        _trusts_cosign,
-        NoteLevel.NOTE,
-        "the trusted signers count in the formats of both cosign 2 and cosign 3",
-        "they may use either (docs/reference/formats.md)",
-    ),
-    (
-        _trusts_subjects,
-        NoteLevel.LAXER,
-        "a trusted certificate counts in signatures of both notation and cosign",
-        "check that its owner signs no other images with the other program",
-    ),
-    (
-        _has_other_repositories,
-        NoteLevel.LAXER,
-        "a signature counts in the image's own repository and in each signature repository of the policy",
-        "withdraw an image with revoked.digests, because a deleted signature may have a copy",
-    ),
-    (
-        _exempts_docker_hub,
-        NoteLevel.LAXER,
-        "an exemption covers every spelling of Docker Hub, such as docker.io and index.docker.io",
-        "check that no rule relies on a spelling",
-    ),
-    (_assumes_public_ca, NoteLevel.LAXER, "the rule names no instance, so the public Sigstore CA is trusted", _OWN_INSTANCE),
-    (_assumes_public_log, NoteLevel.NOTE, "a signature needs an entry in the public Sigstore log", _OWN_INSTANCE),
+_PRIVATE_INSTANCE_ADVICE: Final = (
+    f"if flags or variables of the other tool name your own, replace {sigstore.PUBLIC} with a TrustRoot"
 )
-"""For each difference: whether it affects a draft, the level of its note, the problem, and the advice."""
-
-
-def report(run: Translation, drafts: Sequence[Draft]) -> None:
-    """Add a note for each difference that can affect the drafts of a tool, at the first rule that it affects."""
-    for affects, level, problem, advice in _DIFFERENCES:
-        if rules := list(dict.fromkeys(draft.node for draft in drafts if affects(draft))):
-            where = f"in this rule and in {len(rules) - 1} more, " if rules[1:] else ""
-            run.notes.append(Note(rules[0], level, where + problem, advice))
+_DIFFERENCES: Final = (
+    _ToolDifference(
+        affects=_trusts_cosign,
+        level=NoteLevel.NOTE,
+        problem="the trusted signers count in the formats of both cosign 2 and cosign 3",
+        advice="they may use either (docs/reference/formats.md)",
+    ),
+    _ToolDifference(
+        affects=_trusts_subjects,
+        level=NoteLevel.LAXER,
+        problem="a trusted certificate counts in signatures of both notation and cosign",
+        advice="check that its owner signs no other images with the other program",
+    ),
+    _ToolDifference(
+        affects=_has_other_repositories,
+        level=NoteLevel.LAXER,
+        problem="a signature counts in the image's own repository and in each signature repository of the policy",
+        advice="withdraw an image with revoked.digests, because a deleted signature may have a copy",
+    ),
+    _ToolDifference(
+        affects=_exempts_docker_hub,
+        level=NoteLevel.LAXER,
+        problem="an exemption covers every spelling of Docker Hub, such as docker.io and index.docker.io",
+        advice="check that no rule relies on a spelling",
+    ),
+    _ToolDifference(
+        affects=_assumes_public_ca,
+        level=NoteLevel.LAXER,
+        problem="the rule names no instance, so the public Sigstore CA is trusted",
+        advice=_PRIVATE_INSTANCE_ADVICE,
+    ),
+    _ToolDifference(
+        affects=_assumes_public_log,
+        level=NoteLevel.NOTE,
+        problem="a signature needs an entry in the public Sigstore log",
+        advice=_PRIVATE_INSTANCE_ADVICE,
+    ),
+)

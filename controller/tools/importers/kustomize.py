@@ -12,35 +12,31 @@ from typing import Final
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Translation
 
-_FILES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-_READ: Final = ("apiVersion", "kind", "metadata", "namespace", "resources", "bases")
-_HARMLESS: Final = ("commonAnnotations", "commonLabels", "labels", "buildMetadata", "generatorOptions", "sortOptions")
-_BUILD: Final = "import the rendered objects: kustomize build DIR | sigward import -"
+_FILE_NAMES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+_APPLIED_FIELDS: Final = ("apiVersion", "kind", "metadata", "namespace", "resources", "bases")
+_HARMLESS_FIELDS: Final = ("commonAnnotations", "commonLabels", "labels", "buildMetadata", "generatorOptions", "sortOptions")
+_BUILD_ADVICE: Final = "import the rendered objects: kustomize build DIR | sigward import -"
 
 
 def apply(run: Translation, documents: Sequence[Node]) -> list[Node]:
-    """Return the documents without kustomizations and their patches, and set the namespaces of the others."""
+    """Return the documents without kustomizations and their patches, and set the namespaces of the returned documents."""
     kustomizations = {_path(node).parent: node for node in documents if _is_kustomization(node)}  # by folder
-    namespaces: dict[Path, set[str]] = {}  # by file; several overlays may include the same file
-    included = {path for node in kustomizations.values() for path in _resources(node).values()}
-    for folder in kustomizations.keys() - included:  # the outermost kustomizations
-        for file, namespace in _files(kustomizations, [folder], ""):
-            namespaces.setdefault(file, set()).add(namespace)
+    namespaces = _namespaces_by_file(kustomizations)
 
     # A resource of a kustomization is a file, or the folder of another kustomization.
     imported = {_path(node) for node in documents} | kustomizations.keys()
     for kustomization in kustomizations.values():
         _report(run, kustomization, imported)
     patches = {path for node in kustomizations.values() for path in _patches(node)}
-    others = [node for node in documents if not _is_kustomization(node) and _path(node) not in patches]
-    for document in others:
+    remaining = [node for node in documents if not _is_kustomization(node) and _path(node) not in patches]
+    for document in remaining:
         path = _path(document)
         if path in namespaces:
             _set_namespace(run, document, namespaces[path])
-        # The file lies below a kustomization that does not list it, so it is probably not deployed.
-        elif kustomizations.keys() & path.parents:
-            run.laxer(document, "no kustomization lists this file, but its exemptions are imported, too", _BUILD)
-    return others
+        elif any(folder in kustomizations for folder in path.parents):
+            # The file lies below a kustomization that does not list it, so it is probably not deployed.
+            run.laxer(document, "no kustomization lists this file, but its exemptions are imported, too", _BUILD_ADVICE)
+    return remaining
 
 
 def is_namespaced_policy(document: Node) -> bool:
@@ -56,30 +52,41 @@ def is_namespaced_policy(document: Node) -> bool:
 def _is_kustomization(document: Node) -> bool:
     if not isinstance(document.value, dict):
         return False
-    return Path(document.file).name in _FILES or document["apiVersion"].text().startswith("kustomize.config.k8s.io/")
+    return Path(document.file).name in _FILE_NAMES or document["apiVersion"].text().startswith("kustomize.config.k8s.io/")
 
 
 def _path(document: Node) -> Path:
     return Path(document.file).resolve()
 
 
-def _beside(document: Node, name: Node) -> Path:
+def _resolve_path(document: Node, name: Node) -> Path:
     """Return the path that the field `name` gives, relative to the folder of the document."""
     # A NUL character would make `resolve` raise an error.
     return (Path(document.file).parent / name.required().text().replace("\0", "")).resolve()
 
 
 def _resources(kustomization: Node) -> dict[Node, Path]:
-    return {item: _beside(kustomization, item) for item in (*kustomization["resources"], *kustomization["bases"])}
+    return {item: _resolve_path(kustomization, item) for item in (*kustomization["resources"], *kustomization["bases"])}
 
 
 def _patches(kustomization: Node) -> list[Path]:
     names = [item["path"] for field in ("patches", "patchesJson6902") for item in kustomization[field]]
-    return [_beside(kustomization, name) for name in (*names, *kustomization["patchesStrategicMerge"]) if name]
+    return [_resolve_path(kustomization, name) for name in (*names, *kustomization["patchesStrategicMerge"]) if name]
 
 
-def _files(kustomizations: Mapping[Path, Node], folders: list[Path], namespace: str) -> Iterator[tuple[Path, str]]:
-    """Yield the files that the kustomization in the last of `folders` includes, each with its namespace.
+def _namespaces_by_file(kustomizations: Mapping[Path, Node]) -> dict[Path, set[str]]:
+    """Return the namespaces that the included files get. A file gets several if several overlays include it."""
+    included = {path for node in kustomizations.values() for path in _resources(node).values()}
+    outermost_folders = kustomizations.keys() - included
+    namespaces: dict[Path, set[str]] = {}
+    for folder in outermost_folders:
+        for file, namespace in _included_files(kustomizations, [folder], namespace=""):
+            namespaces.setdefault(file, set()).add(namespace)
+    return namespaces
+
+
+def _included_files(kustomizations: Mapping[Path, Node], folders: list[Path], namespace: str) -> Iterator[tuple[Path, str]]:
+    """Yield the files that the kustomization in the last of `folders` includes, with their namespaces.
 
     The earlier `folders` led here, and are not entered again. The namespace of the outermost kustomization wins.
     """
@@ -89,28 +96,31 @@ def _files(kustomizations: Mapping[Path, Node], folders: list[Path], namespace: 
         if path not in kustomizations:
             yield path, namespace
         elif path not in folders:
-            yield from _files(kustomizations, [*folders, path], namespace)
+            yield from _included_files(kustomizations, [*folders, path], namespace)
 
 
 def _report(run: Translation, kustomization: Node, imported: set[Path]) -> None:
     """Report the fields of a kustomization that are not applied, and its resources that are not `imported`."""
     run.note(kustomization, "a kustomization is no policy", "its namespace is given to the policies that it lists")
     for name, field in kustomization.fields().items():
-        if field.value and name not in {*_READ, *_HARMLESS}:
-            # No draft is blocked (`[]`): this only reports the field as untranslated.
-            run.block([], field, "this is not applied, and may add or change policies", _BUILD)
+        if field.value and name not in {*_APPLIED_FIELDS, *_HARMLESS_FIELDS}:
+            run.untranslated(field, "this is not applied, and may add or change policies", _BUILD_ADVICE)
     for item, path in _resources(kustomization).items():
         if path not in imported:
-            run.block([], item, "this resource is not among the imported files", _BUILD)
+            run.untranslated(item, "this resource is not among the imported files", _BUILD_ADVICE)
 
 
 def _set_namespace(run: Translation, document: Node, namespaces: set[str]) -> None:
     """Set the namespace of a namespaced policy or ConfigMap, if all kustomizations that include it agree."""
-    if not any(namespaces) or not (is_namespaced_policy(document) or document["kind"].text() == "ConfigMap"):
+    if not any(namespaces):  # a kustomization without a namespace gives the empty text
+        return
+    if not is_namespaced_policy(document) and document["kind"].text() != "ConfigMap":
         return
     if len(namespaces) == 1:
         metadata = document["metadata"].required()
-        # Both the child node, which is cached, and the mapping of its parent must change.
-        metadata["namespace"].value = metadata.value["namespace"] = next(iter(namespaces))
+        (namespace,) = namespaces
+        # A `Node` caches its children, so change both the cached child and the underlying mapping.
+        metadata["namespace"].value = namespace
+        metadata.value["namespace"] = namespace
     elif is_namespaced_policy(document):
-        run.block([], document, "several kustomizations give this policy different namespaces", _BUILD)
+        run.untranslated(document, "several kustomizations give this policy different namespaces", _BUILD_ADVICE)

@@ -1,12 +1,13 @@
 """Translates the `verifyImages` rules of Kyverno's ClusterPolicy and Policy into drafts of Sigward's policies.
 
-A policy has rules, and a rule has a list `verifyImages`. Each item of this list (called `check` here) names images, and the
-signers (attestors) and attestations that they need. An item becomes one draft for each alternative in the rule's `match`,
+A policy has rules, and a rule has a list `verifyImages`. An item of this list (called `check` here) names images, and the
+signers (attestors) and attestations that they need. An item becomes a draft per alternative in the rule's `match`,
 and further drafts for namespaces in which it is enforced by an override. `kyverno_cel` shares the public functions.
 
 The meaning of the fields is from https://github.com/kyverno/kyverno/blob/main/pkg/engine/internal/imageverifier.go.
 """
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
@@ -25,7 +26,7 @@ from controller.tools.importers import (
 )
 from controller.tools.importers.source import Node, object_name
 from controller.tools.importers.translation import (
-    LOGINS,
+    REGISTRY_ACCESS_ADVICE,
     Draft,
     Json,
     NoteLevel,
@@ -45,34 +46,34 @@ _WITHOUT_EFFECT: Final = (
 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:
-    """Translate each item of `verifyImages` into a policy."""
+    """Translate the items of `verifyImages` into policies."""
     for document in documents:
-        with run.completely([document]):
+        with run.blocking_unread_fields([document]):
             name, spec = object_name(document), document["spec"]
             if not any(rule["verifyImages"].value for rule in spec["rules"].required()):
-                run.note(document.handled(), "this policy has no verifyImages", "keep it in Kyverno")
+                run.note(document.mark_read(), "this policy has no verifyImages", "keep it in Kyverno")
                 continue
             for field in _WITHOUT_EFFECT:
-                spec[field].handled()
+                spec[field].mark_read()
             first = len(run.drafts)
             if spec["applyRules"].choice("All", "One") == "One":
                 run.stricter(spec["applyRules"], "all rules apply", "separate their images with match.excludeImages")
             for rule in spec["rules"]:
                 if rule["verifyImages"].value:
-                    _rule(run, document, rule, f"{name}-{rule['name'].text()}")
+                    _translate_rule(run, document, rule, f"{name}-{rule['name'].text()}")
                 else:
-                    run.note(rule.handled(), "this rule has no verifyImages", "keep it in Kyverno")
-            failure_policy(run, spec, is_enforced=any(draft.mode == "Enforce" for draft in run.drafts[first:]))
+                    run.note(rule.mark_read(), "this rule has no verifyImages", "keep it in Kyverno")
+            report_webhook_options(run, spec, is_enforced=any(draft.mode == "Enforce" for draft in run.drafts[first:]))
 
 
-def failure_policy(run: Translation, spec: Node, *, is_enforced: bool) -> None:
+def report_webhook_options(run: Translation, spec: Node, *, is_enforced: bool) -> None:
     """Report the options of Kyverno's webhook that admit more images, and that the translation leaves out.
 
     `failurePolicy: Ignore` does not become `onUnavailable: Warn`, because the two cover different errors.
     """
     deprecated, webhook = spec["failurePolicy"], spec["webhookConfiguration"]
-    webhook["timeoutSeconds"].handled()
-    run.leave_out(webhook, ["matchConditions"], kyverno_match.WIDER, NoteLevel.STRICTER)
+    webhook["timeoutSeconds"].mark_read()
+    run.leave_out(webhook, ["matchConditions"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
     node = webhook["failurePolicy"] or deprecated
     if node.choice("Fail", "Ignore") == "Ignore" and is_enforced:
         run.stricter(node, "is left out", "to admit images during an outage, set onUnavailable: Warn")
@@ -84,26 +85,21 @@ def image_scopes(run: Translation, globs: Iterable[Node], naming: scopes.Naming)
 
 
 def block_unverified(run: Translation, draft: Draft, node: Node) -> None:
-    """Block the draft of a rule that names no signer, and only demands that some other policy verifies its images."""
+    """Block the draft of a rule that names no signer, and only demands that a different policy verifies its images."""
     problem = "this verifies nothing itself, and with `required` refuses the images that no other policy verifies"
     run.block([draft], node, problem, "set unmatchedImages: Deny in Sigward's settings, or required: false in the original")
 
 
-def add(run: Translation, base: Draft, options: Node, narrower: Sequence[Draft] = ()) -> None:
-    """Add `base` and the `narrower` drafts (for parts of its images) to the import, except those that check nothing.
+def add_drafts(run: Translation, base: Draft, options: Node, narrower: Sequence[Draft] = ()) -> None:
+    """Add `base` and the `narrower` drafts (for parts of its images) to the import, unless they check nothing.
 
     `options` has `mutateDigest` (Kyverno adds the digest to an image's name) and `verifyDigest` (it demands a digest). If
     it demands a digest without adding it, a further policy refuses the images of `base` that have none.
     """
     adds_digest, demands_digest = options["mutateDigest"].flag(default=True), options["verifyDigest"].flag(default=True)
     drafts = [draft for draft in (base, *narrower) if draft.requirements or draft.blockers]
-    # A copy of `base` with the same match and no checks, narrowed to images without a digest, refuses them all.
     if demands_digest and not adds_digest:
-        without_checks = replace(
-            base, name=f"{base.name}-digest", authorities={}, requirements={}, repositories=[], blockers=[]
-        )
-        drafts.append(kyverno_match.narrowed(without_checks, [f"!{scopes.HAS_DIGEST}"]))
-        drafts[-1].reject("Name this image by its digest.")
+        drafts.append(_digest_draft(base))
     if not drafts:
         run.note(base.node, "this refuses no image, so it needs no policy", "Sigward pins only images that a policy checks")
     for draft in drafts:
@@ -117,14 +113,25 @@ def add(run: Translation, base: Draft, options: Node, narrower: Sequence[Draft] 
         run.add(draft)
 
 
+def _digest_draft(base: Draft) -> Draft:
+    """Return a draft that refuses the images of `base` that are named without a digest."""
+    without_checks = replace(base, name=f"{base.name}-digest", authorities={}, requirements={}, repositories=[], blockers=[])
+    draft = kyverno_match.narrowed(without_checks, [f"!{scopes.HAS_DIGEST}"])
+    draft.reject("Name this image by its digest.")
+    return draft
+
+
 def _keep_tags(run: Translation, draft: Draft, node: Node, *, demands_digest: bool) -> None:
     """Translate `mutateDigest: false`. Only a ClusterTrustPolicy (a draft without a namespace) can leave tags unpinned."""
     if not draft.namespace:
         draft.keep_tag_reason = "mutateDigest is false in the policy of Kyverno"
     if demands_digest:
         # Kyverno would refuse a Pod with only a tag. If Sigward pins the Pod first, it has a digest and passes.
-        pinning = "a TrustPolicy always pins Pods, so they" if draft.namespace else "Pods that another policy pins"
-        run.laxer(node, f"{pinning} pass the demand for a digest with a tag", "they then run the verified digest")
+        if draft.namespace:
+            problem = "a TrustPolicy always pins Pods, so they pass the demand for a digest with a tag"
+        else:
+            problem = "Pods that another policy pins pass the demand for a digest with a tag"
+        run.laxer(node, problem, "they then run the verified digest")
     elif draft.namespace:
         run.note(node, "a TrustPolicy always pins Pods", "to keep tags, write a ClusterTrustPolicy with unsafeKeepTag")
     else:
@@ -135,128 +142,131 @@ def _scope(run: Translation, glob: Node, naming: scopes.Naming) -> scopes.Import
     return scopes.glob_scope(run, glob, scopes.across_segments(glob.required().text()), naming)
 
 
-def _rule(run: Translation, document: Node, rule: Node, name: str) -> None:
+def _translate_rule(run: Translation, document: Node, rule: Node, name: str) -> None:
     """Add the drafts for all items of a rule's `verifyImages`."""
     spec = document["spec"]
-    for field in ("skipBackgroundRequests", "reportProperties", "context"):  # each use of the context has its own note
-        rule[field].handled()
+    # The first two change no verdict. `context` defines variables, which are reported where a key or condition uses them.
+    for field in ("skipBackgroundRequests", "reportProperties", "context"):
+        rule[field].mark_read()
     for other in ("mutate", "validate", "generate"):
         if rule[other].value:
             run.leave_out(rule, [other], "keep it in Kyverno")
     if rule["imageExtractors"]:
-        run.block([], rule["imageExtractors"].handled(), "Sigward does not see these images", kyverno_match.IMAGE_PATHS)
+        run.untranslated(
+            rule["imageExtractors"].mark_read(), "Sigward does not see these images", kyverno_match.IMAGE_PATHS_ADVICE
+        )
     alternatives = kyverno_match.alternatives(run, rule)
     origin = (document["kind"].text(), object_name(document), rule["name"].text())
     for check in rule["verifyImages"]:
         globs = [check["image"], *check["imageReferences"]] if check["image"] else check["imageReferences"].required()
-        draft = Draft(check, name, scopes.at_least(image_scopes(run, globs, _NAMING)), origin=origin)
-        draft.images += scopes.at_least(_without_registry(run, globs))
-        draft.excluded = scopes.at_most(_scope(run, glob, _NAMING) for glob in check["skipImageReferences"])
+        draft = Draft(check, name, scopes.possible_images(image_scopes(run, globs, _NAMING)), origin=origin)
+        draft.images += scopes.possible_images(_docker_hub_scopes(run, globs))
+        draft.excluded = scopes.certain_images(_scope(run, glob, _NAMING) for glob in check["skipImageReferences"])
         if document["kind"].text() == "Policy":
             draft.namespace = document["metadata"]["namespace"].required().text()
-        _requirements(run, draft, check, rule["context"])
-        # `required` is on by default. Without any signer, it is the only thing that the item demands.
+        _add_requirements(run, draft, check, rule["context"])
+        # `required` makes Kyverno refuse an image that no policy has verified, even if this item names no signer.
         if check["required"].flag(default=True) and not draft.requirements and not draft.blockers:
             block_unverified(run, draft, check)
         for variant in _with_modes(run, draft, spec, rule):
             for filters in alternatives:
-                add(run, kyverno_match.narrowed(variant, filters), check)
+                add_drafts(run, kyverno_match.narrowed(variant, filters), check)
 
 
 def _with_modes(run: Translation, draft: Draft, spec: Node, rule: Node) -> list[Draft]:
-    """Return the draft in its mode, and a copy for each override that enforces it in some namespaces."""
+    """Return the draft in its mode, and a copy per override that enforces it in some namespaces."""
     unenforced_mode = "Warn" if spec["emitWarning"].flag() else "Audit"
     if not spec["admission"].flag(default=True):  # the policy only writes reports
-        for action in (
-            draft.node["failureAction"],
-            spec["validationFailureAction"],
-            spec["validationFailureActionOverrides"],
-        ):
-            action.handled()
+        draft.node["failureAction"].mark_read()
+        spec["validationFailureAction"].mark_read()
+        spec["validationFailureActionOverrides"].mark_read()
         return [replace(draft, mode="Audit")]
     draft.mode = "Enforce" if kyverno_actions.is_enforced(run, spec, rule, draft.node) else unenforced_mode
-    return [draft, *_overrides(run, draft, kyverno_actions.overrides(spec))]
+    return [draft, *_enforcing_copies(run, draft, kyverno_actions.overrides(spec))]
 
 
-def _without_registry(run: Translation, globs: Iterable[Node]) -> Iterable[scopes.ImportedScope]:
-    """Yield the scope on Docker Hub for each pattern without a registry, such as `acme/web`.
+def _docker_hub_scopes(run: Translation, globs: Iterable[Node]) -> Iterable[scopes.ImportedScope]:
+    """Yield the scope on Docker Hub for every pattern without a registry, such as `acme/web`.
 
     With `enableDefaultRegistryMutation: false`, Kyverno compares an image's name as it is written (pkg/utils/image).
     """
     for glob in globs:
-        start = scopes.literal_prefix(glob.text()).partition("/")[0].partition(":")[0]
-        if start and "." not in start and not scopes.literal_registry(glob.text()):
+        first_word = re.split(r"[/:]", scopes.literal_prefix(glob.text()))[0]
+        if first_word and "." not in first_word and not scopes.literal_registry(glob.text()):
             run.stricter(glob, "a pattern without a registry also applies to Docker Hub", "write out the registry")
             yield scopes.glob_scope(run, glob, scopes.across_segments(f"docker.io/{glob.text()}"), _NAMING)
 
 
-def _overrides(run: Translation, draft: Draft, overrides: Iterable[Node]) -> Iterable[Draft]:
-    """Yield an enforcing copy of the draft for each override with the action Enforce, limited to its namespaces."""
+def _enforcing_copies(run: Translation, draft: Draft, overrides: Iterable[Node]) -> Iterable[Draft]:
+    """Yield an enforcing copy of the draft per override with the action Enforce, limited to its namespaces."""
     for override in overrides:
         filters: list[kyverno_match.Filter] = [
-            ("namespaceSelector", term) for term in selectors.terms(override["namespaceSelector"])
+            kyverno_match.SelectorFilter("namespaceSelector", term)
+            for term in selectors.terms(override["namespaceSelector"])
         ]
-        filters += [kyverno_match.namespaces(override["namespaces"])] if override["namespaces"].value else []
+        if override["namespaces"].value:
+            filters.append(kyverno_match.namespaces(override["namespaces"]))
         if not kyverno_actions.enforces(override["action"]):
             run.stricter(override, "is left out", "exclude these namespaces from enforcing policies with namespaceSelector")
         elif draft.mode != "Enforce":
             yield kyverno_match.narrowed(replace(draft, name=f"{draft.name}-enforced", mode="Enforce"), filters)
 
 
-def _requirements(run: Translation, draft: Draft, check: Node, context: Node) -> None:
+def _add_requirements(run: Translation, draft: Draft, check: Node, context: Node) -> None:
     """Add the signers, signatures and attestations of the item `check` to the draft. `context` has the rule's variables."""
     if check["type"].choice("Cosign", "SigstoreBundle", "Notary") == "SigstoreBundle" and check["attestors"].value:
         kyverno_attestations.report_bundles(run, check["attestors"])
     if check["type"].text() == "SigstoreBundle":
         run.laxer(check["type"], "signatures outside of bundles count, too", "check what else these signers have signed")
     draft.repositories.append(check["repository"].text())
-    run.leave_out(check, ["imageRegistryCredentials"], LOGINS)
+    run.leave_out(check, ["imageRegistryCredentials"], REGISTRY_ACCESS_ADVICE)
     # These two options change nothing here. Reading them checks their type, and keeps them from being reported as unknown.
     check["useCache"].flag()
     check["cosignOCI11"].flag()  # Sigward reads both tags and referrers
     if check["validate"].value:
         advice = "write a condition for each attestation in attestation.validations"
-        run.block([draft], check["validate"].handled(), "Sigward has no conditions across attestations", advice)
+        run.block([draft], check["validate"].mark_read(), "Sigward has no conditions across attestations", advice)
     with run.attempt(check["annotations"], draft):
-        deprecated_signers = _older_signer(run, draft, check, context)
+        deprecated_signers = _deprecated_signers(run, draft, check, context)
         if not check["attestations"].value:  # otherwise these signers must sign the attestations, and not the image
             for quorum in deprecated_signers:
                 draft.require_signature(check, quorum.names, annotations=quorum.annotations)
         for attestation in check["attestations"]:
             with run.attempt(attestation, draft):
-                _attestation(run, draft, check, attestation, deprecated_signers, context=context)
+                _require_attestation(run, draft, check, attestation, deprecated_signers, context=context)
     for attestors in check["attestors"]:
         with run.attempt(attestors, draft):
             for quorum in kyverno_attestors.quorums(run, draft, check, attestors, context):
                 draft.require_signature(attestors, quorum.names, quorum.count, annotations=quorum.annotations)
 
 
-def _older_signer(run: Translation, draft: Draft, check: Node, context: Node) -> list[kyverno_attestors.Quorum]:
+def _deprecated_signers(run: Translation, draft: Draft, check: Node, context: Node) -> list[kyverno_attestors.Quorum]:
     """Translate the deprecated fields `key`, `issuer` and `subject`.
 
     Kyverno reads `key` as `publicKeys` (api/kyverno/v1/image_verification_types.go, `Convert`).
     """
     if key := check["key"]:
         public_keys = kyverno_keys.from_context(run, key, context) or signers.public_keys(run, key, key.text())
-        authorities = [signers.keyed(run, key, [public_key], sigstore.PUBLIC) for public_key in public_keys]
+        authorities = [signers.key_authority(run, key, [public_key], sigstore.PUBLIC) for public_key in public_keys]
     elif check["issuer"] or check["subject"]:
-        authorities = [signers.keyless(run, check, [kyverno_attestors.identity(run, check)], sigstore.PUBLIC)]
+        authorities = [signers.keyless_authority(run, check, [kyverno_attestors.identity(run, check)], sigstore.PUBLIC)]
     else:
         return []
     annotations = kyverno_attestors.constants(check["annotations"])
-    return [kyverno_attestors.Quorum([draft.trust("signer", authority)], 1, annotations) for authority in authorities]
+    names = [draft.trust("signer", authority) for authority in authorities]
+    return [kyverno_attestors.Quorum([name], count=1, annotations=annotations) for name in names]
 
 
-def _attestation(
+def _require_attestation(
     run: Translation,
     draft: Draft,
     check: Node,
     node: Node,
-    older: list[kyverno_attestors.Quorum],
+    deprecated_signers: list[kyverno_attestors.Quorum],
     *,
     context: Node,
 ) -> None:
-    """Add the requirements for `node`, an item of `attestations`. `older` are the signers in the deprecated fields."""
+    """Add the requirements for `node`, an item of `attestations`. `deprecated_signers` must attest, too."""
     type_field, deprecated_type_field = node["type"], node["predicateType"]  # this marks both as read
     attested_type = type_field or deprecated_type_field
     if check["type"].text() == "Notary":
@@ -267,14 +277,14 @@ def _attestation(
     variables = {entry["name"].text() for entry in (*context, *check["attestations"])}
     if validations := _validations(run, draft, node["conditions"], variables):
         fields |= {"select": "All", "validations": validations}  # Kyverno checks every statement of the type
-    quorums = list(older)
+    quorums = list(deprecated_signers)
     for attestors in node["attestors"]:
         quorums += kyverno_attestors.quorums(run, draft, check, attestors, context)
     kyverno_attestations.require_quorums(run, draft, node, node["name"].text("attested"), quorums, fields)
 
 
 def _validations(run: Translation, draft: Draft, conditions: Node, variables: set[str]) -> list[Json]:
-    """Translate `conditions` into CEL: one validation for each condition in `all`, and one for the whole list `any`."""
+    """Translate `conditions` into CEL: a validation per condition in `all`, and a single validation for `any`."""
     validations = []
     for group in conditions:
         # Each inner list holds alternatives, of which one must be true. A condition in `all` is a list of one.
@@ -286,5 +296,8 @@ def _validations(run: Translation, draft: Draft, conditions: Node, variables: se
                 expression = " || ".join(kyverno_conditions.to_cel(choice, variables, run.limits) for choice in choices)
                 message = "; ".join(choice["message"].text() for choice in choices if choice["message"])
                 # An empty `any` gives an empty expression. None of its conditions can hold, so it becomes `false`.
-                validations.append({"expression": expression or "false", **({"message": message} if message else {})})
+                validation = {"expression": expression or "false"}
+                if message:
+                    validation["message"] = message
+                validations.append(validation)
     return validations

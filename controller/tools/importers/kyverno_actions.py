@@ -1,8 +1,8 @@
 """Decides whether an imported `verifyImages` rule of Kyverno gets the mode Enforce.
 
-The action (`Enforce` or `Audit`) can stand in `spec.validationFailureAction`, in a rule's `validate`, and in each item of
-its `verifyImages`. Kyverno applies one action to all items of a rule, and its versions differ in which one. In present
-versions, a rule's own action applies, or else that of `spec`. In earlier versions, the first rule with an action decides
+The action (`Enforce` or `Audit`) can be set in `spec.validationFailureAction`, in a rule's `validate`, and in the items of
+its `verifyImages`. Kyverno applies a single action to all items of a rule, and its versions choose it differently. In
+present versions, a rule's action applies, or else that of `spec`. In earlier versions, the first rule with an action decides
 for the whole policy, even if it verifies no images. The version is unknown here, so the strictest reading wins.
 
 The meaning is from https://github.com/kyverno/kyverno/blob/main/pkg/engine/api/engineresponse.go.
@@ -26,7 +26,7 @@ def is_enforced(run: Translation, spec: Node, rule: Node, check: Node) -> bool:
     readings = [
         _first_action([rule]) or default,  # the rule decides
         _first_action(rules) or default,  # the first rule with an action decides
-        _first_action(rules, items=1) or default,  # the same, but only the first item of each rule is read
+        _first_action(rules, only_first_item=True) or default,  # the same, by the first item of each rule
         check["failureAction"] or default,  # the item decides for itself
     ]
     enforcing = [action for action in readings if enforces(action)]
@@ -39,26 +39,32 @@ def is_enforced(run: Translation, spec: Node, rule: Node, check: Node) -> bool:
 def overrides(spec: Node) -> Iterator[Node]:
     """Yield the overrides: entries that set another action for certain namespaces.
 
-    Those of `spec` always apply. A `validate` rule can have overrides too, and earlier versions of Kyverno apply these to
-    the whole policy: they search the rules in order, and stop at the first that names an action. Of these, only the
-    enforcing ones are yielded, which is the strictest reading.
+    The overrides of `spec` always apply. A `validate` rule can have overrides too, and earlier versions of Kyverno apply
+    these to the whole policy: they search the rules in order, and stop at the first that names an action. A rule's
+    override is yielded only if it enforces, which is the strictest reading.
     """
     for rule in spec["rules"]:
         if rule["validate"].value:
             yield from (override for override in rule["validate"]["failureActionOverrides"] if enforces(override["action"]))
-        if _first_action([rule], items=1):
+        if _first_action([rule], only_first_item=True):
             break
     yield from spec["validationFailureActionOverrides"]
 
 
-def _first_action(rules: Sequence[Node], items: int | None = None) -> Node | None:
-    """Return the action of the first rule that names one; None if there is none. Within a rule, `Enforce` wins.
+def _first_action(rules: Sequence[Node], *, only_first_item: bool = False) -> Node | None:
+    """Return the action of the first rule that has an action, or None. Within a rule, `Enforce` wins.
 
-    `items` is the number of items of `verifyImages` that are read in each rule; None means all.
+    With `only_first_item`, later items of a rule's `verifyImages` are ignored.
     """
     for rule in rules:
-        sections = [rule["validate"], *list(rule["verifyImages"])[:items]]
-        if actions := [section["failureAction"] for section in sections if section.value and section["failureAction"]]:
-            # True is greater than False, so this picks an enforcing action if there is one.
-            return max(actions, key=enforces)
+        validate, items = rule["validate"], list(rule["verifyImages"])
+        if only_first_item:
+            items = items[:1]
+        sections = [section for section in (validate, *items) if section.value]
+        actions = [section["failureAction"] for section in sections if section["failureAction"]]
+        enforcing_actions = [action for action in actions if enforces(action)]
+        if enforcing_actions:
+            return enforcing_actions[0]
+        if actions:
+            return actions[0]
     return None

@@ -14,9 +14,9 @@ from controller.tools.importers.kyverno_attestors import Quorum
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, Translation, UntranslatableError, enough_signers
 
-_OF_COSIGN_1: Final = {"cosign.sigstore.dev/attestation/vuln/v1": "vuln", "cosign.sigstore.dev/attestation/v1": "custom"}
+_COSIGN_1_TYPES: Final = {"cosign.sigstore.dev/attestation/vuln/v1": "vuln", "cosign.sigstore.dev/attestation/v1": "custom"}
 """Predicate types as cosign 1 wrote them, without `https://`, and their short names."""
-_WITH_VERSIONS: Final = (predicate_types.SPDX, predicate_types.CYCLONEDX, predicate_types.OPENVEX)
+_VERSIONED_TYPES: Final = (predicate_types.SPDX, predicate_types.CYCLONEDX, predicate_types.OPENVEX)
 """For these types, Sigward also accepts other URIs, such as those that end in a version."""
 
 
@@ -30,13 +30,13 @@ def in_toto(run: Translation, node: Node, *, has_short_names: bool) -> Json:
     original_type = node.required().text()
     # Example: the original `cosign.sigstore.dev/attestation/vuln/v1` is translated to `vuln`, for which Sigward accepts the
     # URI with `https://`.
-    translated_type = _OF_COSIGN_1.get(original_type, original_type)
+    translated_type = _COSIGN_1_TYPES.get(original_type, original_type)
     accepted_uri = predicate_types.ALIASES.get(translated_type, translated_type)
     advice = f"to prevent this, add the validation statement.predicateType == '{original_type}'"
     kyverno_expands_it_too = has_short_names and translated_type == original_type
     if accepted_uri != original_type and not kyverno_expands_it_too:
         run.laxer(node, f"an attestation of the type {accepted_uri} counts, too", advice)
-    elif original_type in _WITH_VERSIONS:
+    elif original_type in _VERSIONED_TYPES:
         run.laxer(node, "other names of this type count, too, such as those with a version", advice)
     return {"predicateType": translated_type}
 
@@ -53,10 +53,10 @@ def referrer(run: Translation, node: Node) -> Json:
 
 
 def require_quorums(run: Translation, draft: Draft, node: Node, name: str, quorums: Sequence[Quorum], fields: Json) -> None:
-    """Add requirements to the draft, so that each quorum ("`count` of these signers") must attest with these `fields`.
+    """Add requirements to the draft, so that every quorum ("`count` of these signers") must attest with these `fields`.
 
-    An `attestation` has no threshold: one signer in `of` is enough. So "2 of a, b and c" becomes one requirement for a and
-    one for b, which is stricter.
+    An `attestation` has no threshold: any signer in `of` is enough. So "2 of a, b and c" becomes two requirements, for a
+    and for b, which is stricter.
     """
     if not quorums or any(quorum.annotations for quorum in quorums):
         raise UntranslatableError(node, "an attestation needs signers, and has no annotations", "correct its attestors")
@@ -71,15 +71,15 @@ def require_quorums(run: Translation, draft: Draft, node: Node, name: str, quoru
 
 
 def require(draft: Draft, node: Node, name: str, signers: Sequence[str], fields: Json) -> Json:
-    """Add a requirement `attestation` to the draft, unless it has an equal one. One of `signers` must attest.
+    """Add a requirement `attestation` to the draft, unless it is there already. Any of `signers` may attest.
 
     Return the `attestation` that is in the draft, not a copy, so that the caller can add validations to it.
     """
     wanted = {"of": enough_signers(node, signers, 1), **fields}
     for requirement in draft.requirements.values():
         existing: Json = requirement.get("attestation", {})
-        # Compare only the wanted fields, because the existing requirement may have gained validations since. `storedAs` is
-        # compared even if it is not wanted, because it changes which documents count.
+        # Compare only the wanted fields, because the existing requirement may have gained validations since. Always compare
+        # `storedAs`: a requirement with it reads notation's signed manifests, and without it in-toto attestations.
         if all(existing.get(key) == wanted.get(key) for key in (*wanted, "storedAs")):
             return existing
     draft.require(name, {"attestation": wanted})
@@ -87,11 +87,9 @@ def require(draft: Draft, node: Node, name: str, signers: Sequence[str], fields:
 
 
 def report_bundles(run: Translation, node: Node) -> None:
-    """Report that Sigward is stricter about what counts as a signature.
+    """Report that Kyverno accepts any Sigstore bundle, even with provenance, as a signature, and Sigward does not.
 
     See https://github.com/kyverno/kyverno/blob/main/pkg/image/verifiers/cpol/cosign/verifier.go, `VerifySignature`.
-
-    Kyverno accepts any Sigstore bundle of the signer, even one that holds provenance. Sigward wants a real signature.
     """
     problem = "Kyverno takes any bundle of the signer for a signature, and Sigward refuses an image with only provenance"
     run.stricter(node, problem, "for such images, replace `signature` by `attestation: {predicateType: slsaprovenance1}`")

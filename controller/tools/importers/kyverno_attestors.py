@@ -1,7 +1,7 @@
 """Translates the attestors (trusted signers) of Kyverno's `verifyImages` into authorities and quorums.
 
 Kyverno says "`count` of these entries must sign", and an entry may be such a set again. Sigward has only flat requirements,
-all of which must pass. So a set becomes a list of `Quorum`s, each of which the caller turns into a requirement:
+all of which must pass. So a set becomes a list of `Quorum`s, which the caller turns into requirements:
 
     entries a, b           ->  [1 of a], [1 of b]
     count 2 of a, b, c     ->  [2 of a, b, c]
@@ -36,48 +36,50 @@ class Quorum(Struct, frozen=True):
 def quorums(run: Translation, draft: Draft, check: Node, attestors: Node, context: Node) -> list[Quorum]:
     """Translate a set of attestors of the item `check` of `verifyImages`. All results must be met.
 
-    Without `count`, all entries must sign. Each key in `publicKeys` is an entry. `context` is that of the rule.
+    Without `count`, all entries must sign. Every key in `publicKeys` is an entry. `context` has the rule's variables.
     """
     count, entries = attestors["count"].count(), attestors["entries"].required()
     members: list[list[Quorum]] = []
     for entry in entries:
-        # With `count`, an entry is an alternative, and can be left out. Without it, an untranslatable entry blocks the
-        # draft.
-        with run.attempt(entry, *([] if count else [draft])):
+        # With `count`, an untranslatable entry is only an alternative, and is left out. Without it, the entry must sign.
+        drafts_to_block = [] if count else [draft]
+        with run.attempt(entry, *drafts_to_block):
             if entry["attestor"]:
                 members.append(quorums(run, draft, check, entry["attestor"], context))
                 continue
             annotations = constants(check["annotations"]) | constants(entry["annotations"])
             for name, authority in _authorities(run, draft, entry, context, is_notary=check["type"].text() == "Notary"):
-                members.append([Quorum([draft.trust(name, authority)], 1, annotations)])
-    return at_least(run, entries, members, count)
+                members.append([Quorum([draft.trust(name, authority)], count=1, annotations=annotations)])
+    return combine_members(run, entries, members, count)
 
 
-def at_least(run: Translation, node: Node, members: list[list[Quorum]], count: int) -> list[Quorum]:
+def combine_members(run: Translation, node: Node, members: list[list[Quorum]], count: int) -> list[Quorum]:
     """Return quorums that are all met only if `count` of the members are met. The count 0 means all members.
 
-    A member is one entry of the set, as the quorums that it needs. Members that do not fit into one flat quorum are left
+    A member is an entry of the set, as the quorums that it needs. Members that do not fit into a flat quorum are left
     out, which makes the policy stricter.
     """
     # All members must be met, so their quorums are simply listed together.
     if count in {0, len(members)}:
         return [quorum for member in members for quorum in member]
     # Otherwise the members are merged into one quorum. Only a member that a single signature satisfies can be merged.
-    mergeable = []
-    for member in members:
-        if len(member) != 1:
-            continue
-        (quorum,) = member
-        # "1 of a, b" fits only if `count` is 1. Otherwise a and b would count as two members.
-        if quorum.count == 1 and (count == 1 or len(quorum.names) == 1):
-            mergeable.append(quorum)
-    # The merged quorum has one set of annotations, so only members with the same annotations as the first are kept.
-    merged = [quorum for quorum in mergeable if quorum.annotations == mergeable[0].annotations]
+    mergeable = [member[0] for member in members if _is_mergeable(member, count)]
+    # The merged quorum has one set of annotations, so members with other annotations than the first are left out.
+    annotations = mergeable[0].annotations if mergeable else {}
+    merged = [quorum for quorum in mergeable if quorum.annotations == annotations]
     if len(merged) < len(members):
         problem = "alternatives with nested counts or with other annotations than the first are left out"
         run.stricter(node, problem, "give their images a policy of their own")
     names = [name for quorum in merged for name in quorum.names]
-    return [Quorum(names, count, merged[0].annotations if merged else {})]
+    return [Quorum(names, count, annotations)]
+
+
+def _is_mergeable(member: list[Quorum], outer_count: int) -> bool:
+    """Whether the names of a member can join a flat quorum with `outer_count`."""
+    if len(member) != 1 or member[0].count != 1:
+        return False
+    # Merging the member "1 of a, b" into "2 of ..." would let a and b satisfy it alone, although they are the same member.
+    return outer_count == 1 or len(member[0].names) == 1
 
 
 def constants(node: Node) -> dict[str, str]:
@@ -104,7 +106,7 @@ def claims(node: Node) -> Json:
 
 
 def _authorities(run: Translation, draft: Draft, entry: Node, context: Node, *, is_notary: bool) -> list[tuple[str, Json]]:
-    """Translate an entry with `keys`, `keyless` or `certificates`. Return a name and an authority for each of its signers.
+    """Translate an entry with `keys`, `keyless` or `certificates`. Return a name and an authority per signer.
 
     The entry's signature repository is added to the draft.
     """
@@ -112,10 +114,10 @@ def _authorities(run: Translation, draft: Draft, entry: Node, context: Node, *, 
     node = (entry["keys"] or entry["keyless"] or entry["certificates"]).required()
     for parent in (entry, node):
         if parent["signatureAlgorithm"].text("sha256") != "sha256":
-            run.leave_out(parent, ["signatureAlgorithm"], signers.ANY_HASH)
+            run.leave_out(parent, ["signatureAlgorithm"], signers.HASH_ADVICE)
     if is_notary:
         pem = f"{node['cert'].text()}\n{node['certChain'].text()}".encode()
-        return [("notary", signers.certified(run, node, {"ca": signers.certificates(run, node, pem)}))]
+        return [("notary", signers.x509_authority(run, node, {"ca": signers.certificates(run, node, pem)}))]
     rekor, ct_log = node["rekor"], node["ctlog"]
     instance = sigstore.Instance(
         rekor["url"],
@@ -126,19 +128,23 @@ def _authorities(run: Translation, draft: Draft, entry: Node, context: Node, *, 
         ct_log=ct_log["pubkey"].text(),
         tsa=ct_log["tsaCertChain"].text(),
     )
-    # If an entry has several kinds, `keys` wins over `keyless`, and that over `certificates`.
-    if not entry["keys"] and entry["keyless"]:
-        return [("keyless", instance.keyless(run, draft, node, [identity(run, node)]))]
+    if entry["keys"]:
+        log_root = instance.log_root(run, draft, node)
+        return [("key", signers.key_authority(run, node, [key], log_root)) for key in _keys(run, draft, node, context)]
+    if entry["keyless"]:
+        return [("keyless", instance.keyless_authority(run, draft, node, [identity(run, node)]))]
     log_root = instance.log_root(run, draft, node)
-    if not entry["keys"]:
-        return [("certificates", kyverno_keys.cosign_certificates(run, node["cert"], node["certChain"], log_root))]
-    if not node["publicKeys"] and (secret := node["secret"]):
-        keys = [signers.secret_key(run, secret, secret["namespace"].text(), secret["name"].text())]
-    else:
-        source = node["publicKeys"] or node["kms"]
-        keys = (
-            kyverno_keys.from_context(run, source, context)
-            or kyverno_keys.kms_key(run, draft, source, source.text())
-            or signers.public_keys(run, source, source.text())
-        )
-    return [("key", signers.keyed(run, node, [key], log_root)) for key in keys]
+    return [("certificates", kyverno_keys.cosign_certificates(run, node["cert"], node["certChain"], log_root))]
+
+
+def _keys(run: Translation, draft: Draft, node: Node, context: Node) -> list[Json]:
+    """Translate an entry's `keys`. `publicKeys` wins over `secret`, and `secret` over `kms`."""
+    if not node["publicKeys"] and node["secret"]:
+        secret = node["secret"]
+        return [signers.secret_key(run, secret, secret["namespace"].text(), secret["name"].text())]
+    source = node["publicKeys"] or node["kms"]
+    if config_map_keys := kyverno_keys.from_context(run, source, context):
+        return config_map_keys
+    if kms_keys := kyverno_keys.kms_key(run, draft, source, source.text()):
+        return kms_keys
+    return signers.public_keys(run, source, source.text())

@@ -20,7 +20,7 @@ from controller.tools.importers.kyverno_syntax import CelError, operands, parse
 from controller.tools.importers.source import Node, object_name
 from controller.tools.importers.translation import (
     EVERY_IMAGE,
-    LOGINS,
+    REGISTRY_ACCESS_ADVICE,
     Draft,
     ImageSet,
     NoteLevel,
@@ -34,34 +34,35 @@ _ADVICE: Final = "write it as an item of require (docs/reference/policy.md), or 
 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:
-    """Translate each policy."""
+    """Translate the policies."""
     for document in documents:
-        with run.completely([document]):
-            spec, base = document["spec"], _draft(document)
+        with run.blocking_unread_fields([document]):
+            spec, base = document["spec"], _base_draft(document)
             # Mark these as read: the first two change no verdict, and the others matter only where an expression uses them.
             for name in ("autogen", "auditAnnotations", "variables", "attestations"):
-                spec[name].handled()
+                spec[name].mark_read()
             definitions = {variable["name"].text(): variable["expression"].text() for variable in spec["variables"]}
-            run.leave_out(spec, ["credentials"], LOGINS)
-            kyverno.failure_policy(run, spec, is_enforced=base.mode == "Enforce")
-            resources = _resources(run, base, spec)
-            requirements = Requirements(run, base, spec, definitions, is_about_pods=resources == {"pods"})
+            run.leave_out(spec, ["credentials"], REGISTRY_ACCESS_ADVICE)
+            kyverno.report_webhook_options(run, spec, is_enforced=base.mode == "Enforce")
+            resources = _apply_constraints(run, base, spec)
+            requirements = Requirements(run, base, spec, definitions, only_pods=resources == {"pods"})
             base.images = _images(run, spec, requirements)
             for condition in spec["matchConditions"]:
-                _match_condition(run, base, condition, requirements, definitions)
+                _add_match_condition(run, base, condition, requirements, definitions)
             for validation in spec["validations"].required():
                 with run.attempt(validation, base):
-                    _validation(run, validation, requirements, definitions)
+                    _add_validation(run, validation, requirements, definitions)
             requirements.finish()
-            _add(run, spec, requirements)
+            _report_coverage(run, spec, requirements)
+            _add_drafts(run, spec, requirements)
 
 
-def _draft(document: Node) -> Draft:
+def _base_draft(document: Node) -> Draft:
     """Return a draft with the name, mode and namespace of the original, still without images and requirements."""
     spec, kind = document["spec"], document["kind"].text()
-    draft = Draft(document, object_name(document), [], origin=(kind,))
+    draft = Draft(document, object_name(document), images=[], origin=(kind,))
     actions = {action.choice("Deny", "Warn", "Audit") for action in spec["validationActions"]} or {"Deny"}
-    spec["evaluation"]["background"].handled()
+    spec["evaluation"]["background"].mark_read()
     if not spec["evaluation"]["admission"]["enabled"].flag(default=True) or actions == {"Audit"}:
         draft.mode = "Audit"
     elif "Deny" not in actions:
@@ -71,7 +72,7 @@ def _draft(document: Node) -> Draft:
     return draft
 
 
-def _resources(run: Translation, draft: Draft, spec: Node) -> set[str]:
+def _apply_constraints(run: Translation, draft: Draft, spec: Node) -> set[str]:
     """Translate `matchConstraints` into the draft's selectors, and return the resources that it names, such as `pods`."""
     constraints = spec["matchConstraints"]
     rules = constraints["resourceRules"]
@@ -79,18 +80,20 @@ def _resources(run: Translation, draft: Draft, spec: Node) -> set[str]:
     operations = {name for rule in rules for name in rule["operations"].texts()}
     for rule in rules:
         for name in ("apiGroups", "apiVersions", "scope"):
-            rule[name].handled()
-        run.leave_out(rule, ["resourceNames"], kyverno_match.WIDER, NoteLevel.STRICTER)
+            rule[name].mark_read()
+        run.leave_out(rule, ["resourceNames"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
 
     are_workloads = resources <= {"*", *(f"{kind.lower()}s" for kind in kyverno_match.WORKLOADS)}
-    # `spec.images` extracts images from custom places of an object. Like other kinds of resources, this is only reported.
-    if spec["images"].handled().value or not are_workloads:
-        run.block([], spec["images"] or rules, "Sigward does not see these images by default", kyverno_match.IMAGE_PATHS)
+    custom_image_fields = spec["images"].mark_read()
+    if custom_image_fields.value or not are_workloads:
+        run.untranslated(
+            spec["images"] or rules, "Sigward does not see these images by default", kyverno_match.IMAGE_PATHS_ADVICE
+        )
     if spec["evaluation"]["mode"].text("Kubernetes") != "Kubernetes":
-        run.block([], spec["evaluation"]["mode"], "Sigward checks only workloads of Kubernetes", "use `sigward verify`")
+        run.untranslated(spec["evaluation"]["mode"], "Sigward checks only workloads of Kubernetes", "use `sigward verify`")
     if resources.isdisjoint({"*", "pods"}):
         run.stricter(rules, "the policy applies to Pods and to every kind of workload", "narrow it with namespaceSelector")
-    elif "*" not in operations and not operations >= {"CREATE", "UPDATE"}:
+    elif "*" not in operations and not operations.issuperset({"CREATE", "UPDATE"}):
         run.stricter(rules, "the policy applies to new images in both CREATE and UPDATE", "check updates of running Pods")
 
     draft.selectors["namespaceSelector"] = selectors.terms(constraints["namespaceSelector"])
@@ -98,58 +101,60 @@ def _resources(run: Translation, draft: Draft, spec: Node) -> set[str]:
     if resources == {"pods"}:
         draft.selectors["objectSelector"] = selectors.terms(constraints["objectSelector"])
     elif constraints["objectSelector"].value:
-        run.leave_out(constraints, ["objectSelector"], kyverno_match.WIDER, NoteLevel.STRICTER)
+        run.leave_out(constraints, ["objectSelector"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
     constraints["matchPolicy"].choice("Equivalent", "Exact")
-    run.leave_out(constraints, ["excludeResourceRules"], kyverno_match.WIDER, NoteLevel.STRICTER)
+    run.leave_out(constraints, ["excludeResourceRules"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
     return resources
 
 
 def _images(run: Translation, spec: Node, requirements: Requirements) -> list[ImageSet]:
-    """Translate `matchImageReferences`, whose items are globs or CEL. Without any item, the policy matches every image."""
+    """Translate `matchImageReferences`, a list of globs or CEL. Without any item, the policy matches every image."""
     references = list(spec["matchImageReferences"] or spec["imageRules"])
     globs = []
     for reference in references:
         if reference["glob"]:
-            globs += _alternatives(reference["glob"])
-    images = scopes.at_least(kyverno.image_scopes(run, globs, _NAMING))
+            globs += _expand_braces(reference["glob"])
+    images = scopes.possible_images(kyverno.image_scopes(run, globs, _NAMING))
     for reference in references:
         if reference["glob"]:
             continue
         try:
-            term = kyverno_values.matched_image(parse(reference["expression"].text(), {}))
+            term = kyverno_values.matched_image(parse(reference["expression"].text(), definitions={}))
             images.append(ImageSet(EVERY_IMAGE.patterns, requirements.condition(reference, term)))
         except CelError as error:
-            run.stricter(reference.handled(), f"{error}, so the policy matches every image", "write match.images")
+            run.stricter(reference.mark_read(), f"{error}, so the policy matches every image", "write match.images")
             images.append(EVERY_IMAGE)
-    return [EVERY_IMAGE] if EVERY_IMAGE in images or not images else images
+    if not images or EVERY_IMAGE in images:
+        return [EVERY_IMAGE]
+    return images
 
 
-def _alternatives(glob: Node) -> list[Node]:
-    """Write out a pattern with one list of alternatives, such as `shop/{web,cart}`."""
+def _expand_braces(glob: Node) -> list[Node]:
+    """Write out a pattern with a single list of alternatives, such as `shop/{web,cart}`."""
     # Three groups: the text before, inside and after the braces. None may have further braces, escapes or classes.
-    found = re.fullmatch(r"([^{}\\\[]*)\{([^{}\\\[]+)\}([^{}\\\[]*)", glob.text())
-    if not found:
+    match = re.fullmatch(r"([^{}\\\[]*)\{([^{}\\\[]+)\}([^{}\\\[]*)", glob.text())
+    if not match:
         return [glob]
-    before, choices, after = found.groups()
+    before, choices, after = match.groups()
     return [replace(glob, value=before + choice + after) for choice in choices.split(",")]
 
 
-def _match_condition(
+def _add_match_condition(
     run: Translation, draft: Draft, node: Node, requirements: Requirements, definitions: Mapping[str, str]
 ) -> None:
-    """Translate an item of `matchConditions`. One without a translation is left out, which widens the policy."""
-    node["name"].text()  # marks the field as read; Sigward numbers its conditions
+    """Translate an item of `matchConditions`. An untranslatable item is left out, which widens the policy."""
+    node["name"].text()  # only marks the field as read: the translated conditions are called `condition-1` and so on
     expression = node["expression"].required()
     try:
         draft.conditions.append(requirements.condition(expression, parse(expression.text(), definitions)))
     except CelError as error:
-        run.stricter(node, f"is left out: {error}", kyverno_match.WIDER)
+        run.stricter(node, f"is left out: {error}", kyverno_match.WIDER_MATCH_ADVICE)
 
 
-def _validation(run: Translation, validation: Node, requirements: Requirements, definitions: Mapping[str, str]) -> None:
+def _add_validation(run: Translation, validation: Node, requirements: Requirements, definitions: Mapping[str, str]) -> None:
     """Split an item of `validations` into checks of one image, and add them to `requirements`."""
     for name in ("message", "messageExpression", "reason"):
-        validation[name].handled()
+        validation[name].mark_read()
     node = validation["expression"].required()
     try:
         for term in operands(parse(node.text(), definitions), "_&&_"):
@@ -166,11 +171,11 @@ def _validation(run: Translation, validation: Node, requirements: Requirements, 
         raise UntranslatableError(node, str(error), _ADVICE) from None
 
 
-def _add(run: Translation, spec: Node, requirements: Requirements) -> None:
-    """Add the policies, and report the images that only one of the tools checks."""
+def _report_coverage(run: Translation, spec: Node, requirements: Requirements) -> None:
+    """Report unused attestors, and the kinds of containers that only Sigward checks."""
     for attestor in spec["attestors"]:
         if attestor["name"].text() not in requirements.used_attestors:
-            run.note(attestor.handled(), "no translated check uses this attestor", "remove it")
+            run.note(attestor.mark_read(), "no translated check uses this attestor", "remove it")
     # The original may check only `images.containers`, but Sigward applies a policy to every kind of container.
     unchecked_categories = []
     for name in _CATEGORIES:
@@ -181,8 +186,12 @@ def _add(run: Translation, spec: Node, requirements: Requirements) -> None:
         problem = f"each check also applies to {' and '.join(unchecked_categories)}"
         run.stricter(spec["validations"], problem, "check the images of these containers")
 
+
+def _add_drafts(run: Translation, spec: Node, requirements: Requirements) -> None:
+    """Apply `validationConfigurations`, and add the drafts to the import."""
     options = spec["validationConfigurations"]
-    base, *guarded = requirements.drafts.values()  # for all matching images, and for those that meet a further condition
+    # The first draft is for all matching images. Each further draft is for the images that meet an extra condition.
+    base, *guarded = requirements.drafts.values()
     checks_something = any(draft.requirements or draft.blockers for draft in (base, *guarded))
     # `required` makes Kyverno refuse a matching image that nothing has verified. That matters only if the checks leave some
     # images unverified.
@@ -192,4 +201,4 @@ def _add(run: Translation, spec: Node, requirements: Requirements) -> None:
             run.laxer(spec["validations"], problem, "add a policy for the other images")
         else:
             kyverno.block_unverified(run, base, spec["validations"])
-    kyverno.add(run, base, options, guarded)
+    kyverno.add_drafts(run, base, options, guarded)

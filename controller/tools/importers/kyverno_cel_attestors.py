@@ -1,8 +1,8 @@
 """Translates an attestor (a trusted signer) of Kyverno's ImageValidatingPolicy into an authority of Sigward.
 
 An attestor has either `notary` with certificates, or `cosign` with `keyless`, `key` or `certificate`. Keys and certificates
-are written out, or are a CEL `expression`, which replaces the value beside it
-(pkg/image/verification/variables/attestors.go). Sigward can translate an expression that is a constant, or that reads one
+are written out, or are a CEL `expression`, which takes precedence over a written value
+(pkg/image/verification/variables/attestors.go). Sigward can translate an expression that is a constant, or that reads an
 entry of a ConfigMap or Secret.
 
 The meaning is from https://github.com/kyverno/kyverno/blob/main/pkg/image/verifiers/ivpol/cosign/opts.go.
@@ -15,26 +15,29 @@ from controller.base.structs import replace
 from controller.tools.importers import kyverno_attestors, kyverno_keys, kyverno_syntax, kyverno_values, signers, sigstore
 from controller.tools.importers.kyverno_syntax import CelError, Term
 from controller.tools.importers.source import Node
-from controller.tools.importers.translation import LOGINS, Draft, Json, Translation, UntranslatableError
+from controller.tools.importers.translation import REGISTRY_ACCESS_ADVICE, Draft, Json, Translation, UntranslatableError
 
 _PUBLIC_MIRROR: Final = "https://tuf-repo-cdn.sigstore.dev"
-_WRITE_OUT: Final = "write out the value, or write a TrustPolicy for each namespace"
+_WRITE_OUT_ADVICE: Final = "write out the value, or write a TrustPolicy for each namespace"
 
 
 def authority(run: Translation, draft: Draft, attestor: Node, definitions: Mapping[str, str]) -> Json:
     """Translate an attestor. `definitions` are the expressions of the policy's variables."""
-    values = _Values(run, draft, definitions)
-    if not attestor["cosign"]:
-        notary = attestor["notary"].required()
-        pems = {"ca": values.constant(notary["certs"]), "tsa": values.constant(notary["tsaCerts"])}
-        stores = {name: signers.certificates(run, pem, pem.text().encode()) for name, pem in pems.items() if pem}
-        return signers.certified(run, notary, stores)
+    values = _ValueReader(run, draft, definitions)
+    if attestor["cosign"]:
+        return _cosign_authority(run, draft, attestor["cosign"], values)
+    notary = attestor["notary"].required()
+    pems = {"ca": values.constant(notary["certs"]), "tsa": values.constant(notary["tsaCerts"])}
+    stores = {name: signers.certificates(run, pem, pem.text().encode()) for name, pem in pems.items() if pem}
+    return signers.x509_authority(run, notary, stores)
 
-    node = attestor["cosign"]
+
+def _cosign_authority(run: Translation, draft: Draft, node: Node, values: "_ValueReader") -> Json:
+    """Translate the field `cosign` of an attestor."""
     if node["source"]["tagPrefix"]:
         raise UntranslatableError(node["source"]["tagPrefix"], "this attestor is left out", "sign without a prefix")
     draft.repositories.append(node["source"]["repository"].text())
-    run.leave_out(node["source"], ["pullSecrets", "PullSecrets"], LOGINS)
+    run.leave_out(node["source"], ["pullSecrets", "PullSecrets"], REGISTRY_ACCESS_ADVICE)
     log_options, keyless = node["ctlog"], node["keyless"]
     instance = sigstore.Instance(
         log_options["url"],
@@ -46,27 +49,27 @@ def authority(run: Translation, draft: Draft, attestor: Node, definitions: Mappi
         tsa=log_options["tsaCertChain"].text(),
     )
     # The attestor can name a private Sigstore instance in two ways: by a whole trusted root, or by the separate keys above.
-    own_root = _own_root(run, node, values)
-    if own_root and (instance.rekor or instance.fulcio or instance.ct_log or instance.tsa):
-        raise UntranslatableError(node, "this attestor has a trusted root and separate keys", sigstore.OWN_ROOT)
+    private_root = _add_private_root(run, node, values)
+    if private_root and (instance.rekor or instance.fulcio or instance.ct_log or instance.tsa):
+        raise UntranslatableError(node, "this attestor has a trusted root and separate keys", sigstore.TRUST_ROOT_ADVICE)
     if keyless:
-        return _keyless(run, draft, keyless, instance, own_root)
+        return _keyless(run, draft, keyless, instance, private_root)
     # The trusted root whose log must contain a signature by a key; empty if no log entry is needed.
-    log_root = own_root if own_root and instance.log else instance.log_root(run, draft, node)
+    log_root = private_root if private_root and instance.log else instance.log_root(run, draft, node)
     if not node["key"]:
         certificate = node["certificate"].required()
         return kyverno_keys.cosign_certificates(
             run, values.constant(certificate["cert"]), values.constant(certificate["certChain"]), log_root
         )
-    return signers.keyed(run, node["key"], _keys(run, draft, node["key"], values), log_root)
+    return signers.key_authority(run, node["key"], _keys(run, draft, node["key"], values), log_root)
 
 
 def is_github(attestor: Node) -> bool:
-    """Whether an attestor is a workflow of GitHub Actions, whose images often have provenance and no signature."""
+    """Whether an attestor is a workflow of GitHub Actions, which often attaches provenance and no signature."""
     return "githubusercontent" in str(attestor["cosign"]["keyless"].value)
 
 
-class _Values:
+class _ValueReader:
     """Reads fields that are text, `{value: …}` or `{expression: …}`."""
 
     def __init__(self, run: Translation, draft: Draft, definitions: Mapping[str, str]) -> None:
@@ -85,7 +88,7 @@ class _Values:
         try:
             term = kyverno_syntax.parse(expression.text(), self._definitions)
         except CelError as error:
-            raise UntranslatableError(expression, str(error), _WRITE_OUT) from None
+            raise UntranslatableError(expression, str(error), _WRITE_OUT_ADVICE) from None
         match term:
             case Term("literal", str(text)):
                 return replace(expression, value=text)
@@ -105,21 +108,18 @@ class _Values:
 
     def _reference(self, node: Node, term: Term, kind: str) -> Json:
         """Translate `resource.Get('v1', RESOURCE, NAMESPACE, NAME).data.KEY` into a reference to a `kind` of object."""
+        error = UntranslatableError(node, "this is no constant entry of one ConfigMap or Secret", _WRITE_OUT_ADVICE)
         match term:
-            case Term(
-                "field",
-                key,
-                (Term("field", "data", (Term("call", "Get" | "get", (Term("name", "resource"), *arguments)),)),),
-            ):
-                texts = [self._text(argument) for argument in arguments]
+            case Term("field", key, (Term("field", "data", (lookup,)),)):
+                arguments = _lookup_arguments(lookup)
             case _:
-                # Any other expression: the empty list leads to the error below.
-                key, texts = "", []
+                raise error
+        texts = [self._text(argument) for argument in arguments]
         match texts:
             case ["v1", resource, namespace, name] if resource == f"{kind.lower()}s" and all(texts):
-                return kyverno_keys.reference(self._run, node, kind, (namespace, name, key))
+                return kyverno_keys.reference(self._run, node, kind, namespace=namespace, name=name, key=key)
             case _:
-                raise UntranslatableError(node, "this is no constant entry of one ConfigMap or Secret", _WRITE_OUT)
+                raise error
 
     def _text(self, term: Term) -> str:
         """Return the value of a text constant, or of the workload's namespace in a namespaced policy; otherwise empty."""
@@ -128,10 +128,19 @@ class _Values:
         return term.value if term.kind == "literal" and isinstance(term.value, str) else ""
 
 
-def _keys(run: Translation, draft: Draft, key: Node, values: _Values) -> list[Json]:
+def _lookup_arguments(term: Term) -> list[Term]:
+    """Return the arguments of `resource.Get(...)`; an empty list if the term is no such call."""
+    match term:
+        case Term("call", "Get" | "get", (Term("name", "resource"), *arguments)):
+            return arguments
+        case _:
+            return []
+
+
+def _keys(run: Translation, draft: Draft, key: Node, values: _ValueReader) -> list[Json]:
     """Translate `key`: a reference to a ConfigMap or Secret, PEM text, or the name of a key in a KMS."""
     if key["hashAlgorithm"].text("sha256") != "sha256":
-        run.leave_out(key, ["hashAlgorithm"], signers.ANY_HASH)
+        run.leave_out(key, ["hashAlgorithm"], signers.HASH_ADVICE)
     kms, source = key["kms"], values.read(key, "data")
     if not isinstance(source, Node):
         return [source]
@@ -141,34 +150,38 @@ def _keys(run: Translation, draft: Draft, key: Node, values: _Values) -> list[Js
     return kyverno_keys.kms_key(run, draft, kms, kms.text()) or signers.first_key(run, kms, kms.text())
 
 
-def _keyless(run: Translation, draft: Draft, node: Node, instance: sigstore.Instance, own_root: str) -> Json:
-    """Return a keyless authority. `own_root` names the attestor's TrustRoot; if it is empty, `instance` has the keys."""
+def _keyless(run: Translation, draft: Draft, node: Node, instance: sigstore.Instance, private_root: str) -> Json:
+    """Return a keyless authority. `private_root` names the attestor's TrustRoot; if it is empty, `instance` has the keys."""
     claims = kyverno_attestors.claims(node)
     identities = [signers.identity(run, identity) | claims for identity in node["identities"]]
-    for subject in (identity["subject"] for identity in node["identities"] if "*" in identity["subject"].text()):
-        run.note(subject, "both tools compare this subject exactly, so its * is no wildcard", "write subjectRegExp")
-    if not own_root:
-        return instance.keyless(run, draft, node, identities)
+    for identity in node["identities"]:
+        subject = identity["subject"]
+        if "*" in subject.text():
+            run.note(subject, "both tools compare this subject exactly, so its * is no wildcard", "write subjectRegExp")
+    if not private_root:
+        return instance.keyless_authority(run, draft, node, identities)
     if not instance.log:
         problem = "a timestamp or a log entry of the trusted root proves the signing time, even of an expired certificate"
         run.laxer(node, problem, "check that you trust the timestamp authorities and logs of this root")
     if not instance.sct:
         run.stricter(node, "certificates need an SCT if the trusted root has a CT log", "check that its Fulcio adds one")
-    return signers.keyless(run, node, identities, own_root, log=instance.log)
+    return signers.keyless_authority(run, node, identities, private_root, log=instance.log)
 
 
-def _own_root(run: Translation, node: Node, values: _Values) -> str:
+def _add_private_root(run: Translation, node: Node, values: _ValueReader) -> str:
     """Add a TrustRoot for `trustedRoot` or `tuf`, and return its name; empty for the public instance."""
     tuf, trusted_root = node["tuf"], values.read(node["trustedRoot"])
     if trusted_root:
-        tuf.handled()  # `trustedRoot` replaces the root from the repository
-        return sigstore.add_root(
-            run, node, {"inline": trusted_root.text()} if isinstance(trusted_root, Node) else trusted_root
-        )
+        tuf.mark_read()  # `trustedRoot` replaces the root from the repository
+        if isinstance(trusted_root, Node):
+            return sigstore.add_root(run, node, {"inline": trusted_root.text()})
+        return sigstore.add_root(run, node, trusted_root)  # a reference to a ConfigMap or Secret
     mirror, path, data = tuf["mirror"].text(_PUBLIC_MIRROR), tuf["root"]["path"], tuf["root"]["data"]
     if not path and not data:
         if mirror.rstrip("/") != _PUBLIC_MIRROR:
-            raise UntranslatableError(tuf, "the first root.json of this repository is not in the file", sigstore.OWN_ROOT)
+            raise UntranslatableError(
+                tuf, "the first root.json of this repository is not in the file", sigstore.TRUST_ROOT_ADVICE
+            )
         return ""
     first_root = run.read_file(path) if path else data.decoded()
     return sigstore.add_root(run, tuf, {"tuf": {"url": mirror, "root": signers.as_text(first_root)}})

@@ -1,16 +1,15 @@
 """Splits a validation of Kyverno's ImageValidatingPolicy, which is CEL about lists of images, into checks of one image.
 
-Sigward evaluates each image alone. So `images.containers.filter(x, A).map(x, B).all(k, k > 0 && C)` becomes two checks, `B
-> 0` and `C`, both with the *guard* `A`. A guard selects the images that a check applies to, and later becomes a match
+Sigward evaluates an image alone. So `images.containers.filter(x, A).map(x, B).all(k, k > 0 && C)` becomes two checks,
+`B > 0` and `C`, both with the *guard* `A`. A guard selects the images that a check applies to, and later becomes a match
 condition. So it must not need *evidence*: signatures, attestations or the image's configuration.
 
 Expressions are trees of `kyverno_syntax.Term(kind, value, parts)`. Operators have CEL's internal names, such as `_&&_`,
-`!_` and `_?_:_`. The comment above a `case` shows the CEL that it matches. Each step keeps the meaning, or raises
+`!_` and `_?_:_`. The comment above a `case` shows the CEL that it matches. Every step keeps the meaning, or raises
 `CelError`.
 """
 
 from collections.abc import Iterator
-from functools import reduce
 from typing import Final
 
 from msgspec import Struct
@@ -34,14 +33,14 @@ _MIRRORED: Final = {"_<_": "_>_", "_<=_": "_>=_", "_>_": "_<_", "_>=_": "_<=_", 
 
 
 class ImageCheck(Struct, frozen=True):
-    """Each image of the list `category`, such as `containers`, for which all `guards` hold must meet the `condition`."""
+    """Every image of the list `category`, such as `containers`, for which all `guards` hold must meet the `condition`."""
 
     category: str
     guards: tuple[Term, ...]
     condition: Term
 
 
-class _Items(Struct, frozen=True):
+class _ImageList(Struct, frozen=True):
     """Describes a CEL list that is derived from `images.CATEGORY` by `filter` and `map`.
 
     `images.containers.filter(x, A).map(x, B)` has the category `containers`, the guard `A` and the item `B`. Without a
@@ -61,21 +60,28 @@ def image_checks(validation: Term, guards: tuple[Term, ...] = ()) -> Iterator[Im
                 pass
             # `over.all(variable, body)`
             case Term("macro", "all", (over, variable, body)):
-                for items in _items(over):
+                for items in _read_list(over):
                     yield from _split(items.category, (*guards, *items.guards), substitute(body, variable, items.item))
             # `size(over) == 0`
             case Term("call", "_==_", (Term("call", "size", (over,)), Term("literal", 0))):
-                for items in _items(over):
-                    yield from _none_of(items, guards)
+                for items in _read_list(over):
+                    yield from _checks_for_empty_list(items, guards)
             # `size(LIST.filter(x, A)) == size(LIST)`, which means `LIST.all(x, A)`
-            case Term("call", "_==_", (Term("call", "size", (Term("macro", "filter", parts),)), total)) if total == call(
-                "size", parts[0]
-            ):
-                yield from image_checks(Term("macro", "all", parts), guards)
+            case Term("call", "_==_", (Term("call", "size", (filtered,)), total)) if _is_unfiltered_size(total, filtered):
+                yield from image_checks(Term("macro", "all", filtered.parts), guards)
             case Term("call", "_||_"):
                 yield from _alternatives(operands(term, "_||_"), guards)
             case _:
                 raise CelError("this expression does not check every image of a list")
+
+
+def _is_unfiltered_size(total: Term, filtered: Term) -> bool:
+    """Whether `filtered` is `LIST.filter(...)`, and `total` is `size(LIST)` for the same list."""
+    match filtered:
+        case Term("macro", "filter", (over, _, _)):
+            return total == call("size", over)
+        case _:
+            return False
 
 
 def demands_an_image(term: Term) -> bool:
@@ -90,9 +96,9 @@ def demands_an_image(term: Term) -> bool:
 
 
 def reads_only_labels(term: Term) -> bool:
-    """Whether a term is a rule about the workload's own labels and nothing else, and so checks no image.
+    """Whether a term is a rule about the workload's labels and nothing else, and so checks no image.
 
-    A rule about the namespace does not count: it can limit where the matching images may run. Nor does a rule about
+    False for a rule about the namespace, which can limit where the matching images may run. Also false for a rule about
     annotations, in which Kyverno records the results of verifications.
     """
     remainder = term
@@ -124,8 +130,8 @@ def _simplified(term: Term) -> Term:  # noqa: PLR0911 - one case for each law of
             return _opposite(_simplified(inner))
         case Term("call", "_&&_" | "_||_" as operator, parts):
             return call(operator, *map(_simplified, parts))
-        # A test that reads a payload or metadata stays as it is. It is an error if a member is absent, and `?:` passes this
-        # error on, whereas `&&` and `||` drop it if their other operand decides.
+        # A test such as `payload.a == 1` is an error if `a` is absent. `error ? x : true` is an error too, and refuses the
+        # image, but `!error || x` is true if `x` is. So this `?:` is not rewritten.
         case Term("call", "_?_:_", (test, _, _)) if calls(test, *PAYLOADS, *METADATA):
             return term
         # `test ? then : false`
@@ -170,43 +176,45 @@ def _is_count(term: Term) -> bool:
     return term.kind == "call" and term.value in {SIGNATURES, ATTESTATIONS, "size"}
 
 
-def _items(term: Term) -> list[_Items]:  # noqa: PLR0911 - one case for each form of a list
-    """Read an expression for a list that is made from lists of images. A sum of lists gives several `_Items`."""
+def _read_list(term: Term) -> list[_ImageList]:  # noqa: PLR0911 - one case for each form of a list
+    """Read an expression for a list that is made from lists of images. A sum of lists gives several `_ImageList`."""
     match term:
         # `images.containers`
         case Term("field", category, (Term("name", "images"),)):
-            return [_Items(category)]
+            return [_ImageList(category)]
         # `images.?containers.orValue([])`
         case Term("call", "orValue", (Term("optional", category, (Term("name", "images"),)), Term("list", _, ()))):
-            return [_Items(category)]
+            return [_ImageList(category)]
         # `has(images.containers) ? then : []`, where `then` is made from the same list
-        case Term("call", "_?_:_", (test, then, Term("list", _, ()))) if _absent_list(_negated(test)):
-            items = _items(then)
-            if {source.category for source in items} == {_absent_list(_negated(test))}:
+        case Term("call", "_?_:_", (test, then, Term("list", _, ()))) if _empty_category(_negated(test)):
+            tested_category = _empty_category(_negated(test))
+            items = _read_list(then)
+            if {source.category for source in items} == {tested_category}:
                 return items
         case Term("call", "_+_", parts):
-            return [items for part in parts for items in _items(part)]
+            return [items for part in parts for items in _read_list(part)]
         # `[A, B].flatten()`
         case Term("call", "flatten", (Term("list", _, parts),)):
-            return [items for part in parts for items in _items(part)]
+            return [items for part in parts for items in _read_list(part)]
         case Term("call", "distinct" | "dyn", (inner,)):
-            return _items(inner)
+            return _read_list(inner)
         case Term("macro", "map", (over, variable, body)):
             return [
-                _Items(source.category, source.guards, substitute(body, variable, source.item)) for source in _items(over)
+                _ImageList(source.category, source.guards, substitute(body, variable, source.item))
+                for source in _read_list(over)
             ]
         case Term("macro", "filter", (over, variable, body)):
             return [
-                _Items(source.category, (*source.guards, substitute(body, variable, source.item)), source.item)
-                for source in _items(over)
+                _ImageList(source.category, (*source.guards, substitute(body, variable, source.item)), source.item)
+                for source in _read_list(over)
             ]
         case _:
             pass
     raise CelError("this list is not made from `images` with +, filter and map")
 
 
-def _absent_list(term: Term) -> str:
-    """Return `containers` for a term that says that `images.containers` is absent or empty; empty for any other term."""
+def _empty_category(term: Term) -> str:
+    """Return `containers` for a term that says that `images.containers` is absent or empty; empty otherwise."""
     match term:
         # `!has(images.containers)`
         case Term("call", "!_", (Term("has", category, (Term("name", "images"),)),)):
@@ -216,19 +224,20 @@ def _absent_list(term: Term) -> str:
             return str(category)
         # `size(images.containers) == 0`
         case Term("call", "_==_", (Term("call", "size", (over,)), Term("literal", 0))) if _IMAGES in walk(over):
-            items, *others = _items(over)
-            return "" if others or items.guards else items.category
+            items, *others = _read_list(over)
+            is_single_whole_list = not others and not items.guards
+            return items.category if is_single_whole_list else ""
         case _:
             return ""
 
 
-def _none_of(items: _Items, guards: tuple[Term, ...]) -> Iterator[ImageCheck]:
+def _checks_for_empty_list(items: _ImageList, guards: tuple[Term, ...]) -> Iterator[ImageCheck]:
     """Translate "the list is empty": no image may pass its last filter.
 
     `filter(A).filter(B)` is empty if every image with `A` meets `!B`. Without a filter, no image may exist at all.
     """
-    *earlier, last = items.guards or (_ALWAYS,)
-    return _split(items.category, (*guards, *earlier), call("!_", last))
+    *earlier_filters, last_filter = items.guards or (_ALWAYS,)
+    return _split(items.category, (*guards, *earlier_filters), call("!_", last_filter))
 
 
 def _alternatives(choices: list[Term], guards: tuple[Term, ...]) -> Iterator[ImageCheck]:
@@ -238,13 +247,13 @@ def _alternatives(choices: list[Term], guards: tuple[Term, ...]) -> Iterator[Ima
     check.
     """
     workload_guards = [_negated(choice) for choice in choices if _IMAGES not in walk(choice)]
-    absent_lists = {_absent_list(choice) for choice in choices} - {""}
-    list_checks = [choice for choice in choices if _IMAGES in walk(choice) and not _absent_list(choice)]
+    empty_categories = {_empty_category(choice) for choice in choices} - {""}
+    list_checks = [choice for choice in choices if _IMAGES in walk(choice) and not _empty_category(choice)]
     if len(list_checks) != 1:
         raise CelError("Sigward checks each image alone, so it has no alternatives between whole lists")
     for check in image_checks(list_checks[0], (*guards, *workload_guards)):
         # "initContainers is empty, or all containers pass" would make one image depend on the presence of others.
-        if absent_lists - {check.category}:
+        if empty_categories - {check.category}:
             raise CelError("Sigward checks each image alone, whatever other images the workload has")
         yield check
 
@@ -260,15 +269,24 @@ def _split(category: str, guards: tuple[Term, ...], condition: Term) -> Iterator
             continue
         with_evidence = [choice for choice in choices if _reads_evidence(choice)]
         # The choices with evidence matter only for images for which all other choices are false.
-        narrower = (*guards, *(_negated(choice) for choice in choices if choice not in with_evidence))
+        negated_choices = [_negated(choice) for choice in choices if choice not in with_evidence]
+        narrower_guards = (*guards, *negated_choices)
         match with_evidence:
             case []:  # an image for which no choice holds is refused
-                yield ImageCheck(category, narrower, NEVER)
+                yield ImageCheck(category, narrower_guards, NEVER)
             # `test ? then : otherwise` becomes one check with the guard `test`, and one with `!test`.
             case [Term("call", "_?_:_", (test, then, otherwise))] if not _reads_evidence(test):
-                yield from _split(category, (*narrower, test), then)
-                yield from _split(category, (*narrower, _negated(test)), otherwise)
-            case [only] if only != term:  # the remaining choice may contain `&&` again
-                yield from _split(category, narrower, only)
+                yield from _split(category, (*narrower_guards, test), then)
+                yield from _split(category, (*narrower_guards, _negated(test)), otherwise)
+            # `A || (B && C)`, where `A` became a guard: `B && C` can be split again.
+            case [remaining_choice] if remaining_choice != term:
+                yield from _split(category, narrower_guards, remaining_choice)
             case _:
-                yield ImageCheck(category, narrower, reduce(lambda one, other: call("_||_", one, other), with_evidence))
+                yield ImageCheck(category, narrower_guards, _joined_by_or(with_evidence))
+
+
+def _joined_by_or(choices: list[Term]) -> Term:
+    result = choices[0]
+    for choice in choices[1:]:
+        result = call("_||_", result, choice)
+    return result

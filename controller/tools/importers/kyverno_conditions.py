@@ -1,6 +1,6 @@
 """Translates Kyverno's conditions (`key`, `operator`, `value`) into CEL. The key is a JMESPath expression in `{{ }}`.
 
-`to_cel` translates a condition on the predicate of an attestation, and `precondition` one on the request:
+`to_cel` translates a condition on the predicate of an attestation, and `precondition` a condition on the request:
 
     {{ scanner.uri }} Equals trivy            ->  predicate["scanner"]["uri"] == "trivy"
     {{ request.namespace }} AnyIn [shop]      ->  namespace.name in ["shop"]
@@ -48,8 +48,8 @@ _KEYS: Final = {
     a.b[?member=='wanted'] | length(@)
     a.b[?member=='wanted'].result || 'default'
 """
-_ORDER: Final = {"LessThan": "<", "LessThanOrEquals": "<=", "GreaterThan": ">", "GreaterThanOrEquals": ">="}
-_SETS: Final = {
+_ORDER_OPERATORS: Final = {"LessThan": "<", "LessThanOrEquals": "<=", "GreaterThan": ">", "GreaterThanOrEquals": ">="}
+_SET_OPERATORS: Final = {
     "In": ("all", True),
     "AllIn": ("all", True),
     "AnyIn": ("exists", True),
@@ -65,10 +65,10 @@ _ADVICE: Final = "write it in CEL, in attestation.validations (docs/reference/po
 def to_cel(condition: Node, variables: Collection[str], limits: Limits) -> str:
     """Translate a condition on an attestation's predicate.
 
-    `variables` are the names that the rule defines. A key that starts with one of them does not read the predicate.
+    `variables` are the names that the rule defines. A key that starts with such a name does not read the predicate.
     """
-    operator, value = condition["operator"].text(), condition["value"].handled().value
-    form, parts = _key(str(condition["key"].value))
+    operator, value = condition["operator"].text(), condition["value"].mark_read().value
+    form, parts = _parse_key(str(condition["key"].value))
     names = _names(parts.get("path") or parts.get("bare") or "")
     # Not translated: an unknown form of key, a key that reads something other than the predicate, and a variable in the
     # value.
@@ -78,61 +78,63 @@ def to_cel(condition: Node, variables: Collection[str], limits: Limits) -> str:
     expression = ""
     if form == "field":
         expression = _comparison(field, operator, value)
-    elif form == "age" and operator in _ORDER and re.fullmatch(r"([0-9]+[hms])+", str(value)):
-        expression = f'now - timestamp({field}) {_ORDER[operator]} duration("{value}")'
+    elif form == "age" and operator in _ORDER_OPERATORS and re.fullmatch(r"([0-9]+[hms])+", str(value)):
+        expression = f'now - timestamp({field}) {_ORDER_OPERATORS[operator]} duration("{value}")'
     elif form == "regex" and operator in {"Equals", "NotEquals"} and isinstance(value, bool):
         # `Equals true` and `NotEquals false` demand a match. The other two combinations forbid it.
-        negation = "" if value == (operator == "Equals") else "!"
+        must_match = value if operator == "Equals" else not value
+        negation = "" if must_match else "!"
         expression = f"{negation}{field}.matches({_constant(parts['regex'])})"
-    elif form in {"length", "count", "piped count"} and type(value) is int and operator not in _SETS:
-        counted = field if form == "length" else f"{field}.filter(e, {_is_chosen(parts)})"
+    elif form in {"length", "count", "piped count"} and type(value) is int and operator not in _SET_OPERATORS:
+        counted = field if form == "length" else f"{field}.filter(e, {_filter_test(parts)})"
         expression = _comparison(f"size({counted})", operator, value)
     elif form == "members":
-        expression = _chosen_members(names, parts, operator, value)
+        expression = _filtered_members_test(names, parts, operator, value)
     if not expression:
         raise UntranslatableError(condition, f"the operator {operator} is not translated for this value", _ADVICE)
     try:
-        return kyverno_values.checked(expression, cel_variables.VALIDATION, limits)
+        return kyverno_values.validate_expression(expression, cel_variables.VALIDATION, limits)
     except CelError as error:
         raise UntranslatableError(condition, str(error), _ADVICE) from None
 
 
-def precondition(condition: Node, *, is_about_pods: bool) -> str:
+def precondition(condition: Node, *, only_pods: bool) -> str:
     """Translate a comparison of the namespace, the operation or a Pod's label with words (texts that may have wildcards).
 
     Return `true` if it holds for every request that Sigward checks, and the empty text if it has no translation.
     """
     key = re.fullmatch(rf"\{{\{{\s*(?P<path>{_PATH}){_DEFAULT}\s*\}}\}}", str(condition["key"].value), re.ASCII)
     operator, value = condition["operator"].text(), condition["value"].value
-    is_wanted = None  # whether the key must be among the words; None if the operator is not translated
-    if isinstance(value, str):
-        is_wanted = {"Equals": True, "NotEquals": False}.get(operator)
-    elif isinstance(value, list) and operator in _SETS:
-        _, is_wanted = _SETS[operator]
+    if isinstance(value, str) and operator in {"Equals", "NotEquals"}:
+        must_be_among = operator == "Equals"
+    elif isinstance(value, list) and operator in _SET_OPERATORS:
+        _, must_be_among = _SET_OPERATORS[operator]
+    else:
+        return ""
     words = value if isinstance(value, list) else [value]
     # Kyverno compares text that starts with a digit as a quantity or duration, so that "1h" equals "60m".
     are_words = all(isinstance(word, str) and re.fullmatch(r"(?![-+.0-9])[\w*?.-]*", word) for word in words)
-    if not key or is_wanted is None or not are_words:
+    if not key or not are_words:
         return ""
     match _names(key["path"]):
         case ["request", "operation"]:
-            always = all(_is_among(operation, words) == is_wanted for operation in ("CREATE", "UPDATE"))
-            return "true" if always else ""
+            always_holds = all(_is_among(operation, words) == must_be_among for operation in ("CREATE", "UPDATE"))
+            return "true" if always_holds else ""
         case ["request", "namespace"] | ["request", "object", "metadata", "namespace"]:
             subject = "namespace.name"
         # Only with the default `|| ''`: without it, an absent label is an error in Kyverno, and not the empty text.
-        case ["request", "object", "metadata", "labels", label] if is_about_pods and key["default"] == "":
+        case ["request", "object", "metadata", "labels", label] if only_pods and key["default"] == "":
             subject = f'{kyverno_values.POD}.?metadata.?labels[?"{label}"].orValue("")'
         case _:
             return ""
-    return _among(subject, words) if is_wanted else f"!({_among(subject, words)})"
+    return _among_test(subject, words) if must_be_among else f"!({_among_test(subject, words)})"
 
 
-def _key(text: str) -> tuple[str, dict[str, str | None]]:
+def _parse_key(text: str) -> tuple[str, dict[str, str | None]]:
     """Return the name of the form in `_KEYS` that a key has, and its named groups; both empty if it has none."""
     for form, pattern in _KEYS.items():
-        if found := re.fullmatch(rf"\{{\{{\s*{pattern}\s*\}}\}}", text, re.ASCII):
-            return form, found.groupdict()
+        if match := re.fullmatch(rf"\{{\{{\s*{pattern}\s*\}}\}}", text, re.ASCII):
+            return form, match.groupdict()
     return "", {}
 
 
@@ -141,8 +143,9 @@ def _names(path: str) -> list[str]:
     return [name.strip('"') for name in re.findall(_NAME, path)]
 
 
-def _members(names: list[str], mark: str = "") -> str:
-    """Return CEL that selects nested members: `["a"]["b"]`. With the mark `?`, they are optional: `[?"a"][?"b"]`."""
+def _members(names: list[str], *, optional: bool = False) -> str:
+    """Return CEL that selects nested members: `["a"]["b"]`, or with `optional` `[?"a"][?"b"]`."""
+    mark = "?" if optional else ""
     return "".join(f'[{mark}"{name}"]' for name in names)
 
 
@@ -150,28 +153,30 @@ def _constant(value: object) -> str:
     return json.dumps(value, ensure_ascii=False)
 
 
-def _is_chosen(parts: dict[str, str | None]) -> str:
+def _filter_test(parts: dict[str, str | None]) -> str:
     """Return CEL for the filter `[?member=='wanted']` on the item `e`."""
-    return f"e{_members(_names(parts['member'] or ''), '?')} == optional.of({_constant(parts['wanted'])})"
+    member = _members(_names(parts["member"] or ""), optional=True)
+    return f"e{member} == optional.of({_constant(parts['wanted'])})"
 
 
-def _chosen_members(names: list[str], parts: dict[str, str | None], operator: str, value: object) -> str:
+def _filtered_members_test(names: list[str], parts: dict[str, str | None], operator: str, value: object) -> str:
     """Translate a test of `list[?member=='wanted'].result || 'default'`. The default replaces an empty list."""
-    if operator not in _SETS or not (words := _texts(value)):
+    if operator not in _SET_OPERATORS or not (words := _texts(value)):
         return ""
-    macro, is_wanted = _SETS[operator]
+    macro, must_be_among = _SET_OPERATORS[operator]
     items = "predicate" + _members(names)
     if (default := parts["default"]) is not None:
         # The CEL has no default, so it is right only if the default has the same result as an empty list.
-        default_passes = _is_among(default, words) == is_wanted
+        default_passes = _is_among(default, words) == must_be_among
         empty_list_passes = macro == "all"
         if default_passes != empty_list_passes or re.search(r"[*?]", default):
             return ""
-        items = f"predicate{_members(names, '?')}.orValue([])"
+        items = f"predicate{_members(names, optional=True)}.orValue([])"
     result = _names(parts["result"] or "")
     # JMESPath skips the items that lack the member `result`, so the filter does too.
-    chosen = f"{_is_chosen(parts)} && e{_members(result, '?')}.hasValue()"
-    return f"{items}.filter(e, {chosen}).{macro}(e, {_item_test('e' + _members(result), words, is_wanted=is_wanted)})"
+    item_filter = f"{_filter_test(parts)} && e{_members(result, optional=True)}.hasValue()"
+    item_test = _item_test("e" + _members(result), words, must_be_among=must_be_among)
+    return f"{items}.filter(e, {item_filter}).{macro}(e, {item_test})"
 
 
 def _comparison(field: str, operator: str, value: object) -> str:  # noqa: PLR0911 - one case for each operator
@@ -187,12 +192,12 @@ def _comparison(field: str, operator: str, value: object) -> str:  # noqa: PLR09
             return "!" + scopes.cel_matches(field, scopes.across_segments(text))
         case "NotEquals" | "NotEqual", int() if field.startswith("size("):
             return f"{field} != {_constant(value)}"
-        case _ if operator in _SETS and (words := _texts(value)):
-            macro, is_wanted = _SETS[operator]
+        case _ if operator in _SET_OPERATORS and (words := _texts(value)):
+            macro, must_be_among = _SET_OPERATORS[operator]
             # The field may be one value or a list. `[x].flatten()` is a list in both cases.
-            return f"[{field}].flatten().{macro}(v, {_item_test('v', words, is_wanted=is_wanted)})"
-        case _ if operator in _ORDER and type(value) in {int, float}:
-            return f"{field} {_ORDER[operator]} {value}"
+            return f"[{field}].flatten().{macro}(v, {_item_test('v', words, must_be_among=must_be_among)})"
+        case _ if operator in _ORDER_OPERATORS and type(value) in {int, float}:
+            return f"{field} {_ORDER_OPERATORS[operator]} {value}"
         case _:
             return ""
 
@@ -202,25 +207,26 @@ def _texts(value: object) -> list[str]:
     return value if isinstance(value, list) and all(isinstance(item, str) for item in value) else []
 
 
-def _item_test(item: str, words: list[str], *, is_wanted: bool) -> str:
+def _item_test(item: str, words: list[str], *, must_be_among: bool) -> str:
     """Return CEL for "`item` is among the words", or for its opposite.
 
     Kyverno matches in both directions: the item `v*` counts as among the words `[v1]`. To be safe, an item that contains a
     wildcard therefore never passes the test "not among the words".
     """
-    if is_wanted:
-        return _among(item, words)
-    return f"!({_among(item, words)} || {item}.matches('[*?]'))"
+    if must_be_among:
+        return _among_test(item, words)
+    return f"!({_among_test(item, words)} || {item}.matches('[*?]'))"
 
 
-def _among(item: str, words: list[str]) -> str:
-    """Return CEL for: the expression `item` equals one of the words, or matches one that has wildcards."""
+def _among_test(item: str, words: list[str]) -> str:
+    """Return CEL for: the expression `item` equals a word, or matches a word with wildcards."""
     plain = [word for word in words if not re.search(r"[*?]", word)]
     tests = [scopes.cel_matches(item, scopes.across_segments(word)) for word in words if word not in plain]
-    # The test with `in` is left out if all words have wildcards. Without any words it stays, as `in []`, which is false.
-    return " || ".join([f"{item} in {_constant(plain)}", *tests] if plain or not tests else tests)
+    if plain or not words:  # `in []` is false, as it must be without words
+        tests.insert(0, f"{item} in {_constant(plain)}")
+    return " || ".join(tests)
 
 
 def _is_among(text: str, words: list[str]) -> bool:
-    """Whether a constant matches one of the words. Only `*` and `?` are wildcards, so `[` is escaped."""
+    """Whether a constant matches any of the words. Only `*` and `?` are wildcards, so `[` is escaped."""
     return any(fnmatchcase(text, word.replace("[", "[[]")) for word in words)

@@ -18,40 +18,42 @@ from controller.tools.importers.translation import Draft, Json, Translation, Unt
 
 
 def kms_key(run: Translation, draft: Draft, node: Node, text: str) -> list[Json]:
-    """Return the `keys` for the name of a key in a KMS; an empty list for other text."""
+    """Return the `keys` for the name of a key in a KMS; otherwise an empty list."""
     if not re.match(r"(awskms|gcpkms|azurekms|hashivault)://", text):
         return []
     # A draft with a namespace becomes a TrustPolicy, which may not name a KMS. `{{` starts a variable of Kyverno.
     if draft.namespace or "{{" in text:
-        raise UntranslatableError(node, "a key in a KMS needs a constant name and a ClusterTrustPolicy", signers.EXPORT_KEY)
+        raise UntranslatableError(
+            node, "a key in a KMS needs a constant name and a ClusterTrustPolicy", signers.EXPORT_KEY_ADVICE
+        )
     run.note(
         node, "Sigward fetches this key with its own identity", "let it read the key (docs/guides/policies/cloud-signing.md)"
     )
     return [{"kms": text.strip()}]
 
 
-def reference(run: Translation, node: Node, kind: str, place: tuple[str, str, str]) -> Json:
-    """Return a reference to a `ConfigMap` or `Secret`. `place` is its namespace, its name and the key in its data."""
-    namespace, name, key = place
+def reference(run: Translation, node: Node, kind: str, *, namespace: str, name: str, key: str) -> Json:
+    """Return a reference to the entry `key` of a `ConfigMap` or `Secret`."""
     advice = f"let Sigward read the {kind}, and keep it when you uninstall Kyverno"
     run.note(node, f"this value is read from {key} in the {kind} {namespace}/{name}", advice)
-    return {"secretKeyRef" if kind == "Secret" else "configMapKeyRef": {"namespace": namespace, "name": name, "key": key}}
+    field = "secretKeyRef" if kind == "Secret" else "configMapKeyRef"
+    return {field: {"namespace": namespace, "name": name, "key": key}}
 
 
 def from_context(run: Translation, node: Node, context: Node) -> list[Json]:
-    """Return the `keys` for `{{ NAME.data.KEY }}`, if NAME is a ConfigMap in the rule's `context`; none for other text."""
-    found = re.fullmatch(r'\s*\{\{\s*(\w+)\.data\.(?:(\w+)|"([\w.-]+)")\s*\}\}\s*', node.text(), re.ASCII)
-    if not found:
+    """Return the `keys` for `{{ NAME.data.KEY }}`, if NAME is a ConfigMap in the rule's `context`; otherwise none."""
+    match = re.fullmatch(r'\s*\{\{\s*(\w+)\.data\.(?:(\w+)|"([\w.-]+)")\s*\}\}\s*', node.text(), re.ASCII)
+    if not match:
         return []
-    variable, plain_key, quoted_key = found.groups()
+    variable, plain_key, quoted_key = match.groups()
     entries = [entry for entry in context if entry["name"].text() == variable]
     config_map = entries[0]["configMap"] if len(entries) == 1 else node.absent()
     # `{{` and `$(` start a variable or a reference, whose value is known only for each request.
     if not config_map or re.search(r"\{\{|\$\(", str(config_map.value)):
         problem = "this key does not come from a ConfigMap with a constant name and namespace"
         raise UntranslatableError(node, problem, "write out the key, or write a TrustPolicy for each namespace")
-    place = (config_map["namespace"].text("default"), config_map["name"].required().text(), plain_key or quoted_key)
-    return [reference(run, node, "ConfigMap", place)]
+    namespace, name = config_map["namespace"].text("default"), config_map["name"].required().text()
+    return [reference(run, node, "ConfigMap", namespace=namespace, name=name, key=plain_key or quoted_key)]
 
 
 def cosign_certificates(run: Translation, certificate: Node, chain: Node, log_root: str) -> Json:
@@ -66,10 +68,10 @@ def cosign_certificates(run: Translation, certificate: Node, chain: Node, log_ro
         except (ValueError, UnsupportedAlgorithm):
             raise UntranslatableError(certificate, "Sigward cannot read its key", "use another certificate") from None
         # With a certificate, the chain is not used. Mark it as read, so that it is not reported as an unknown field.
-        chain.handled()
+        chain.mark_read()
         problem = "the key of this certificate is trusted, without a check of its chain and its validity"
         run.laxer(certificate, problem, "set notAfter for the key, or write an x509 authority")
-        return signers.keyed(run, certificate, [{"pem": pem}], log_root)
+        return signers.key_authority(run, certificate, [{"pem": pem}], log_root)
     stores = {"ca": signers.certificates(run, chain, chain.text().encode())}
-    authority = signers.certified(run, chain, stores, revocation="Skip")
+    authority = signers.x509_authority(run, chain, stores, revocation="Skip")
     return authority | ({"trustRoot": log_root, "transparencyLog": "Required"} if log_root else {})

@@ -11,18 +11,28 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
+from msgspec import Struct
+
 from controller.base.structs import replace
 from controller.gate.decision.match_conditions import NAME_LABEL
 from controller.tools.importers import kyverno_conditions, scopes, selectors
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, NoteLevel, Translation
 
-WIDER: Final = "the policy applies to more workloads; narrow it with match.matchConditions"
-IMAGE_PATHS: Final = "list the kind and its image fields in the setting imagePaths"
+WIDER_MATCH_ADVICE: Final = "the policy applies to more workloads; narrow it with match.matchConditions"
+IMAGE_PATHS_ADVICE: Final = "list the kind and its image fields in the setting imagePaths"
 WORKLOADS: Final = ("Pod", "Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob", "ReplicationController")
 
-Filter = tuple[str, Json] | str
-"""The name of a selector with one of its terms, or a condition in CEL."""
+
+class SelectorFilter(Struct, frozen=True):
+    """An item of `matchExpressions` for the `namespaceSelector` or the `objectSelector`."""
+
+    selector: str
+    term: Json
+
+
+Filter = SelectorFilter | str
+"""A term of a selector, or a condition in CEL."""
 
 
 def narrowed(draft: Draft, filters: Iterable[Filter]) -> Draft:
@@ -32,38 +42,27 @@ def narrowed(draft: Draft, filters: Iterable[Filter]) -> Draft:
         if isinstance(restriction, str):
             conditions.append(restriction)
         else:
-            selector, term = restriction
-            terms[selector] = [*terms.get(selector, ()), term]
+            terms[restriction.selector] = [*terms.get(restriction.selector, ()), restriction.term]
     return replace(draft, selectors=terms, conditions=conditions)
 
 
 def alternatives(run: Translation, rule: Node) -> list[list[Filter]]:
-    """Return the filters for each alternative of a rule's `match`. The rule applies if all filters of one list hold."""
+    """Return a list of filters per alternative of a rule's `match`. The rule applies if all filters of any list hold."""
     matches = _entries(rule["match"].required())
     only_pods = all(_kinds(entry) <= {"Pod"} for entries in matches for entry in entries)
-    exclusions: list[Filter] = []
-    for entries in _entries(rule["exclude"]) if rule["exclude"].value else ():
-        filters, untranslated = _read(entries, only_pods=only_pods)
-        # An empty entry excludes nothing, and so does a list `all` that contains one.
-        are_filled = [any(node.value for node in entry["resources"].fields().values()) for entry in entries]
-        # Only a single filter is negated. The opposite of "A and B" is "not A or not B", which selectors cannot express.
-        if len(filters) == 1 and not untranslated and all(are_filled):
-            exclusions.append(_opposite(filters[0]))
-        # Otherwise, report the exclusion, unless it is entirely empty and nothing is lost.
-        elif untranslated or any(are_filled):
-            run.stricter(entries[0], "this exclusion is left out", WIDER)
-    preconditions = _preconditions(run, rule["preconditions"].handled(), only_pods=only_pods)
+    exclusions = _exclusions(run, rule["exclude"], only_pods=only_pods)
+    preconditions = _preconditions(run, rule["preconditions"].mark_read(), only_pods=only_pods)
     result = []
     for entries in matches:
-        filters, untranslated = _read(entries, only_pods=only_pods)
+        filters, untranslated = _read_filters(entries, only_pods=only_pods)
         for field in untranslated:
-            run.stricter(field, "is left out", WIDER)
+            run.stricter(field, "is left out", WIDER_MATCH_ADVICE)
         for kind in (kind for entry in entries for kind in entry["resources"]["kinds"]):
             # A kind may be written with its group and version, as in `apps/v1/Deployment`.
             if {*WORKLOADS, "*"}.isdisjoint(kind.text().split("/")):
-                run.block([], kind, "Sigward does not check this kind by default", IMAGE_PATHS)
+                run.untranslated(kind, "Sigward does not check this kind by default", IMAGE_PATHS_ADVICE)
         result.append([*filters, *exclusions, *preconditions])
-    run.leave_out(rule, ["celPreconditions"], WIDER, NoteLevel.STRICTER)
+    run.leave_out(rule, ["celPreconditions"], WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
     return result
 
 
@@ -71,14 +70,34 @@ def namespaces(names: Node) -> Filter:
     """Return the filter for names of namespaces, which may have wildcards."""
     if any(re.search(r"[*?]", name) for name in names.texts()):
         return " || ".join(scopes.cel_matches("namespace.name", scopes.across_segments(name)) for name in names.texts())
-    return "namespaceSelector", selectors.term(NAME_LABEL, names.texts())
+    return SelectorFilter("namespaceSelector", selectors.term(NAME_LABEL, names.texts()))
+
+
+def _exclusions(run: Translation, exclude: Node, *, only_pods: bool) -> list[Filter]:
+    """Return the filters that hold for the workloads outside of a rule's `exclude`."""
+    if not exclude.value:
+        return []
+    exclusions: list[Filter] = []
+    for entries in _entries(exclude):
+        filters, untranslated = _read_filters(entries, only_pods=only_pods)
+        # In Kyverno, an empty entry excludes nothing, and neither does a list `all` that contains an empty entry.
+        filled_entries = [entry for entry in entries if _has_resources(entry)]
+        # Only a single filter is negated. The opposite of "A and B" is "not A or not B", which selectors cannot express.
+        if len(filters) == 1 and not untranslated and len(filled_entries) == len(entries):
+            exclusions.append(_opposite(filters[0]))
+        elif untranslated or filled_entries:
+            run.stricter(entries[0], "this exclusion is left out", WIDER_MATCH_ADVICE)
+    return exclusions
+
+
+def _has_resources(entry: Node) -> bool:
+    return any(node.value for node in entry["resources"].fields().values())
 
 
 def _opposite(restriction: Filter) -> Filter:
     if isinstance(restriction, str):
         return f"!({restriction})"
-    selector, term = restriction
-    return selector, selectors.negated(term)
+    return SelectorFilter(restriction.selector, selectors.negated(restriction.term))
 
 
 def _preconditions(run: Translation, node: Node, *, only_pods: bool) -> list[str]:
@@ -89,31 +108,35 @@ def _preconditions(run: Translation, node: Node, *, only_pods: bool) -> list[str
         groups = [[condition] for condition in node["all"]] + [list(node["any"])]
     conditions = []
     for choices in filter(None, groups):
-        texts = [kyverno_conditions.precondition(choice, is_about_pods=only_pods) for choice in choices]
+        texts = [kyverno_conditions.precondition(choice, only_pods=only_pods) for choice in choices]
         if "true" in texts:  # one choice always holds
             continue
         if all(texts):  # an empty text has no translation
             conditions.append(" || ".join(texts))
         else:
-            run.stricter(choices[texts.index("")], "this precondition is left out", WIDER)
+            run.stricter(choices[texts.index("")], "this precondition is left out", WIDER_MATCH_ADVICE)
     return conditions
 
 
 def _entries(node: Node) -> list[list[Node]]:
-    """Return the alternatives of a `match` or `exclude`, each as the entries that must all hold.
+    """Return the alternatives of a `match` or `exclude`, as lists of entries that must all hold.
 
     `any: [a, b]` gives `[[a], [b]]`, and `all: [a, b]` gives `[[a, b]]`. Without both, the node itself is the only entry.
     """
     if node["any"].value or node["all"].value:
-        node["resources"].handled()  # Kyverno ignores it then, and stores it as an empty mapping
-    return [[entry] for entry in node["any"]] or [list(node["all"]) or [node]]
+        node["resources"].mark_read()  # Kyverno ignores it then, and stores it as an empty mapping
+    if any_entries := list(node["any"]):
+        return [[entry] for entry in any_entries]
+    if all_entries := list(node["all"]):
+        return [all_entries]
+    return [[node]]
 
 
 def _kinds(entry: Node) -> set[str]:
     return {kind.removeprefix("v1/") for kind in entry["resources"]["kinds"].texts()}
 
 
-def _read(entries: Iterable[Node], *, only_pods: bool) -> tuple[list[Filter], list[Node]]:
+def _read_filters(entries: Iterable[Node], *, only_pods: bool) -> tuple[list[Filter], list[Node]]:
     """Return the filters of entries, and the fields without an equivalent.
 
     Sigward selects only by the labels of Pods, so `selector` is translated only if the rule matches `only_pods`.
@@ -121,20 +144,32 @@ def _read(entries: Iterable[Node], *, only_pods: bool) -> tuple[list[Filter], li
     filters: list[Filter] = []
     untranslated: list[Node] = []
     for entry in entries:
-        # Beside `resources`, an entry can select by the requesting user or role, which has no equivalent.
-        untranslated += [node for name, node in entry.handled().fields().items() if name != "resources" and node.value]
+        # Apart from `resources`, an entry can select by the requesting user or role, which has no equivalent.
+        untranslated += [node for name, node in entry.mark_read().fields().items() if name != "resources" and node.value]
         for name, node in entry["resources"].fields().items():
-            # An empty field restricts nothing. `kinds: [Pod]` needs no filter: Kyverno extends such a rule to the workloads
-            # that create Pods, and Sigward checks these too.
-            if not node.value or (name == "kinds" and only_pods and _kinds(entry) & {"Pod", "*"}):
+            if _needs_no_filter(entry, name, only_pods=only_pods):
                 continue
             # Wildcards and variables (`{{`) have no equivalent in a label selector.
             is_constant = not re.search(r"[*?]|\{\{", str(node.value))
             if name == "namespaces" and "{{" not in str(node.value):
                 filters.append(namespaces(node))
-            elif is_constant and (name == "namespaceSelector" or (name == "selector" and only_pods)):
-                filters += [("objectSelector" if name == "selector" else name, term) for term in selectors.terms(node)]
-            # `operations` with both CREATE and UPDATE needs no filter: Sigward checks exactly these.
-            elif name != "operations" or not {"CREATE", "UPDATE"} <= set(node.texts()):
+            elif name == "namespaceSelector" and is_constant:
+                filters += [SelectorFilter("namespaceSelector", term) for term in selectors.terms(node)]
+            elif name == "selector" and is_constant and only_pods:
+                filters += [SelectorFilter("objectSelector", term) for term in selectors.terms(node)]
+            else:
                 untranslated.append(node)
     return filters, untranslated
+
+
+def _needs_no_filter(entry: Node, name: str, *, only_pods: bool) -> bool:
+    """Whether the field `name` of an entry's `resources` selects all requests that Sigward checks."""
+    node = entry["resources"][name]
+    if not node.value:
+        return True
+    if name == "kinds":
+        # Kyverno extends a rule for Pods to the workloads that create Pods, and Sigward checks these too.
+        return only_pods and not _kinds(entry).isdisjoint({"Pod", "*"})
+    if name == "operations":
+        return {"CREATE", "UPDATE"}.issubset(node.texts())
+    return False

@@ -1,7 +1,7 @@
 """Turns the checks of Kyverno's ImageValidatingPolicy into the requirements of Sigward's policies.
 
-A check (`kyverno_checks.ImageCheck`) is a CEL condition on one image, with *guards* that select the images it applies to.
-Guards become match conditions, which apply to a whole policy. So each set of guards gets its own draft of a policy.
+A check (`kyverno_checks.ImageCheck`) is a CEL condition on an image, with *guards* that select the images it applies to.
+Guards become match conditions, which apply to a whole policy. So every set of guards gets a separate draft.
 
     condition                                                  requirement
     verifyImageSignatures(IMAGE, [a, b]) > 0                   signature by a or b
@@ -25,7 +25,7 @@ from controller.policy.cel import variables
 from controller.tools.importers import kyverno_attestations, kyverno_attestors, kyverno_cel_attestors, kyverno_values
 from controller.tools.importers.kyverno_attestors import Quorum
 from controller.tools.importers.kyverno_checks import ATTESTATIONS, METADATA, NEVER, PAYLOADS, SIGNATURES, ImageCheck, calls
-from controller.tools.importers.kyverno_syntax import CelError, Term, operands, rewrite, sigward, walk
+from controller.tools.importers.kyverno_syntax import CelError, Term, operands, rewrite, sigward_cel, walk
 from controller.tools.importers.kyverno_values import IMAGE
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, Translation
@@ -42,12 +42,28 @@ _CONFIG: Final = {"User": "config.user", "Labels": "config.labels"}
 _MESSAGE_LENGTH: Final = 200
 
 
-class _Count(Struct, frozen=True):
-    """`needed` of the `attestors` must have signed the image, or the `attestation` if there is one."""
+class _SignerCount(Struct, frozen=True):
+    """`needed` of the `attestors` must have signed the image, or the `attestation` unless its name is empty."""
 
     attestation: str
     attestors: tuple[str, ...]
     needed: int
+
+
+class _GuardedCount(Struct, frozen=True):
+    """A demand for signers that applies to the images for which all `guards` hold."""
+
+    guards: tuple[str, ...]
+    count: _SignerCount
+
+
+class _PayloadRule(Struct, frozen=True):
+    """A translated `validation` of the payload of an `attestation`. `node` is the original expression."""
+
+    node: Node
+    guards: tuple[str, ...]
+    attestation: str
+    validation: Json
 
 
 class Requirements:
@@ -58,7 +74,7 @@ class Requirements:
         base: The policy for all matching images, without requirements.
         spec: The `spec` of the original.
         definitions: The expressions of its `variables`, by name.
-        is_about_pods: Whether the original matches only Pods.
+        only_pods: Whether the original matches only Pods.
 
     Attributes:
         drafts: The policies, by their guards.
@@ -68,21 +84,20 @@ class Requirements:
     """
 
     def __init__(
-        self, run: Translation, base: Draft, spec: Node, definitions: Mapping[str, str], *, is_about_pods: bool
+        self, run: Translation, base: Draft, spec: Node, definitions: Mapping[str, str], *, only_pods: bool
     ) -> None:
         self._run, self._base, self._spec = run, base, spec
-        self._definitions, self._is_about_pods = definitions, is_about_pods
-        self._counts: list[tuple[tuple[str, ...], _Count]] = []  # each demand for signers, with its guards
-        # For `finish`: the expression, its guards, the name of the attestation, and the translated validation.
-        self._payload_rules: list[tuple[Node, tuple[str, ...], str, Json]] = []
+        self._definitions, self._only_pods = definitions, only_pods
+        self._demands: list[_GuardedCount] = []
+        self._payload_rules: list[_PayloadRule] = []  # `finish` adds these to the drafts
         self.drafts: dict[tuple[str, ...], Draft] = {(): base}
         self.categories: dict[tuple[tuple[str, ...], str], set[str]] = {}
         self.used_attestors: set[str] = set()
 
     @property
     def verifies_every_image(self) -> bool:
-        """Whether each matching image needs a signature or an attestation."""
-        return any(not guards for guards, _ in self._counts)
+        """Whether every matching image needs a signature or an attestation."""
+        return any(not demand.guards for demand in self._demands)
 
     def add(self, validation: Node, check: ImageCheck) -> None:
         """Translate a check of an item of `validations`."""
@@ -97,20 +112,21 @@ class Requirements:
             if "rejected" not in draft.requirements:
                 draft.reject(_message(validation) or "The imported policy refuses this image.")
         elif calls(condition, SIGNATURES, ATTESTATIONS):
-            self._require_signers(node, guards, _count(condition))
+            self._require_signers(node, guards, _read_count(condition))
         elif calls(condition, *PAYLOADS):
-            self._note_payload_rule(validation, guards, condition)
+            self._record_payload_rule(validation, guards, condition)
         else:
-            # What remains reads the configuration of the image.
+            # A check reads signatures, a payload or the image's configuration, so only the configuration is left.
             rule = self._rule(validation, rewrite(condition, _config_value), variables.CONFIG_VALIDATION)
             self._run.stricter(node, "the configuration of every platform must pass", "check images with several platforms")
-            _append(self._draft(guards).requirements.setdefault("config", {"config": {}})["config"], rule)
+            requirement = self._draft(guards).requirements.setdefault("config", {"config": {}})
+            _add_validation(requirement["config"], rule)
 
     def condition(self, node: Node, term: Term) -> str:
         """Translate a term that selects images or workloads into a match condition, and report how its meaning differs."""
         # Pinning changes the name of an image, so a test of the name must hold for each form of it.
         widened = kyverno_values.for_every_spelling(term)
-        text = kyverno_values.expression(widened, variables.CONDITION, self._run.limits, is_about_pods=self._is_about_pods)
+        text = kyverno_values.expression(widened, variables.CONDITION, self._run.limits, only_pods=self._only_pods)
         if widened != term:
             problem = "a condition on the image's name applies if it holds before or after pinning"
             self._run.stricter(node, problem, "prefer startsWith('REGISTRY/PATH'), or the parts of image(NAME)")
@@ -131,24 +147,28 @@ class Requirements:
         This waits until all checks are known. Kyverno reads the statement that it verified last, so the payload may come
         from any attestor that any check names for this type of attestation.
         """
-        for node, guards, attestation, rule in self._payload_rules:
-            draft = self._draft(guards)
-            with self._run.attempt(node, draft):
-                stored = self._stored(attestation)
-                attestors: list[str] = []
-                for _, count in self._counts:
-                    if count.attestation and self._stored(count.attestation) == stored:
-                        attestors += count.attestors
-                # Each member is one quorum with one name: that of the attestor's authority.
-                names = [quorum.names[0] for (quorum,) in self._members(draft, tuple(attestors))]
-                requirement = kyverno_attestations.require(draft, node, attestation, names, stored)
-                _append(requirement, rule)
+        for rule in self._payload_rules:
+            draft = self._draft(rule.guards)
+            with self._run.attempt(rule.node, draft):
+                type_fields = self._type_fields(rule.attestation)
+                members = self._trust_attestors(draft, self._attestors_of_type(type_fields))
+                authority_names = [quorum.names[0] for (quorum,) in members]
+                requirement = kyverno_attestations.require(draft, rule.node, rule.attestation, authority_names, type_fields)
+                _add_validation(requirement, rule.validation)
                 requirement["select"] = "All"
                 problem = "every trusted attestation of the type must pass, and Kyverno reads only one of them"
-                self._run.stricter(self._attestation(attestation), problem, "for repeated scans, set select: Newest")
+                self._run.stricter(self._attestation(rule.attestation), problem, "for repeated scans, set select: Newest")
+
+    def _attestors_of_type(self, type_fields: Json) -> tuple[str, ...]:
+        """Return the attestors of all checks that verify an attestation of this type."""
+        attestors: list[str] = []
+        for demand in self._demands:
+            if demand.count.attestation and self._type_fields(demand.count.attestation) == type_fields:
+                attestors += demand.count.attestors
+        return tuple(attestors)
 
     def _draft(self, guards: tuple[str, ...]) -> Draft:
-        """Return the draft for these guards. A new one has the match of the base draft, and no requirements."""
+        """Return the draft for these guards. A new draft has the match of the base draft, and no requirements."""
         if guards not in self.drafts:
             conditions = [*self._base.conditions, *guards]
             self.drafts[guards] = replace(
@@ -156,63 +176,68 @@ class Requirements:
             )
         return self.drafts[guards]
 
-    def _require_signers(self, node: Node, guards: tuple[str, ...], count: _Count) -> None:
+    def _require_signers(self, node: Node, guards: tuple[str, ...], count: _SignerCount) -> None:
         """Add the requirements for a number of signers of the image or of an attestation."""
-        if (guards, count) in self._counts:  # the same check for another list of images
+        demand = _GuardedCount(guards, count)
+        if demand in self._demands:  # the same check for another list of images
             return
         draft = self._draft(guards)
-        quorums = kyverno_attestors.at_least(self._run, node, self._members(draft, count.attestors), count.needed)
+        quorums = kyverno_attestors.combine_members(
+            self._run, node, self._trust_attestors(draft, count.attestors), count.needed
+        )
         if count.attestation:
             is_referrer = bool(self._attestation(count.attestation)["referrer"])
-            if any(bool(self._named("attestors", name)["notary"]) != is_referrer for name in count.attestors):
-                raise CelError("Kyverno verifies in-toto attestations only with cosign, and referrers only with notary")
-            stored = self._stored(count.attestation)
-            kyverno_attestations.require_quorums(self._run, draft, node, count.attestation, quorums, stored)
+            for name in count.attestors:
+                is_notary = bool(self._find_by_name("attestors", name)["notary"])
+                if is_notary != is_referrer:
+                    raise CelError("Kyverno verifies in-toto attestations only with cosign, and referrers only with notary")
+            type_fields = self._type_fields(count.attestation)
+            kyverno_attestations.require_quorums(self._run, draft, node, count.attestation, quorums, type_fields)
         else:
             for quorum in quorums:
                 draft.require_signature(node, quorum.names, quorum.count, annotations=quorum.annotations)
-            if any(kyverno_cel_attestors.is_github(self._named("attestors", name)) for name in count.attestors):
+            if any(kyverno_cel_attestors.is_github(self._find_by_name("attestors", name)) for name in count.attestors):
                 kyverno_attestations.report_bundles(self._run, node)
-        self._counts.append((guards, count))
+        self._demands.append(demand)
 
-    def _members(self, draft: Draft, attestors: tuple[str, ...]) -> list[list[Quorum]]:
-        """Add the attestors to the draft as authorities, and return each as a quorum of one signer.
+    def _trust_attestors(self, draft: Draft, attestors: tuple[str, ...]) -> list[list[Quorum]]:
+        """Add the attestors to the draft as authorities, and return a single-signer quorum per attestor.
 
         An attestor without a translation is left out, so it cannot help an image.
         """
         members = []
         for name in attestors:
-            attestor = self._named("attestors", name)
+            attestor = self._find_by_name("attestors", name)
             self.used_attestors.add(name)
             with self._run.attempt(attestor):
                 authority = kyverno_cel_attestors.authority(self._run, draft, attestor, self._definitions)
                 annotations = {key: value.text() for key, value in attestor["cosign"]["annotations"].fields().items()}
-                members.append([Quorum([draft.trust(name, authority)], 1, annotations)])
+                members.append([Quorum([draft.trust(name, authority)], count=1, annotations=annotations)])
         return members
 
-    def _note_payload_rule(self, validation: Node, guards: tuple[str, ...], condition: Term) -> None:
+    def _record_payload_rule(self, validation: Node, guards: tuple[str, ...], condition: Term) -> None:
         """Translate a condition on an attestation's payload, and record it for `finish`."""
         node = validation["expression"]
         payload, *others = set(calls(condition, *PAYLOADS))
         if others or len(payload.parts) != 2 or payload.parts[0] != IMAGE:  # noqa: PLR2004 - the image and the attestation
             raise CelError("a rule of Sigward reads one attestation of the image that is checked")
         name = _member_of("attestations", payload.parts[1])
-        # A payload is trustworthy only after verification. A check with a subset of our guards covers all our images.
-        is_verified = any(
-            count.attestation == name and set(earlier_guards) <= set(guards) for earlier_guards, count in self._counts
-        )
+        # A payload is trustworthy only after verification. An earlier check verifies it for all images of this rule if that
+        # check has no guard that this rule lacks.
+        is_verified = any(demand.count.attestation == name and set(demand.guards) <= set(guards) for demand in self._demands)
         if not is_verified:
             raise CelError(f"no earlier check verifies the attestation {name} for all of these images")
         # The payload of a referrer is the document itself, which Sigward calls `predicate`. Otherwise it is a whole
         # statement.
         if self._attestation(name)["referrer"]:
-            condition = rewrite(condition, lambda term: sigward("predicate") if term == payload else None)
+            condition = rewrite(condition, lambda term: sigward_cel("predicate") if term == payload else None)
         else:
             condition = rewrite(condition, lambda term: self._statement_value(node, term, payload))
-        self._payload_rules.append((node, guards, name, self._rule(validation, condition, variables.VALIDATION)))
+        rule = self._rule(validation, condition, variables.VALIDATION)
+        self._payload_rules.append(_PayloadRule(node, guards, attestation=name, validation=rule))
 
     def _statement_value(self, node: Node, term: Term, payload: Term) -> Term | None:
-        """Translate a term that reads a member of `payload`, an in-toto statement; None for any other term."""
+        """Translate a term that reads a member of `payload`, an in-toto statement; otherwise return None."""
         if term == payload:
             raise CelError("a rule of Sigward reads only the members of an in-toto statement")
         if term.parts != (payload,) or term.kind not in {"field", "optional", "has"}:
@@ -221,17 +246,17 @@ class Requirements:
             return kyverno_values.member(term.kind, _STATEMENT[term.value])
         problem = f"Kyverno's payload is the whole statement, which has no `{term.value}`, and Sigward reads the predicate"
         self._run.laxer(node, problem, "check that the rule is meant for the predicate")
-        return Term(term.kind, term.value, (sigward("predicate"),))
+        return Term(term.kind, term.value, (sigward_cel("predicate"),))
 
     def _rule(self, validation: Node, condition: Term, names: Mapping[str, str]) -> Json:
         """Return an item of Sigward's `validations`. `names` are the variables that its expression may use."""
         if calls(condition, *METADATA):
             raise CelError("of the metadata of an image, Sigward reads only the labels, the user and the creation time")
-        text = kyverno_values.expression(condition, names, self._run.limits, is_about_pods=self._is_about_pods)
+        text = kyverno_values.expression(condition, names, self._run.limits, only_pods=self._only_pods)
         message = _message(validation)
         return {"expression": text, "message": message} if message else {"expression": text}
 
-    def _stored(self, name: str) -> Json:
+    def _type_fields(self, name: str) -> Json:
         """Return the fields `predicateType` and `storedAs` for the attestation of this name."""
         attestation = self._attestation(name)
         if attestation["referrer"]:
@@ -239,21 +264,20 @@ class Requirements:
         return kyverno_attestations.in_toto(self._run, attestation["intoto"]["type"], has_short_names=True)
 
     def _attestation(self, name: str) -> Node:
-        return self._named("attestations", name)
+        return self._find_by_name("attestations", name)
 
-    def _named(self, field: str, name: str) -> Node:
+    def _find_by_name(self, field: str, name: str) -> Node:
         items = [item for item in self._spec[field] if item["name"].text() == name]
         if len(items) != 1:
             raise CelError(f"expected one item of spec.{field} with the name {name}, found {len(items)}")
         return items[0]
 
 
-def _append(requirement: Json, rule: Json) -> Json:
-    """Add a rule to the `validations` of a requirement, unless it is there already. Return the requirement."""
+def _add_validation(requirement: Json, rule: Json) -> None:
+    """Add a rule to the `validations` of a requirement, unless it is there already."""
     rules = requirement.setdefault("validations", [])
     if rule not in rules:
         rules.append(rule)
-    return requirement
 
 
 def _message(validation: Node) -> str:
@@ -261,36 +285,46 @@ def _message(validation: Node) -> str:
     return text[:_MESSAGE_LENGTH] if text.isprintable() else ""
 
 
-def _count(condition: Term) -> _Count:
-    """Read `COUNT > N`, or alternatives of which each needs one signer of the same thing."""
-    first, *others = (_comparison(choice) for choice in operands(condition, "_||_"))
-    if others and any(count.needed != 1 or count.attestation != first.attestation for count in (first, *others)):
+def _read_count(condition: Term) -> _SignerCount:
+    """Read `COUNT > N`, or `A > 0 || B > 0`, where A and B count signers of the image or of the same attestation."""
+    counts = [_read_comparison(choice) for choice in operands(condition, "_||_")]
+    first = counts[0]
+    if len(counts) == 1:
+        return first
+    if any(count.needed != 1 or count.attestation != first.attestation for count in counts):
         raise CelError("Sigward has alternatives only between signers, and not between different checks")
-    return replace(first, attestors=tuple(name for count in (first, *others) for name in count.attestors))
+    return replace(first, attestors=tuple(name for count in counts for name in count.attestors))
 
 
-def _comparison(term: Term) -> _Count:
+def _read_comparison(term: Term) -> _SignerCount:
     """Read a comparison of a number of signers with a constant, such as `verify(...) + verify(...) >= 2`."""
     match term:
         case Term("call", operator, (total, Term("literal", int(number)))) if type(number) is int:
-            signed = [_verified(summand) for summand in operands(total, "_+_")]
+            signed = [_read_verify_call(summand) for summand in operands(total, "_+_")]
             attestations = {attestation for attestation, _ in signed}
             attestors = tuple(name for _, names in signed for name in names)
-            # The minimum number of signers that each operator demands; 0 if the comparison is no minimum.
-            needed = {
-                "_>_": number + 1,
-                "_>=_": number,
-                "_!=_": 1 if number == 0 else 0,
-                "_==_": number if number == len(attestors) else 0,
-            }
-            if needed.get(operator, 0) > 0 and len(attestations) == 1:
-                return _Count(attestations.pop(), attestors, needed[operator])
+            needed = _minimum_signers(operator, number, attestor_count=len(attestors))
+            if needed > 0 and len(attestations) == 1:
+                return _SignerCount(attestations.pop(), attestors, needed)
         case _:
             pass
     raise CelError("a number of signers is translated only if it must reach a minimum of 1 or more")
 
 
-def _verified(term: Term) -> tuple[str, list[str]]:
+def _minimum_signers(operator: str, number: int, *, attestor_count: int) -> int:
+    """Return how many signers `COUNT operator number` demands; 0 if the comparison is no lower bound."""
+    if operator == "_>_":
+        return number + 1
+    if operator == "_>=_":
+        return number
+    if operator == "_!=_" and number == 0:
+        return 1
+    if operator == "_==_" and number == attestor_count:
+        return number
+    return 0
+
+
+def _read_verify_call(term: Term) -> tuple[str, list[str]]:
     """Read a call of a verifying function. Return the names of its attestation (empty for a signature) and its attestors."""
     match term:
         case Term("call", "verifyImageSignatures", (image, Term("list", _, attestors))) if image == IMAGE:
@@ -317,10 +351,9 @@ def _config_value(term: Term) -> Term | None:
         return None
     configurations = [Term("field", "config", (Term("call", name, (Term("name", "image"), IMAGE)),)) for name in METADATA]
     # `User` and `Labels` are in a second `config` inside the configuration, and `created` is at its top.
-    if term.value in _CONFIG and term.parts[0] in [
-        Term("field", "config", (configuration,)) for configuration in configurations
-    ]:
+    inner_configurations = [Term("field", "config", (configuration,)) for configuration in configurations]
+    if term.value in _CONFIG and term.parts[0] in inner_configurations:
         return kyverno_values.omitted_if_empty(term.kind, _CONFIG[term.value])
     if (term.kind, term.value) == ("field", "created") and term.parts[0] in configurations:
-        return sigward("string(config.created)")
+        return sigward_cel("string(config.created)")
     return None

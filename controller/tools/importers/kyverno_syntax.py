@@ -1,7 +1,7 @@
 """CEL expressions of Kyverno as trees (`Term`) that can be rewritten and printed.
 
-The import of an ImageValidatingPolicy calls `parse`, changes the tree with `rewrite`, and prints it with `to_text`. `a.b >
-0` is `Term("call", "_>_", (Term("field", "b", (Term("name", "a"),)), Term("literal", 0)))`.
+The import of an ImageValidatingPolicy calls `parse`, changes the tree with `rewrite`, and prints it with `to_text`.
+`a.b > 0` is `Term("call", "_>_", (Term("field", "b", (Term("name", "a"),)), Term("literal", 0)))`.
 
 The library of CEL's authors parses the text, and expands macros such as `all` to loops (cel-spec, langdef.md, "Macros").
 This module restores the macros, so that the result can be printed as CEL again.
@@ -34,8 +34,10 @@ _INFIX: Final = {
     "_%_": 6,
 }
 """The precedence of operators (langdef.md, "Syntax")."""
-_CONDITIONAL, _PREFIX, _MEMBER = 1, 7, 8
-"""The precedence of `a ? b : c`, of `!a` and `-a`, and of `a.b`."""
+_LOWEST: Final = 0  # inside brackets, where nothing needs parentheses
+_CONDITIONAL: Final = 1  # a ? b : c
+_PREFIX: Final = 7  # !a and -a
+_MEMBER: Final = 8  # a.b
 _FUNCTIONS: Final = re.compile(
     r"size|u?int|double|string|bytes|bool|dyn|type|timestamp|duration|is[A-Z]\w*|url|quantity|semver"
 )
@@ -78,14 +80,14 @@ def call(function: str, *arguments: Term) -> Term:
     return Term("call", function, arguments)
 
 
-def sigward(text: str) -> Term:
+def sigward_cel(text: str) -> Term:
     """Return CEL of Sigward that is printed as it is. It must need no parentheses."""
     return Term("sigward", text)
 
 
 def parse(text: str, definitions: Mapping[str, str]) -> Term:
-    """Parse an expression, and replace each `variables.NAME` by its expression in `definitions`."""
-    return _Parser(definitions).parse(text, ())
+    """Parse an expression, and replace every `variables.NAME` by its expression in `definitions`."""
+    return _Parser(definitions).parse(text, within=())
 
 
 def walk(term: Term) -> Iterator[Term]:
@@ -101,7 +103,7 @@ def rewrite(term: Term, rule: Callable[[Term], Term | None]) -> Term:
 
 
 def substitute(term: Term, old: Term, new: Term) -> Term:
-    """Replace each occurrence of `old`."""
+    """Replace every occurrence of `old`."""
     return _bounded(rewrite(term, lambda part: new if part == old else None))
 
 
@@ -114,13 +116,13 @@ def operands(term: Term, operator: str) -> list[Term]:
 
 def to_text(term: Term) -> str:
     """Print a term as CEL."""
-    return _print(term, {}, 0)
+    return _print(term, names={}, outer=_LOWEST)
 
 
 def _bounded(term: Term) -> Term:
     """Return the term, or raise `CelError` if it is too large.
 
-    Expanding variables can make a short text huge: each variable that uses another one twice doubles the size.
+    Expanding variables can make a short text huge: every variable that uses a second variable twice doubles the size.
     """
     pending, count = [(term, 0)], 0
     while pending:
@@ -133,7 +135,7 @@ def _bounded(term: Term) -> Term:
 
 
 class _Parser:
-    """Converts the library's trees. Each variable of a macro gets a number, so that no substitution confuses two of them."""
+    """Converts the library's trees. Macro variables are numbered, so that no substitution confuses two of them."""
 
     def __init__(self, definitions: Mapping[str, str]) -> None:
         self._definitions = definitions
@@ -141,17 +143,19 @@ class _Parser:
         self._numbers = itertools.count()
 
     def parse(self, text: str, within: tuple[str, ...]) -> Term:
-        """Parse an expression. `within` are the variables whose definitions are being expanded, to detect a cycle."""
+        """Parse an expression. `within` are the variables that are being expanded, to detect a cycle."""
         try:
             tree = checker.parse(text)
         except checker.CheckError as error:
             raise CelError(f"this is no valid CEL: {error}") from None
         except syntax_tree.Unsupported as error:
             raise CelError(f"Sigward does not support {error}") from None
-        return _bounded(rewrite(self._term(tree, {}), lambda term: self._variable(term, within)))
+        term = self._term(tree, bound={})
+        expanded = rewrite(term, lambda part: self._variable(part, within))
+        return _bounded(expanded)
 
     def _variable(self, term: Term, within: tuple[str, ...]) -> Term | None:
-        """Return the parsed definition for a term `variables.NAME`; None for any other term."""
+        """Return the parsed definition for a term `variables.NAME`; otherwise None."""
         if term.kind != "field" or term.parts != (Term("name", "variables"),):
             return None
         name = term.value
@@ -186,8 +190,8 @@ class _Parser:
 
     def _macro(self, loop: Loop, bound: Mapping[str, Term]) -> Term:
         """Recognize the macro that a loop was expanded from, by the step that updates its result (RESULT below)."""
-        # `value` is the second variable of a macro such as `all(key, value, …)`, and `is_binding` marks `cel.bind`.
-        if loop.value or loop.is_binding:
+        has_second_variable = bool(loop.value)  # as in `all(key, value, …)`
+        if has_second_variable or loop.is_binding:  # `is_binding` marks `cel.bind`
             raise CelError("only the macros all, exists, exists_one, filter and map with one variable are translated")
         variable = Term("bound", f"{loop.item}#{next(self._numbers)}")
 
@@ -233,16 +237,19 @@ def _print(term: Term, names: Mapping[str, str], outer: int) -> str:  # noqa: PL
             name = variable.value.partition("#")[0]
             while name in _SIGWARD_NAMES or name in names.values():
                 name += "_"
-            return f"{_print(over, names, _MEMBER)}.{macro}({name}, {_print(body, {**names, variable.value: name}, 0)})"
+            printed_list = _print(over, names, _MEMBER)
+            printed_body = _print(body, {**names, variable.value: name}, _LOWEST)
+            return f"{printed_list}.{macro}({name}, {printed_body})"
         case Term("call"):
             text, precedence = _print_call(term, names)
             return f"({text})" if precedence < outer else text
         case _:
             pass
-    items = [_print(part, names, 0) for part in term.parts]
+    items = [_print(part, names, _LOWEST) for part in term.parts]
     if term.kind == "list":
         return f"[{', '.join(items)}]"
-    return "{" + ", ".join(f"{key}: {value}" for key, value in zip(items[::2], items[1::2], strict=True)) + "}"
+    keys, values = items[::2], items[1::2]  # the parts of a mapping alternate
+    return "{" + ", ".join(f"{key}: {value}" for key, value in zip(keys, values, strict=True)) + "}"
 
 
 def _print_call(term: Term, names: Mapping[str, str]) -> tuple[str, int]:
@@ -255,11 +262,12 @@ def _print_call(term: Term, names: Mapping[str, str]) -> tuple[str, int]:
     if function in {"!_", "-_"}:
         return function[0] + _print(parts[0], names, _MEMBER), _PREFIX
     if function == "_?_:_":
-        return "{} ? {} : {}".format(*(_print(part, names, _CONDITIONAL + 1) for part in parts)), _CONDITIONAL
-    arguments = [_print(part, names, 0) for part in parts]
-    # Printed as `f(a)`: calls without arguments, names of libraries such as `sets.contains`, and `_FUNCTIONS`. All others
-    # are `a.f(b)`.
-    if not parts or "." in function or (len(parts) == 1 and _FUNCTIONS.fullmatch(function)):
+        test, then, otherwise = (_print(part, names, _CONDITIONAL + 1) for part in parts)
+        return f"{test} ? {then} : {otherwise}", _CONDITIONAL
+    arguments = [_print(part, names, _LOWEST) for part in parts]
+    is_in_library = "." in function  # such as `sets.contains`
+    is_unary_function = len(parts) == 1 and _FUNCTIONS.fullmatch(function) is not None
+    if not parts or is_in_library or is_unary_function:
         return f"{function}({', '.join(arguments)})", _MEMBER
     receiver = _print(parts[0], names, _MEMBER)
     if function in {"_[_]", "_[?_]"}:

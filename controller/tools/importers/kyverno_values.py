@@ -1,6 +1,6 @@
 """Rewrites the CEL of Kyverno's ImageValidatingPolicy so that it reads Sigward's variables.
 
-Expressions are trees of `kyverno_syntax.Term`. `sigward(text)` is a leaf with CEL that is translated already. Examples:
+Expressions are trees of `kyverno_syntax.Term`. `sigward_cel(text)` is a leaf with CEL that is translated already. Examples:
 
     Kyverno                            Sigward
     object.metadata.namespace          namespace.name
@@ -21,9 +21,9 @@ from controller.base.errors import Invalid
 from controller.base.settings import Limits
 from controller.policy.cel import compile_expression
 from controller.tools.importers import scopes
-from controller.tools.importers.kyverno_syntax import CelError, Term, call, rewrite, sigward, substitute, to_text, walk
+from controller.tools.importers.kyverno_syntax import CelError, Term, call, rewrite, sigward_cel, substitute, to_text, walk
 
-IMAGE: Final = sigward("image.name")
+IMAGE: Final = sigward_cel("image.name")
 """An item of Kyverno's lists of images: the name as the workload has it."""
 POD: Final = "object.spec.?jobTemplate.orValue(object).spec.?template.orValue(object)"
 """CEL for the Pod in `object`: the object itself, its `spec.template`, or that of a CronJob's `spec.jobTemplate`.
@@ -61,10 +61,10 @@ _NAME_PARTS: Final = {
 """Sigward's CEL for each method of Kyverno's `image(NAME)`. Kyverno calls Docker Hub `index.docker.io`."""
 
 
-def expression(term: Term, names: Mapping[str, str], limits: Limits, *, is_about_pods: bool) -> str:
+def expression(term: Term, names: Mapping[str, str], limits: Limits, *, only_pods: bool) -> str:
     """Translate a term, and return it as CEL text. `names` are the variables of Sigward that it may use.
 
-    With `is_about_pods`, the original's `object` is always a Pod. Sigward's may also be a workload with a template.
+    With `only_pods`, the original's `object` is always a Pod. Sigward's may also be a workload with a template.
 
     Raises:
         CelError: The term reads a value that Sigward does not have.
@@ -73,16 +73,16 @@ def expression(term: Term, names: Mapping[str, str], limits: Limits, *, is_about
     def translate(part: Term) -> Term | None:
         if value := _request_value(part):
             return value
-        return _pod_value(part) if is_about_pods else None
+        return _pod_value(part) if only_pods else None
 
     translated = rewrite(term, translate)
     for remaining in walk(translated):
         if remaining.kind == "name" and remaining.value not in _SHARED_NAMES:
             raise CelError(f"Sigward has no equivalent of this use of `{remaining.value}`")
-    return checked(to_text(translated), names, limits)
+    return validate_expression(to_text(translated), names, limits)
 
 
-def checked(text: str, names: Mapping[str, str], limits: Limits) -> str:
+def validate_expression(text: str, names: Mapping[str, str], limits: Limits) -> str:
     """Return an expression if Sigward accepts it with the variables `names`."""
     if len(text) > _MAX_LENGTH:
         raise CelError(f"the translation has more than {_MAX_LENGTH} characters")
@@ -117,11 +117,11 @@ def for_every_spelling(condition: Term) -> Term:
         return condition
     spellings = ["image.name", f"{_HUB_PREFIX} + image.name"]
     tests_digest = any(term.kind == "literal" and re.search("@|sha256", str(term.value)) for term in walk(condition))
-    # Also try the name as it was before pinning. Not so if the condition looks for a digest: "has no digest" would then hold
-    # for every image.
+    # Also try the name without its digest, as it was before pinning. A condition about the digest is an exception:
+    # `!name.contains('@')` would hold for this spelling of every image.
     if not tests_digest:
         spellings += [_UNPINNED, f"{_HUB_PREFIX} + {_UNPINNED} + {_DEFAULT_TAG}"]
-    return Term("macro", "exists", (Term("list", None, tuple(map(sigward, spellings))), variable, body))
+    return Term("macro", "exists", (Term("list", None, tuple(map(sigward_cel, spellings))), variable, body))
 
 
 def matched_image(term: Term) -> Term:
@@ -131,13 +131,13 @@ def matched_image(term: Term) -> Term:
     the registry gets this spelling instead, so that the comparison can hold.
     """
     spells_hub_with_index = any(part == Term("literal", scopes.HUB) for part in walk(term))
-    registry = sigward(_NAME_PARTS["registry"] if spells_hub_with_index else "image.registry")
+    registry = sigward_cel(_NAME_PARTS["registry"] if spells_hub_with_index else "image.registry")
     term = substitute(term, Term("field", "registry", (Term("name", "image"),)), registry)
     return substitute(term, Term("name", "ref"), IMAGE)
 
 
 def may_fail(condition: Term) -> bool:
-    """Whether a condition reads labels, annotations or the `spec` without a test for the presence of what it reads.
+    """Whether a condition reads labels, annotations or the `spec` without a test for their presence.
 
     `has(object.metadata.labels)` protects the labels, and not the annotations. A test inside the `spec` protects the `spec`.
     """
@@ -163,7 +163,7 @@ def _with_default_tag(condition: Term) -> Term:
 
     def default_tag(term: Term) -> Term | None:
         if (term.kind, term.value) == ("call", "tag") and any(map(_is_parsed_name, term.parts)):
-            return sigward("(image.tag == '' ? 'latest' : image.tag)")
+            return sigward_cel("(image.tag == '' ? 'latest' : image.tag)")
         return None
 
     before_pinning = rewrite(condition, default_tag)
@@ -186,12 +186,12 @@ def _is_parsed_name(term: Term) -> bool:
 
 
 def _request_value(term: Term) -> Term | None:
-    """Translate a term that reads the namespace or a part of the image's name; None for any other term."""
+    """Translate a term that reads the namespace or a part of the image's name; otherwise return None."""
     if term in NAMESPACES:
-        return sigward("namespace.name")
+        return sigward_cel("namespace.name")
     match term:
         case Term("call", part, (name,)) if part in _NAME_PARTS and _is_parsed_name(name):  # image(NAME).tag()
-            return sigward(_NAME_PARTS[part])
+            return sigward_cel(_NAME_PARTS[part])
         # Members of namespaceObject.metadata. `kind` tells `a.b`, `a.?b` and `has(a.b)` apart.
         case Term(kind, "annotations", (metadata,)) if metadata == _NAMESPACE_METADATA:
             return omitted_if_empty(kind, "namespace.annotations")
@@ -202,19 +202,20 @@ def _request_value(term: Term) -> Term | None:
 
 
 def _pod_value(term: Term) -> Term | None:
-    """Let `object.spec` and the labels and annotations of `object` read `POD` instead; None for any other term."""
+    """Let `object.spec` and the labels and annotations of `object` read `POD` instead; otherwise return None."""
     if term.value == "spec" and term.parts == (_OBJECT,):
-        return Term(term.kind, "spec", (sigward(POD),))
-    if term.value in {"labels", "annotations"} and term.parts in {(_METADATA,), (Term("optional", "metadata", (_OBJECT,)),)}:
+        return Term(term.kind, "spec", (sigward_cel(POD),))
+    optional_metadata = Term("optional", "metadata", (_OBJECT,))
+    if term.value in {"labels", "annotations"} and term.parts in {(_METADATA,), (optional_metadata,)}:
         (metadata,) = term.parts
-        pod_metadata = Term(metadata.kind, "metadata", (sigward(POD),))
+        pod_metadata = Term(metadata.kind, "metadata", (sigward_cel(POD),))
         return Term(term.kind, term.value, (pod_metadata,))
     return None
 
 
 def member(kind: str, variable: str) -> Term:
     """Translate `a.b`, `a.?b` or `has(a.b)`, by the `kind` of the term, for a member that always exists."""
-    return sigward({"field": variable, "optional": f"optional.of({variable})", "has": "true"}[kind])
+    return sigward_cel({"field": variable, "optional": f"optional.of({variable})", "has": "true"}[kind])
 
 
 def omitted_if_empty(kind: str, variable: str) -> Term:
@@ -223,4 +224,4 @@ def omitted_if_empty(kind: str, variable: str) -> Term:
     Sigward's variable always exists. `optional.ofNonZeroValue` turns its empty value into an absent one.
     """
     ending = {"field": ".value()", "optional": "", "has": ".hasValue()"}[kind]
-    return sigward(f"optional.ofNonZeroValue({variable}){ending}")
+    return sigward_cel(f"optional.ofNonZeroValue({variable}){ending}")

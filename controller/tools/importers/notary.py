@@ -1,14 +1,14 @@
 """Translates `trustpolicy.json` of the Notary Project (`notation`), with the certificates of its trust store.
 
-The file is a list of *statements*. Each has `registryScopes` (repositories, or `*` for all others), a verification level,
-trust stores and trusted subjects, and becomes one draft of a policy. Ratify embeds the same format, so `ratify` calls the
+The file is a list of *statements*. A statement has `registryScopes` (repositories, or `*` for the rest), a verification
+level, trust stores and trusted subjects, and becomes a draft. Ratify embeds the same format, so its translation calls the
 public functions, too.
 
 The meaning of the fields is from
 https://github.com/notaryproject/specifications/blob/main/specs/trust-store-trust-policy.md.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -23,43 +23,44 @@ ReadStore = Callable[[Node, str, str], list[x509.Certificate]]
 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:
-    """Translate each trust policy, with the trust store in the file system."""
+    """Translate the trust policies, with the trust store in the file system."""
     for document in documents:
-        with run.completely([document]):
-            covered = statements(run, document, "notary", partial(_read_store, run))
+        with run.blocking_unread_fields([document]):
+            covered = add_statements(run, document, "notary", partial(_read_store, run))
             scopes.reject_others(run, document, "Notary", covered)
 
 
-def statements(run: Translation, document: Node, prefix: str, read_store: ReadStore) -> list[scopes.ImportedScope]:
-    """Add a draft for each statement, and return their scopes. The scope `*` applies to all other repositories."""
+def add_statements(run: Translation, document: Node, prefix: str, read_store: ReadStore) -> list[scopes.ImportedScope]:
+    """Add a draft per statement, and return their scopes. The scope `*` applies to the remaining repositories."""
     document["version"].choice("1.0")
     scopes_of: dict[Node, list[scopes.ImportedScope]] = {}
     for node in document["trustPolicies"].required():
         scopes_of[node] = [_scope(item) for item in node["registryScopes"].required()]
-    for node, own_scopes in scopes_of.items():
-        other_scopes = [scope for other in scopes_of if other is not node for scope in scopes_of[other]]
-        draft = add_scoped(run, node, prefix, own_scopes, other_scopes)
+    for node in scopes_of:
+        draft = add_scoped_draft(run, node, prefix, scopes_of)
         if node["signatureVerification"]["level"].required().choice("strict", "permissive", "audit", "skip") == "skip":
             draft.allow("level skip in the trust policy")
             continue
         with run.attempt(node, draft):
-            _statement(run, draft, node, read_store)
-    return [scope for own_scopes in scopes_of.values() for scope in own_scopes]
+            _require_signature(run, draft, node, read_store)
+    return [scope for node_scopes in scopes_of.values() for scope in node_scopes]
 
 
-def add_scoped(
-    run: Translation, node: Node, prefix: str, own: list[scopes.ImportedScope], others: list[scopes.ImportedScope]
+def add_scoped_draft(
+    run: Translation, node: Node, prefix: str, scopes_of: Mapping[Node, list[scopes.ImportedScope]]
 ) -> Draft:
     """Add and return the draft for the statement `node`, still without requirements.
 
-    `own` are its scopes, and `others` those of all other statements. The statement with the scope `*` excludes `others`.
-    Ratify's trust policies for cosign have the same rules for scopes, so `node` may also be one of these.
+    `scopes_of` has the scopes of all statements. The statement with the scope `*` excludes the scopes of the rest.
+    Ratify's trust policies for cosign have the same rules for scopes, so `node` may also be such a trust policy.
     """
-    is_global = scopes.EVERYTHING in own
-    if is_global and (scopes.EVERYTHING in others or len(own) > 1):
+    node_scopes = scopes_of[node]
+    other_scopes = [scope for statement in scopes_of if statement is not node for scope in scopes_of[statement]]
+    is_global = scopes.EVERYTHING in node_scopes
+    if is_global and (scopes.EVERYTHING in other_scopes or len(node_scopes) > 1):
         raise node.invalid("the scope * alone, and in one statement only")
-    excluded = scopes.at_most(others) if is_global else []
-    images = scopes.at_least(own)
+    excluded = scopes.certain_images(other_scopes) if is_global else []
+    images = scopes.possible_images(node_scopes)
     # Files of several teams may use the same name for a statement. `origin` tells such drafts apart by tool and images.
     kind = "notation" if node["signatureVerification"] else "cosign"  # only notation's statements have this field
     origin = (kind, *sorted(f"{image_set.patterns} {image_set.condition}" for image_set in images))
@@ -93,9 +94,9 @@ def _scope(node: Node) -> scopes.ImportedScope:
     return scopes.ImportedScope.exactly(name)
 
 
-def _statement(run: Translation, draft: Draft, node: Node, read_store: ReadStore) -> None:
+def _require_signature(run: Translation, draft: Draft, node: Node, read_store: ReadStore) -> None:
     """Let the draft require a signature by the statement's trusted subjects, under the CAs of its trust stores."""
-    options = _options(run, node["signatureVerification"])
+    options = _x509_options(run, node["signatureVerification"])
     stores: dict[str, list[x509.Certificate]] = {}
     for store in node["trustStores"].required():
         kind, _, name = store.text().partition(":")
@@ -104,7 +105,7 @@ def _statement(run: Translation, draft: Draft, node: Node, read_store: ReadStore
             raise store.invalid("ca:NAME, signingAuthority:NAME or tsa:NAME", repr(store.text()[:80]))
         stores.setdefault(kind, []).extend(read_store(store, kind, name))
     identities = node["trustedIdentities"].required()
-    authority = signers.certified(run, identities, stores, subjects(identities), **options)
+    authority = signers.x509_authority(run, identities, stores, subjects(identities), **options)
     draft.require_signature(node, [draft.trust("notation", authority)])
 
 
@@ -115,7 +116,7 @@ def subjects(identities: Node) -> list[str]:
     return [identity.removeprefix("x509.subject:").strip() for identity in identities.texts()]
 
 
-def _options(run: Translation, node: Node) -> dict[str, str]:
+def _x509_options(run: Translation, node: Node) -> dict[str, str]:
     """Translate `signatureVerification` into the weakest options of an x509 authority that enforce all that it enforces.
 
     The level says whether a failed check refuses the image (enforce) or is only logged. `override` changes single checks.
@@ -125,22 +126,26 @@ def _options(run: Translation, node: Node) -> dict[str, str]:
         permissive  enforce       log                 log      log
         audit       log           log                 log      log
 
-    Sigward always enforces authenticity. It has one option for both checks of time (`level`), and one for `revocation`.
+    Sigward always enforces authenticity. Its option `level` covers both checks of time, and `revocation` the last column.
     """
     level, override = node["level"].text(), node["override"]
-    # `override` may set each check to either action. Where it is silent, the level's action applies.
+    # `override` may set a check to either action. A check that it does not list gets the level's action.
     default_action, other_action = ("enforce", "log") if level == "strict" else ("log", "enforce")
     time_actions = {override[name].choice(default_action, other_action) for name in ("authenticTimestamp", "expiry")}
-    options = {"level": "Strict" if "enforce" in time_actions else "Permissive"}
+    enforces_time = "enforce" in time_actions
+    options = {"level": "Strict" if enforces_time else "Permissive"}
     if len(time_actions) > 1:
         run.stricter(override, "both expiry and authenticTimestamp are enforced", "x509.level: Permissive enforces neither")
-    if override["authenticity"].text("log" if level == "audit" else "enforce") != "enforce":
+    default_authenticity = "log" if level == "audit" else "enforce"
+    if override["authenticity"].text(default_authenticity) != "enforce":
         run.stricter(node, "an untrusted signer is refused", "mode: Warn admits it, but also unsigned images")
     revocation = override["revocation"].choice(default_action, other_action, "skip")
-    # For `log`, no option is needed if the level is Permissive, which only logs a revocation.
-    if revocation != "log":
-        options["revocation"] = "Skip" if revocation == "skip" else "Strict"
-    elif "enforce" in time_actions:  # the level Strict cannot only log a revocation; Soft is its weakest check
+    if revocation == "skip":
+        options["revocation"] = "Skip"
+    elif revocation == "enforce":
+        options["revocation"] = "Strict"
+    elif enforces_time:
+        # The action is `log`. Sigward's level Permissive does that by default. With Strict, Soft is the closest option.
         options["revocation"] = "Soft"
         run.stricter(override, "a revoked certificate is refused", "x509.revocation: Skip makes no check")
     if node["verifyTimestamp"].choice("always", "afterCertExpiry") != "always":

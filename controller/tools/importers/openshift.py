@@ -1,7 +1,7 @@
 """Translates ClusterImagePolicy and ImagePolicy of OpenShift, which the cluster turns into the `policy.json` of its nodes.
 
-A policy has *scopes* (registries, repositories or images) and one trusted signer. Only the most specific scope applies,
-whereas Sigward applies every matching policy. So each draft of a policy excludes the more specific scopes of all policies
+A policy has *scopes* (registries, repositories or images) and a single trusted signer. Only the most specific scope applies,
+whereas Sigward applies every matching policy. So a policy's draft excludes the more specific scopes of all policies
 that apply in its namespace. In OpenShift, a ClusterImagePolicy also wins over an ImagePolicy.
 
 The meaning of the fields is from https://github.com/openshift/api/blob/master/config/v1/types_image_policy.go.
@@ -20,7 +20,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
     images_of = {node: containers.read_scope(run, node, node.required().text()) for node in _scopes(documents)}
     cluster_scopes = _scopes([policy for policy in documents if not _namespace(policy)])
     for document in documents:
-        with run.completely([document]):
+        with run.blocking_unread_fields([document]):
             namespace = _namespace(document)
             # The scopes that apply together with this policy: those of cluster policies (no namespace) and of its own
             # namespace.
@@ -32,14 +32,15 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                 more_specific = [
                     images_of[other] for other in competing_scopes if containers.contains(scope.text(), other.text())
                 ]
-                by_exclusions.setdefault(tuple(scopes.at_most(more_specific)), []).extend(images_of[scope].at_least)
+                exclusions = tuple(scopes.certain_images(more_specific))
+                by_exclusions.setdefault(exclusions, []).extend(images_of[scope].possible)
                 if namespace and any(_covers(other.text(), scope.text()) for other in cluster_scopes):
                     problem = "OpenShift ignores this scope, because a ClusterImagePolicy covers it; Sigward applies both"
                     run.stricter(scope, problem, "remove the scope")
 
-            draft = Draft(document, object_name(document), [], namespace=namespace, origin=("OpenShift",))
+            draft = Draft(document, object_name(document), images=[], namespace=namespace, origin=("OpenShift",))
             with run.attempt(document["spec"]["policy"], draft):
-                _requirement(run, draft, document["spec"]["policy"].required())
+                _require_signature(run, draft, document["spec"]["policy"].required())
             for excluded, matched in by_exclusions.items():
                 run.add(replace(draft, images=matched, excluded=list(excluded)))
 
@@ -56,7 +57,7 @@ def _covers(outer: str, inner: str) -> bool:
     return outer == inner or containers.contains(outer, inner)
 
 
-def _requirement(run: Translation, draft: Draft, policy: Node) -> None:
+def _require_signature(run: Translation, draft: Draft, policy: Node) -> None:
     """Let the draft require a signature by the policy's `rootOfTrust`."""
     identity = policy["signedIdentity"]
     kind = identity["matchPolicy"].choice("MatchRepoDigestOrExact", "MatchRepository", "ExactRepository", "RemapIdentity")
@@ -69,13 +70,13 @@ def _requirement(run: Translation, draft: Draft, policy: Node) -> None:
 def _authority(run: Translation, draft: Draft, root: Node) -> Json:
     kind = root["policyType"].required().choice("PublicKey", "FulcioCAWithRekor", "PKI")
     if kind == "PKI":
-        raise containers.own_pki(root["pki"])
+        raise containers.private_pki_error(root["pki"])
     if kind == "PublicKey":
         node = root["publicKey"].required()
         rekor = signers.as_text(node["rekorKeyData"].decoded())
         # OpenShift names no address of Rekor (`absent`), and demands a log entry only if it has Rekor's key.
         log_root = sigstore.Instance(node.absent(), log=bool(rekor), rekor=rekor).log_root(run, draft, node)
-        return signers.keyed(run, node, signers.first_key(run, node, _pem(node["keyData"])), log_root)
+        return signers.key_authority(run, node, signers.first_key(run, node, _pem(node["keyData"])), log_root)
     node = root["fulcioCAWithRekor"].required()
     issuer, email = (node["fulcioSubject"][name].required() for name in ("oidcIssuer", "signedEmail"))
     if ":" in email.text() or "@" not in email.text():
@@ -83,7 +84,9 @@ def _authority(run: Translation, draft: Draft, root: Node) -> Json:
     instance = sigstore.Instance(
         node.absent(), sct=False, rekor=_pem(node["rekorKeyData"]), fulcio=_pem(node["fulcioCAData"])
     )
-    return instance.keyless(run, draft, node, [{"issuer": {"exact": issuer.text()}, "subject": {"exact": email.text()}}])
+    return instance.keyless_authority(
+        run, draft, node, [{"issuer": {"exact": issuer.text()}, "subject": {"exact": email.text()}}]
+    )
 
 
 def _pem(node: Node) -> str:

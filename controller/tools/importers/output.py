@@ -1,6 +1,6 @@
 """The last step of `sigward import`: turns drafts (translated policies) into valid resources.
 
-One draft may become several policies, because a policy has a limited number of image patterns, and its match conditions
+A draft may become several policies, because a policy has a limited number of image patterns, and its match conditions
 apply to all of them. A draft that is *blocked* (a part of its original has no translation), or that Sigward would not
 accept, becomes a policy that refuses its images.
 """
@@ -21,8 +21,8 @@ from controller.policy.compile.policy import compile_new_policy
 from controller.policy.compile.roots import Roots
 from controller.tools.importers.translation import EVERY_IMAGE, NO_IMAGE, Draft, ImageSet, Json, Translation, unique_name
 
-_BLOCKED: Final = "A part of the imported policy has no translation. Replace the requirement `untranslated`."
-_PATTERNS: Final = 256
+_BLOCKED_MESSAGE: Final = "A part of the imported policy has no translation. Replace the requirement `untranslated`."
+_MAX_PATTERNS: Final = 256
 """The maximum length of `match.images`."""
 _SUFFIX_LENGTH: Final = 8
 _STEM_LENGTH: Final = 63 - 1 - _SUFFIX_LENGTH
@@ -39,7 +39,12 @@ class Imported(Struct, frozen=True):
 
 def resource(kind: str, name: str, spec: Json, namespace: str = "") -> Json:
     """Return a resource of Sigward."""
-    return {"apiVersion": API_VERSION, "kind": kind, "metadata": _filled(name=name, namespace=namespace), "spec": spec}
+    return {
+        "apiVersion": API_VERSION,
+        "kind": kind,
+        "metadata": _without_empty(name=name, namespace=namespace),
+        "spec": spec,
+    }
 
 
 def policy_problem(policy: Json, limits: Limits) -> str:
@@ -61,51 +66,53 @@ def finish(run: Translation) -> list[Imported]:
             draft.selectors = draft.selectors | {"namespaceSelector": terms}
         if not draft.requirements and not draft.blockers:
             run.block([draft], draft.node, "this rule names no signer", "add the trusted signers")
-        # The draft only admits unsigned images (`Draft.allow`).
-        if list(draft.requirements) == ["allowed"] and not draft.blockers:
+        only_admits_unsigned = list(draft.requirements) == ["allowed"] and not draft.blockers
+        if only_admits_unsigned:
             if EVERY_IMAGE in draft.images:
                 run.note(draft.node, "admitting all other images needs no policy", "keep the setting unmatchedImages: Allow")
                 continue
             run.note(draft.node, "unsigned images are admitted with a warning", "delete the policy if you want no warning")
-        policies += [(draft, images) for images in _groups(draft.images)]
-    for (draft, images), name in zip(policies, _names([draft for draft, _ in policies]), strict=True):
+        policies += [(draft, images) for images in _split_images(draft.images)]
+    names = _names([draft for draft, _ in policies])
+    for (draft, images), name in zip(policies, names, strict=True):
         policy = _valid_policy(run, draft, name, images)
-        comments = [f"From {draft.node.place}", *map(str, dict.fromkeys(draft.blockers))]
+        comments = [f"From {draft.node.location}", *map(str, dict.fromkeys(draft.blockers))]
         results.append(Imported(policy, comments, is_blocked=bool(draft.blockers)))
     return results
 
 
 def _names(drafts: Sequence[Draft]) -> Iterator[str]:
-    """Name the policies, independently of the order of the originals. Further policies of an original are numbered.
+    """Yield the names of the policies. Policies from the same original are numbered: `web`, `web-2`.
 
     `kubectl apply` replaces a policy that has the same name, and its images would lose their requirements. So a name gets
-    a hash of its original if it was cut or changed, or if another original has it, too.
+    a hash of its original if it was cut or changed, or if a different original has it, too. Unlike a number, the hash
+    does not depend on the order of the originals.
     """
-    # First pass: number the policies of each original (`web`, `web-2`). Second pass: add a hash where a name is not safe.
-    parts: Counter[tuple[str, ...]] = Counter()
+    policies_per_original: Counter[tuple[str, ...]] = Counter()
     numbered: list[tuple[Draft, int, str]] = []
     for draft in drafts:
         original = (draft.namespace, draft.name, *draft.origin)
-        parts[original] += 1
-        part = parts[original]
-        name = draft.name if part == 1 else f"{draft.name}-{part}"
-        numbered.append((draft, part, name))
-    uses = Counter((draft.namespace, name) for draft, _, name in numbered)
-    for draft, part, name in numbered:
-        # With no names taken, this only makes the name valid: in lower case, without special characters, and not too long.
-        label = unique_name(draft.name, ())
-        if label == draft.name and (uses[draft.namespace, name] == 1 or draft.keeps_name):
+        policies_per_original[original] += 1
+        number = policies_per_original[original]
+        name = draft.name if number == 1 else f"{draft.name}-{number}"
+        numbered.append((draft, number, name))
+
+    name_counts = Counter((draft.namespace, name) for draft, _, name in numbered)
+    for draft, number, name in numbered:
+        valid_name = unique_name(draft.name, taken=())  # in lower case, without special characters, and not too long
+        is_unique = name_counts[draft.namespace, name] == 1
+        if valid_name == draft.name and (is_unique or draft.is_for_unmatched):
             yield name
         else:
-            suffix = hashlib.sha256(json.dumps([draft.name, draft.origin, part]).encode()).hexdigest()[:_SUFFIX_LENGTH]
-            yield f"{label[:_STEM_LENGTH].rstrip('-')}-{suffix}"
+            suffix = hashlib.sha256(json.dumps([draft.name, draft.origin, number]).encode()).hexdigest()[:_SUFFIX_LENGTH]
+            yield f"{valid_name[:_STEM_LENGTH].rstrip('-')}-{suffix}"
 
 
-def _groups(sets: Sequence[ImageSet]) -> Iterator[ImageSet]:
-    """Split the images of a draft into those of each policy. A set with a CEL condition needs a policy of its own."""
+def _split_images(sets: Sequence[ImageSet]) -> Iterator[ImageSet]:
+    """Split the images of a draft into a set per policy. A set with a CEL condition needs a separate policy."""
     plain = _plain_patterns(sets)
-    for start in range(0, len(plain), _PATTERNS):
-        yield ImageSet(tuple(plain[start : start + _PATTERNS]))
+    for start in range(0, len(plain), _MAX_PATTERNS):
+        yield ImageSet(tuple(plain[start : start + _MAX_PATTERNS]))
     yield from dict.fromkeys(images for images in sets if images.condition)
 
 
@@ -119,7 +126,7 @@ def _plain_patterns(sets: Sequence[ImageSet]) -> list[str]:
 
 
 def _valid_policy(run: Translation, draft: Draft, name: str, images: ImageSet) -> Json:
-    """Return the first of three policies that Sigward accepts, and report each failure.
+    """Return the first of three policies that Sigward accepts, and report the failures.
 
     1. The translation.
     2. A policy with the same match that refuses all its images.
@@ -127,8 +134,10 @@ def _valid_policy(run: Translation, draft: Draft, name: str, images: ImageSet) -
     """
     kind = "TrustPolicy" if draft.namespace else "ClusterTrustPolicy"
     spec, problem = _spec(draft, images), ""
-    refusal = {"mode": draft.mode, "require": [{"name": "untranslated", **NO_IMAGE}], "message": _BLOCKED}
-    for candidate in (spec, {"match": spec["match"], **refusal}, {"match": {"images": list(images.patterns)}, **refusal}):
+    refusal = {"mode": draft.mode, "require": [{"name": "untranslated", **NO_IMAGE}], "message": _BLOCKED_MESSAGE}
+    refusal_with_match = {"match": spec["match"], **refusal}
+    refusal_by_patterns = {"match": {"images": list(images.patterns)}, **refusal}
+    for candidate in (spec, refusal_with_match, refusal_by_patterns):
         policy = resource(kind, name, candidate, draft.namespace)
         if not (problem := policy_problem(policy, run.limits)):
             return policy
@@ -145,7 +154,7 @@ def _spec(draft: Draft, images: ImageSet) -> Json:
     ]
     different_conditions = dict.fromkeys(filter(None, conditions))
     selectors = {name: {"matchExpressions": terms} for name, terms in draft.selectors.items() if terms}
-    match = _filled(
+    match = _without_empty(
         images=list(images.patterns),
         excludeImages=_plain_patterns(draft.excluded),
         **selectors,
@@ -155,17 +164,17 @@ def _spec(draft: Draft, images: ImageSet) -> Json:
         ],
     )
     requirements = draft.requirements | ({"untranslated": NO_IMAGE} if draft.blockers else {})
-    return _filled(
+    return _without_empty(
         mode=draft.mode,
         match=match,
         signatureRepositories=list(dict.fromkeys(filter(None, draft.repositories))),
         authorities=[{"name": name, **value} for name, value in draft.authorities.items()],
         require=[{"name": name, **value} for name, value in requirements.items()],
-        unsafeKeepTag=_filled(reason=draft.keep_tag_reason),
-        message=_BLOCKED if draft.blockers else " ".join(draft.message.split()),
+        unsafeKeepTag=_without_empty(reason=draft.keep_tag_reason),
+        message=_BLOCKED_MESSAGE if draft.blockers else " ".join(draft.message.split()),
     )
 
 
-def _filled(**fields: Any) -> Json:
+def _without_empty(**fields: Any) -> Json:
     """Return the fields that are not empty."""
     return {name: value for name, value in fields.items() if value}

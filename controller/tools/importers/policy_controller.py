@@ -1,8 +1,9 @@
 """Translates ClusterImagePolicy and TrustRoot of Sigstore's policy-controller into drafts of Sigward's policies.
 
-An image must pass every matching policy, and one authority of each. An authority is a key or a keyless identity, and may
-demand attestations instead of a signature. The controller's ConfigMap says what happens to images that no policy matches.
-In this module, `roots` maps the name of each original TrustRoot to its `spec`.
+An image must pass every matching policy, and at least one authority per policy. An authority is a key or a keyless
+identity, and may demand attestations instead of a signature.
+The controller's ConfigMap sets the action for images that no policy matches.
+In this module, `roots` has the `spec` of the original TrustRoots, by name.
 
 The meaning of the fields is from https://github.com/sigstore/policy-controller/tree/v0.13.1 (pkg/apis/glob/glob.go,
 pkg/webhook/validator.go).
@@ -16,7 +17,7 @@ from controller.base.structs import replace
 from controller.tools.importers import cue, scopes, selectors, signers, sigstore
 from controller.tools.importers.source import Node, object_name
 from controller.tools.importers.translation import (
-    LOGINS,
+    REGISTRY_ACCESS_ADVICE,
     Draft,
     Json,
     NoteLevel,
@@ -31,7 +32,7 @@ CONFIG_MAP: Final = "config-policy-controller"
 _NAMING: Final = scopes.Naming(long_hub=True, as_written=True, resolves=True, short_library=True)
 _HUB_GLOBS: Final = {"*": "docker.io/library/*", "*/*": "docker.io/*/*"}
 """policy-controller reads these two globs as patterns for Docker Hub."""
-_OPT_IN: Final = "policy.sigstore.dev/include"
+_OPT_IN_LABEL: Final = "policy.sigstore.dev/include"
 """By default, policy-controller checks only the namespaces with this label."""
 # GitHub's instance, as its chart names it (https://github.com/github/artifact-attestations-helm-charts).
 _GITHUB_TUF: Final = "https://tuf-repo.github.com"
@@ -44,15 +45,22 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
     policies = [document for document in documents if document["kind"].text() == "ClusterImagePolicy"]
     configs = [document for document in documents if document["kind"].text() == "ConfigMap"]
     covered: list[scopes.ImportedScope] = []
-    with run.completely(roots):
+    with run.blocking_unread_fields(roots):
         for root in roots:
             with run.attempt(root):
-                _trust_root(run, root)
+                _add_trust_root(run, root)
         root_specs = {object_name(root): root["spec"] for root in roots}
         for policy in policies:
-            with run.completely([policy]):
-                covered += _policy(run, policy, root_specs)
-    # What happens to an image that no policy matches. Without a ConfigMap, policy-controller denies it.
+            with run.blocking_unread_fields([policy]):
+                covered += _add_policy(run, policy, root_specs)
+    _translate_no_match_policy(run, configs, policies, covered)
+
+
+def _translate_no_match_policy(
+    run: Translation, configs: Sequence[Node], policies: Sequence[Node], covered: Sequence[scopes.ImportedScope]
+) -> None:
+    """Add the draft for the images outside of `covered`, as the ConfigMaps say, and report differences in namespaces."""
+    # Without a ConfigMap, policy-controller denies an image that no policy matches.
     actions = {config["data"]["no-match-policy"].choice("deny", "warn", "allow") for config in configs} or {"deny"}
     for config in configs:
         others = [name for name in config["data"].fields() if name != "no-match-policy"]
@@ -60,59 +68,61 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
     if not policies:
         return
     if not run.namespaces:
-        advice = f"to check only those that opted in, import with --namespace-selector {_OPT_IN}=true"
+        advice = f"to check only those that opted in, import with --namespace-selector {_OPT_IN_LABEL}=true"
         run.stricter(policies[0], "the imported policies apply in all namespaces", advice)
     if actions != {"allow"}:
         unmatched = scopes.reject_others(run, (configs or policies)[0], "policy-controller", covered)
         unmatched.mode = "Enforce" if "deny" in actions else "Warn"
         if not run.namespaces:
             # Refusing unmatched images everywhere would stop system Pods, so this policy keeps the original's opt-in label.
-            unmatched.selectors["namespaceSelector"] = [selectors.term(_OPT_IN, ["true"])]
+            unmatched.selectors["namespaceSelector"] = [selectors.term(_OPT_IN_LABEL, ["true"])]
 
 
-def _policy(run: Translation, document: Node, roots: Mapping[str, Node]) -> list[scopes.ImportedScope]:
+def _add_policy(run: Translation, document: Node, roots: Mapping[str, Node]) -> list[scopes.ImportedScope]:
     """Add the drafts of a policy. Return its images if it checks them in every Pod, so that they are not "unmatched"."""
     spec = document["spec"]
     globs = [image["glob"].required() for image in spec["images"].required()]
     images = [scopes.glob_scope(run, glob, _HUB_GLOBS.get(glob.text(), glob.text()), _NAMING) for glob in globs]
-    draft = Draft(document, object_name(document), scopes.at_least(images))
+    draft = Draft(document, object_name(document), scopes.possible_images(images))
     draft.origin = ("ClusterImagePolicy",)
     draft.mode = spec["mode"].choice("enforce", "warn").title()
     with run.attempt(spec["authorities"], draft):
-        _authorities(run, draft, spec["authorities"], roots)
+        _add_authorities(run, draft, spec["authorities"], roots)
     if spec["policy"]:
         advice = "write it as items of require: signature.threshold counts signers, and config reads the image's config"
-        run.block([draft], spec["policy"].handled(), "Sigward runs no CUE or Rego over the results of authorities", advice)
+        run.block([draft], spec["policy"].mark_read(), "Sigward runs no CUE or Rego over the results of authorities", advice)
 
-    entries = list(spec["match"].handled())
-    pod_selectors = [
-        selectors.terms(entry["selector"])
-        for entry in entries
-        if entry["resource"].text() == "pods" and not entry["group"] and entry["version"].text() in {"v1", "*"}
-    ]
-    # The selectors can be kept only if every entry of `match` is about Pods. Each then gets a draft of its own.
-    selects_only_pods = bool(pod_selectors) and len(pod_selectors) == len(entries)
-    # Otherwise there is one draft with an empty selector, which applies everywhere.
-    for terms in pod_selectors if selects_only_pods else [[]]:
-        run.add(replace(draft, selectors={"objectSelector": terms}))
-    if not entries or [] in pod_selectors:  # an empty selector matches every Pod
+    entries = list(spec["match"].mark_read())
+    pod_selectors = [selectors.terms(entry["selector"]) for entry in entries if _is_for_pods(entry)]
+    # Sigward's objectSelector sees the labels of Pods, so it is equivalent only if every entry of `match` is for Pods.
+    if entries and len(pod_selectors) == len(entries):
+        for terms in pod_selectors:
+            run.add(replace(draft, selectors={"objectSelector": terms}))
+    else:
+        run.add(replace(draft, selectors={"objectSelector": []}))
+    matches_every_pod = not entries or any(not terms for terms in pod_selectors)
+    if matches_every_pod:
         return images
     problem = "the policy applies to every kind of workload, and its images still count as unmatched"
     run.stricter(spec["match"], problem, "narrow match, and exclude the images from policy-controller-unmatched")
     return []
 
 
-def _authorities(run: Translation, draft: Draft, authorities: Node, roots: Mapping[str, Node]) -> None:
-    """Add the authorities to the draft, and require a signature, or the attestations, by one of them.
+def _is_for_pods(entry: Node) -> bool:
+    return entry["resource"].text() == "pods" and not entry["group"] and entry["version"].text() in {"v1", "*"}
 
-    A `static` authority passes or fails without a check. The others must all demand the same as the first.
+
+def _add_authorities(run: Translation, draft: Draft, authorities: Node, roots: Mapping[str, Node]) -> None:
+    """Add the authorities to the draft, and require a signature, or the attestations, by any of them.
+
+    A `static` authority passes or fails without a check. The verifying authorities must all demand the same.
     """
     static = [node for node in authorities if node["static"]]
     verifying = [node for node in authorities if not node["static"]]
-    actions = {node.handled()["static"]["action"].required().choice("pass", "fail") for node in static}
+    actions = {node.mark_read()["static"]["action"].required().choice("pass", "fail") for node in static}
     if "pass" in actions:
         for node in verifying:
-            run.note(node.handled(), "is left out", "the static authority beside it admits every image")
+            run.note(node.mark_read(), "is left out", "the static authority beside it admits every image")
         draft.allow("static authority of policy-controller")
         return
     if static and not verifying:
@@ -124,12 +134,12 @@ def _authorities(run: Translation, draft: Draft, authorities: Node, roots: Mappi
         with run.attempt(node):
             authority = _authority(run, draft, node, roots)
             attestations = [_attestation(run, draft, item) for item in node["attestations"]]
-            # The first authority sets the demand. A further one joins it only if it demands the same, and at most one
-            # attestation: with two, Sigward would accept one from each authority, whereas the original needs both from the
-            # same.
-            if names and (attestations != required_attestations or len(required_attestations) > 1):
+            # A further authority becomes an alternative only if it demands the same as the first, and at most one
+            # attestation. With two, Sigward would accept them from different authorities, and the original would not.
+            is_compatible = attestations == required_attestations and len(required_attestations) <= 1
+            if names and not is_compatible:
                 problem = "this alternative is left out: Sigward has no choice between sets of requirements"
-                run.stricter(node.handled(), problem, "give its images a policy of their own")
+                run.stricter(node.mark_read(), problem, "give its images a policy of their own")
                 continue
             required_attestations = attestations
             names.append(draft.trust(node["name"].text("authority"), authority))
@@ -141,7 +151,7 @@ def _authorities(run: Translation, draft: Draft, authorities: Node, roots: Mappi
 
 def _attestation(run: Translation, draft: Draft, item: Node) -> Json:
     """Return the fields of an `attestation` for an item of `attestations`, with its CUE policy as CEL."""
-    item["name"].handled()
+    item["name"].mark_read()
     attestation: Json = {"predicateType": item["predicateType"].required().text()}
     if item["policy"]:
         with run.attempt(item["policy"], draft):
@@ -156,46 +166,57 @@ def _authority(run: Translation, draft: Draft, node: Node, roots: Mapping[str, N
     """Translate an authority with a key or an identity, and add its signature repositories to the draft."""
     for source in node["source"]:
         draft.repositories.append(source["oci"].text())
-        run.leave_out(source, ["signaturePullSecrets"], LOGINS)
+        run.leave_out(source, ["signaturePullSecrets"], REGISTRY_ACCESS_ADVICE)
         if source["tagPrefix"]:
             raise UntranslatableError(source["tagPrefix"], "Sigward reads no tags with a prefix", "sign without it")
     if signature_format := node["signatureFormat"]:
         signature_format.choice("legacy", "bundle")
         run.laxer(signature_format, "signatures in the other format count, too", "check what else these signers have signed")
-    # Despite its name, `ctlog` is the transparency log of signatures (Rekor).
-    url, reference = node["ctlog"]["url"], node["ctlog"]["trustRootRef"]
-    log_root = _root(run, reference, url, "rekor", roots) if url or reference else ""
-    # policy-controller may ignore such a `ctlog` (pkg/apis/policy/v1alpha1/clusterimagepolicy_conversion.go). We still
-    # demand the log, except where it is the root of the keyless CA: `_keyless` then decides as if there were no `ctlog`.
-    if reference and not url:
-        run.stricter(reference, "policy-controller ignores a ctlog without url in v1beta1", "check that you sign with a log")
-        log_root = "" if node["keyless"]["trustRootRef"].text() == reference.text() else log_root
+    log_root = _log_root(run, node, roots)
     if node["keyless"]:
         return _keyless(run, draft, node, log_root, roots)
     if node["rfc3161timestamp"]["trustRootRef"]:
-        run.lacks([draft], node["rfc3161timestamp"], "signing-time")
+        run.block_missing_check([draft], node["rfc3161timestamp"], "signing-time")
     key = node["key"].required()
-    run.leave_out(key, ["hashAlgorithm"], signers.ANY_HASH)
+    run.leave_out(key, ["hashAlgorithm"], signers.HASH_ADVICE)
     if secret := key["secretRef"]:
         keys = [signers.secret_key(run, secret, secret["namespace"].text("cosign-system"), secret["name"].text())]
     else:
         source = key["data"] or key["kms"]
         keys = signers.first_key(run, source, source.text())
-    return signers.keyed(run, key, keys, log_root)
+    return signers.key_authority(run, key, keys, log_root)
 
 
-def _keyless(run: Translation, draft: Draft, authority: Node, log: str, roots: Mapping[str, Node]) -> Json:
-    """Translate a keyless authority. `log` is the trusted root of its `ctlog`; empty if it has none.
+def _log_root(run: Translation, authority: Node, roots: Mapping[str, Node]) -> str:
+    """Return the trusted root of an authority's `ctlog`, which despite its name is Rekor; empty if no log is demanded."""
+    url, reference = authority["ctlog"]["url"], authority["ctlog"]["trustRootRef"]
+    if not url and not reference:
+        return ""
+    log_root = _resolve_root(run, reference, url, "rekor", roots)
+    if url:
+        return log_root
+    # policy-controller may ignore a `ctlog` without `url` (pkg/apis/policy/v1alpha1/clusterimagepolicy_conversion.go).
+    run.stricter(reference, "policy-controller ignores a ctlog without url in v1beta1", "check that you sign with a log")
+    # Ignore it too if it only repeats the root of the keyless CA. For any different root, the log is still demanded.
+    if authority["keyless"]["trustRootRef"].text() == reference.text():
+        return ""
+    return log_root
 
-    Sigward has one trusted root for the CA, the log and the timestamps of an authority, so these must agree.
+
+def _keyless(run: Translation, draft: Draft, authority: Node, log_root: str, roots: Mapping[str, Node]) -> Json:
+    """Translate a keyless authority. `log_root` is the trusted root of its `ctlog`; empty if it has none.
+
+    Sigward has a single trusted root for the CA, the log and the timestamps of an authority, so these must agree.
     """
     node, timestamp = authority["keyless"], authority["rfc3161timestamp"]["trustRootRef"]
     if node["ca-cert"]:
-        raise UntranslatableError(node["ca-cert"], "a CA alone is no trusted root", sigstore.OWN_ROOT)
+        raise UntranslatableError(node["ca-cert"], "a CA alone is no trusted root", sigstore.TRUST_ROOT_ADVICE)
     reference = node["trustRootRef"]
-    root = _root(run, reference, node["url"], "fulcio", roots)
-    if log not in {"", root} or timestamp.text() not in {"", reference.text()}:
-        raise UntranslatableError(authority, "CA, log and timestamps have different trusted roots", sigstore.OWN_ROOT)
+    root = _resolve_root(run, reference, node["url"], "fulcio", roots)
+    if log_root not in {"", root} or timestamp.text() not in {"", reference.text()}:
+        raise UntranslatableError(
+            authority, "CA, log and timestamps have different trusted roots", sigstore.TRUST_ROOT_ADVICE
+        )
     keys = roots[reference.text()]["sigstoreKeys"] if reference.text() in roots else None
     lacks_logs = root == GITHUB or bool(keys and not keys["tLogs"].value)
     lacks_ct_logs = root == GITHUB or bool(keys and not keys["ctLogs"].value)
@@ -206,20 +227,22 @@ def _keyless(run: Translation, draft: Draft, authority: Node, log: str, roots: M
         raise UntranslatableError(node, "the TrustRoot has no log for SCTs", "add ctLogs, or set insecureIgnoreSCT")
     if ignores_sct and not lacks_ct_logs:
         run.leave_out(node, ["insecureIgnoreSCT"], "an SCT is needed if the trusted root has CT logs", NoteLevel.STRICTER)
-    # The original checks the log if it names one, uses the public instance, or reads bundles.
-    uses_log = log or not reference or authority["signatureFormat"].text() == "bundle"
-    # Sigward accepts a log entry or a timestamp as proof of the signing time. If the original demands a timestamp, this is
-    # the same only if the root has no log. If it demands none, it is the same only if the original checks the log; otherwise
-    # the original wants a certificate that is still valid.
-    has_equivalent = lacks_logs if timestamp else uses_log
+    # Sigward accepts either a log entry or a timestamp as proof of the signing time.
+    if timestamp:
+        # The original demands a timestamp. Sigward does so only if the root has no log.
+        has_equivalent = lacks_logs
+    else:
+        # The original checks the log in these three cases. Otherwise it demands a certificate that is still valid.
+        uses_public_instance = not reference
+        has_equivalent = bool(log_root) or uses_public_instance or authority["signatureFormat"].text() == "bundle"
     if not has_equivalent:
-        run.lacks([draft], timestamp or node, "signing-time")
+        run.block_missing_check([draft], timestamp or node, "signing-time")
     identities = [signers.identity(run, item) for item in node["identities"]]
-    return signers.keyless(run, node, identities, root, log=not timestamp)
+    return signers.keyless_authority(run, node, identities, root, log=not timestamp)
 
 
-def _root(run: Translation, reference: Node, url: Node, service: str, roots: Mapping[str, Node]) -> str:
-    """Return Sigward's name for the trusted root that `reference` (a `trustRootRef`) names; by default the public one."""
+def _resolve_root(run: Translation, reference: Node, url: Node, service: str, roots: Mapping[str, Node]) -> str:
+    """Return Sigward's name for the trusted root that `reference` (a `trustRootRef`) names; by default the public root."""
     if not reference:
         sigstore.check_public(url, service)
         return sigstore.PUBLIC
@@ -229,7 +252,7 @@ def _root(run: Translation, reference: Node, url: Node, service: str, roots: Map
         problem = "this TrustRoot is not in the files, so the built-in root github is trusted"
         run.laxer(reference, problem, "import it, too, if it is not that of GitHub's chart")
         return GITHUB
-    run.block([], reference, "this TrustRoot is not in the files, and no signature counts without it", "import it, too")
+    run.untranslated(reference, "this TrustRoot is not in the files, and no signature counts without it", "import it, too")
     return _root_name(reference.text())
 
 
@@ -247,7 +270,7 @@ def _root_name(name: str) -> str:
     return f"imported-{name}" if re.sub(r"^(imported-)+", "", name) in BUILT_IN else name
 
 
-def _trust_root(run: Translation, document: Node) -> None:
+def _add_trust_root(run: Translation, document: Node) -> None:
     """Add a TrustRoot for an original that names a TUF repository (`remote`) or lists its keys (`sigstoreKeys`)."""
     name, spec = _root_name(object_name(document)), document["spec"]
     advice = "write a TrustRoot with the trusted_root.json of the repository in spec.inline"
@@ -267,17 +290,17 @@ def _trust_root(run: Translation, document: Node) -> None:
         tuf = {"url": remote["mirror"].text(), "root": signers.as_text(remote["root"].decoded())}
         sigstore.add_root(run, remote, {"tuf": tuf}, name)
         return
-    _inline_root(run, name, spec["sigstoreKeys"].required())
+    _add_inline_root(run, name, spec["sigstoreKeys"].required())
 
 
-def _inline_root(run: Translation, name: str, keys: Node) -> None:
+def _add_inline_root(run: Translation, name: str, keys: Node) -> None:
     """Add a TrustRoot with the CAs, timestamp authorities and logs in `sigstoreKeys`."""
     members: Json = {}
     for kind in ("certificateAuthorities", "timestampAuthorities"):
         chains = {item: signers.certificates(run, item["certChain"], item["certChain"].decoded()) for item in keys[kind]}
         roots = [member for chain in chains.values() for member in chain if member.issuer == member.subject]
         for item, chain in chains.items():
-            item["subject"].handled()  # repeats the certificate
+            item["subject"].mark_read()  # repeats the certificate
             # The self-signed root of a chain may be listed in another item.
             issuers = [certificate.issuer for certificate in chain]
             missing_roots = [root for root in roots if root not in chain and root.subject in issuers]

@@ -1,11 +1,11 @@
 """Translates the executors of Ratify 2, as resources or as `config.json`, into drafts of Sigward's policies.
 
 An executor has *scopes*, verifiers, and a threshold policy that says which verifiers must pass. A scope is a repository, a
-registry, `*.DOMAIN` or `*`. The executor with the most specific scope evaluates an image. Within it, each verifier has
-*trust policies* with signers and scopes of their own, and again the most specific applies.
+registry, `*.DOMAIN` or `*`. The executor with the most specific scope evaluates an image. Within it, a verifier has
+*trust policies* with their signers and scopes, and again the most specific applies.
 
-Sigward applies every matching policy. So each scope, of an executor or of a trust policy, gets a draft that excludes the
-more specific ones. Example: `example.com` and `example.com/shop` give a draft for the repository, and one for the rest.
+Sigward applies every matching policy. So every scope, of an executor or of a trust policy, gets a draft that excludes the
+more specific scopes. Example: `example.com` and `example.com/shop` give two drafts: the repository, and the rest.
 
 The meaning of the fields is from https://github.com/notaryproject/ratify (internal/executor, internal/verifier,
 internal/policyenforcer/threshold).
@@ -14,10 +14,10 @@ internal/policyenforcer/threshold).
 import json
 from collections.abc import Iterable, Mapping, Sequence
 
-from controller.tools.importers import notary, ratify, scopes, signers, sigstore
+from controller.tools.importers import notary, ratify, ratify_verifiers, scopes, signers, sigstore
 from controller.tools.importers.source import Node, object_name
 from controller.tools.importers.translation import (
-    LOGINS,
+    REGISTRY_ACCESS_ADVICE,
     Draft,
     ImageSet,
     Json,
@@ -29,7 +29,7 @@ from controller.tools.importers.translation import (
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:
     """Translate all executors of an installation together."""
-    with run.completely(documents):
+    with run.blocking_unread_fields(documents):
         names: dict[Node, str] = {}  # the name for the drafts of each executor
         for document in documents:
             if document["kind"].text() == "NamespacedExecutor":
@@ -40,17 +40,17 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                 names |= dict.fromkeys(document["executors"], "ratify")
         executors = _by_scope((node, node["scopes"].required()) for node in names)
         for executor, name in names.items():
-            _executor(run, executor, name, executors)
+            _add_drafts(run, executor, name, executors)
         scopes.reject_others(run, documents[0], "Ratify", [_images(scope) for scope in executors])
         ratify.report_namespaces(run, documents[0])
 
 
-def _executor(run: Translation, executor: Node, name: str, executors: Mapping[str, Node]) -> None:
-    """Add a draft for each part of the executor's images in which every verifier uses one trust policy.
+def _add_drafts(run: Translation, executor: Node, name: str, executors: Mapping[str, Node]) -> None:
+    """Add a draft per scope that the executor evaluates. Within a draft, a verifier has at most one trust policy.
 
     `executors` has all executors of the installation, by scope.
     """
-    run.leave_out(executor, ["stores"], LOGINS)
+    run.leave_out(executor, ["stores"], REGISTRY_ACCESS_ADVICE)
     run.leave_out(executor, ["concurrency"], "set the equivalent in Sigward's settings")
     verifiers = {item["name"].required().text(): item for item in executor["verifiers"].required()}
     trust_policies = {verifier_name: _trust_policies(executor, verifier) for verifier_name, verifier in verifiers.items()}
@@ -61,10 +61,13 @@ def _executor(run: Translation, executor: Node, name: str, executors: Mapping[st
         # Another executor, or none, is responsible for this scope.
         if _most_specific(executors, scope) is not executor:
             continue
-        # `_enclosing(other)[1:]` are the scopes around `other`, without itself.
-        more_specific = [_images(other) for other in all_scopes if scope in _enclosing(other)[1:]]
+        more_specific = [_images(inner) for inner in all_scopes if inner != scope and scope in _enclosing(inner)]
         draft = Draft(
-            executor, name, scopes.at_least([_images(scope)]), scopes.at_most(more_specific), origin=("Executor", scope)
+            executor,
+            name,
+            scopes.possible_images([_images(scope)]),
+            scopes.certain_images(more_specific),
+            origin=("Executor", scope),
         )
         run.add(draft)
         with run.attempt(executor, draft):
@@ -72,12 +75,14 @@ def _executor(run: Translation, executor: Node, name: str, executors: Mapping[st
             # The name of the draft's authority for each verifier.
             signer_names: dict[str, str] = {}
             for verifier_name in _named_verifiers(rule, verifiers):
-                if trust_policy := _most_specific(trust_policies[verifier_name], scope):
-                    used |= {verifiers[verifier_name], trust_policy}
-                    with run.attempt(trust_policy):
-                        signer_names[verifier_name] = draft.trust(
-                            verifier_name, _authority(run, draft, verifiers[verifier_name], trust_policy)
-                        )
+                verifier = verifiers[verifier_name]
+                trust_policy = _most_specific(trust_policies[verifier_name], scope)
+                if not trust_policy:
+                    continue
+                used |= {verifier, trust_policy}
+                with run.attempt(trust_policy):
+                    authority = _authority(run, draft, verifier, trust_policy)
+                    signer_names[verifier_name] = draft.trust(verifier_name, authority)
             _require(run, draft, rule, signer_names)
     if not any(draft.blockers for draft in run.drafts[first_draft:]):
         _report_unused(run, verifiers, trust_policies, used)
@@ -91,7 +96,7 @@ def _report_unused(
         parts = trust_policies[name].values() if verifier in used else [verifier]
         for part in parts:
             if part not in used:
-                run.note(part.handled(), "is left out", "the executor's policy does not use it for any image")
+                run.note(part.mark_read(), "is left out", "the executor's policy does not use it for any image")
 
 
 def _trust_policies(executor: Node, verifier: Node) -> dict[str, Node]:
@@ -106,7 +111,7 @@ def _trust_policies(executor: Node, verifier: Node) -> dict[str, Node]:
 
 
 def _by_scope(owners: Iterable[tuple[Node, Node]]) -> dict[str, Node]:
-    """Map each scope to the executor or trust policy that lists it."""
+    """Map every scope to the executor or trust policy that lists it."""
     owner_of: dict[str, Node] = {}
     for owner, items in owners:
         for item in items:
@@ -121,7 +126,8 @@ def _canonical(item: Node) -> str:
     scope = item.required().text()
     host, slash, path = scope.removeprefix("*.").partition("/")
     registry = scopes.literal_registry(f"{host}/")
-    if scope == "*" or (scope.startswith("*.") and not slash and "*" not in host and scopes.is_pattern(f"{scope}/**")):
+    is_domain_wildcard = scope.startswith("*.") and not slash and "*" not in host and scopes.is_pattern(f"{scope}/**")
+    if scope == "*" or is_domain_wildcard:
         return scope
     if registry and "*" not in scope and scopes.is_pattern(f"{registry}/{path or '**'}"):
         return registry + slash + path
@@ -139,11 +145,14 @@ def _enclosing(scope: str) -> list[str]:
 
 
 def _most_specific(owners: Mapping[str, Node], scope: str) -> Node | None:
-    return next((owners[enclosing] for enclosing in _enclosing(scope) if enclosing in owners), None)
+    for enclosing in _enclosing(scope):
+        if enclosing in owners:
+            return owners[enclosing]
+    return None
 
 
 def _images(scope: str) -> scopes.ImportedScope:
-    """Return the images of a scope. Sigward's `*.` also matches several labels of a host, so CEL limits it to one."""
+    """Return the images of a scope. Sigward's `*.` matches several labels of a host, so CEL limits it to one."""
     if scope == "*":
         return scopes.EVERYTHING
     if not scope.startswith("*."):
@@ -174,9 +183,9 @@ def _named_verifiers(rule: Node, verifiers: Mapping[str, Node]) -> list[str]:
 
 
 def _require(run: Translation, draft: Draft, rule: Node, signer_names: Mapping[str, str]) -> None:
-    """Add the requirements for a rule, which names one verifier, or says that `threshold` of its `rules` must pass.
+    """Add the requirements for a rule, which names a verifier, or says that `threshold` of its `rules` must pass.
 
-    `signer_names` has the authority of each verifier that has a signer for the draft's images.
+    `signer_names` has the authority of every verifier that has a signer for the draft's images.
     """
     rules = [rule] if rule["verifierName"] else list(rule["rules"])
     # Without a threshold, all rules must pass.
@@ -190,7 +199,8 @@ def _require(run: Translation, draft: Draft, rule: Node, signer_names: Mapping[s
     for nested in rules:
         # Only marks the field as read. In a rule that names a verifier, it has no effect.
         nested["threshold"].count()
-    names = [signer_names[name] for nested in rules if (name := nested["verifierName"].text()) in signer_names]
+    verifier_names = [nested["verifierName"].text() for nested in rules]
+    names = [signer_names[name] for name in verifier_names if name in signer_names]
     if len(names) < needed:
         run.note(rule, "too few verifiers have signers for some images of the executor", "its policy refuses these images")
         draft.reject("No verifier that was imported from Ratify has a signer for this image.")
@@ -200,7 +210,7 @@ def _require(run: Translation, draft: Draft, rule: Node, signer_names: Mapping[s
 
 def _authority(run: Translation, draft: Draft, verifier: Node, trust_policy: Node) -> Json:
     if verifier["type"].text() == "notation":
-        return _notation(run, trust_policy)
+        return _notation_authority(run, trust_policy)
     if verifier["type"].text() != "cosign":
         raise UntranslatableError(verifier["type"], "only the verifiers notation and cosign are translated", "remove it")
     run.leave_out(verifier["parameters"], ["ignoreTLog"], "set it in each trust policy", NoteLevel.STRICTER)
@@ -208,19 +218,19 @@ def _authority(run: Translation, draft: Draft, verifier: Node, trust_policy: Nod
     instance = sigstore.Instance(trust_policy.absent(), log=log, sct=sct)
     if not trust_policy["keys"].value:
         identity = signers.identity(run, trust_policy, ("certificateOIDCIssuer", "certificateIdentity"), "Regex")
-        return instance.keyless(run, draft, trust_policy, [identity])
+        return instance.keyless_authority(run, draft, trust_policy, [identity])
     providers = trust_policy["keys"]
     keys: list[Json] = []
     if pem := providers["inline"]["keys"]:
         keys += signers.public_keys(run, pem, pem.text())
     if vault := providers["azurekeyvault"]:
         run.leave_out(vault, ["clientID", "tenantID"], "Sigward uses its own identity")
-        keys += [ratify.vault_key(run, vault["vaultURL"], key) for key in vault["keys"]]
-    return signers.keyed(run, providers, keys, instance.log_root(run, draft, trust_policy))
+        keys += [ratify_verifiers.vault_key(run, vault["vaultURL"], key) for key in vault["keys"]]
+    return signers.key_authority(run, providers, keys, instance.log_root(run, draft, trust_policy))
 
 
-def _notation(run: Translation, parameters: Node) -> Json:
-    """Return the authority of a verifier, whose level is always strict."""
+def _notation_authority(run: Translation, parameters: Node) -> Json:
+    """Return the authority of a notation verifier. Ratify 2 always uses the level strict."""
     run.leave_out(parameters, ["crl"], "Sigward has its own cache of CRLs")
     stores: Json = {}
     for store in parameters["certificates"].required():
@@ -228,9 +238,10 @@ def _notation(run: Translation, parameters: Node) -> Json:
             raise UntranslatableError(vault, "Sigward reads no certificates from a key vault", "put them into inline.certs")
         certificates = stores.setdefault(store["type"].choice("ca", "tsa", "signingAuthority"), [])
         inline = store["inline"]
-        if pem := inline["certs"] if isinstance(inline.value, dict) else inline:
+        pem = inline["certs"] if isinstance(inline.value, dict) else inline
+        if pem:
             certificates += signers.certificates(run, pem, pem.text().encode())
         for path in store["files"]:
             certificates += notary.read_certificates(run, path, run.path(path))
     identities = parameters["trustedIdentities"]
-    return signers.certified(run, identities, stores, notary.subjects(identities))
+    return signers.x509_authority(run, identities, stores, notary.subjects(identities))

@@ -1,7 +1,7 @@
 """Translates the plugin `sbom` of Ratify 1 into Sigward's requirement `sbom`, for SBOMs that have a signature by notation.
 
-`ratify` first creates the drafts (translated policies) for the signatures of images. `require` then lets each of them also
-demand an SBOM by its own notation signers, and reports the differences to the user.
+`ratify` first creates the drafts (translated policies) for the signatures of images. `require` then lets these drafts also
+demand an SBOM by their notation signers, and reports the differences to the user.
 
 The meaning of the fields is from https://github.com/ratify-project/ratify (plugins/verifier/sbom, charts/ratify).
 """
@@ -17,14 +17,14 @@ SPDX_TYPE: Final = "application/spdx+json"
 
 
 def reads_signed_sboms(verifier: Node, parameters: Node) -> bool:
-    """Whether a verifier is the plugin `sbom`, and demands a signature for each SBOM."""
+    """Whether a verifier is the plugin `sbom`, and demands a signature for every SBOM."""
     return verifier["name"].text() == "sbom" and parameters["nestedReferences"].text() == NOTATION_TYPE
 
 
 def require(run: Translation, drafts: Sequence[Draft], verifier: Node, parameters: Node, *, is_required: bool) -> None:
     """Add the requirement to the drafts. `is_required` says whether Ratify's policy refuses an image without an SBOM."""
     verifier["artifactTypes"].choice(SPDX_TYPE)  # raises for any other value
-    verifier["version"].handled()
+    verifier["version"].mark_read()
     if parameters["disallowedPackages"].value:
         advice = "remove them, import again, and list their package URLs in sbom.packages.deny"
         raise UntranslatableError(parameters["disallowedPackages"], "Sigward names packages by their URL", advice)

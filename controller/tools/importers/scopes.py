@@ -1,10 +1,11 @@
 """Translates the image patterns of other tools into Sigward's patterns and CEL conditions.
 
-Other tools match the whole name, with tag and digest. Sigward's patterns match only the repository, so a translation may be
-inexact. An `ImportedScope` therefore has two sets of images, and each errs on the safe side. For `example.com/web:v1*`:
+The original tools match the whole name, with tag and digest. Sigward's patterns match only the repository, so a translation
+may be inexact. An `ImportedScope` therefore has two sets of images, which both err on the safe side.
+For `example.com/web:v1*`:
 
-    at_least  the images that may match: also `web:v1@sha256:...`, whose digest may come from pinning. They are checked.
-    at_most   the images that certainly match: a tag `v1*` without a digest. Only they are exempted.
+    possible  the images that may match: also `web:v1@sha256:...`, as pinning may add the digest. They are checked.
+    certain   the images that certainly match: a tag `v1*` without a digest. Only they are exempted.
 
 In the globs of this module, `**` is any text, `*` any text without `/`, and `?` one character.
 """
@@ -36,7 +37,7 @@ class Naming(Struct, frozen=True):
 
     Attributes:
         long_hub: Docker Hub is `index.docker.io`.
-        keeps_tag: A tag beside a digest is part of the name.
+        keeps_tag: The name keeps its tag if it also has a digest.
         as_written: The tool also compares the name as the Pod has it.
         resolves: The tool replaces tags by digests first.
         short_library: `docker.io/nginx` is a name of `docker.io/library/nginx`.
@@ -50,10 +51,10 @@ class Naming(Struct, frozen=True):
 
 
 class ImportedScope(Struct, frozen=True):
-    """The images of a pattern. Requirements apply to `at_least` these images, and exemptions to `at_most` these images."""
+    """The images of a pattern. Requirements apply to `possible` matches, and exemptions only to `certain` matches."""
 
-    at_least: tuple[ImageSet, ...]
-    at_most: tuple[ImageSet, ...]
+    possible: tuple[ImageSet, ...]
+    certain: tuple[ImageSet, ...]
 
     @classmethod
     def exactly(cls, *patterns: str) -> "ImportedScope":
@@ -64,19 +65,19 @@ class ImportedScope(Struct, frozen=True):
 EVERYTHING: Final = ImportedScope.exactly(*EVERY_IMAGE.patterns)
 
 
-def at_least(scopes: Iterable[ImportedScope]) -> list[ImageSet]:
+def possible_images(scopes: Iterable[ImportedScope]) -> list[ImageSet]:
     """Return the images for a policy's match."""
-    return [images for scope in scopes for images in scope.at_least]
+    return [images for scope in scopes for images in scope.possible]
 
 
-def at_most(scopes: Iterable[ImportedScope]) -> list[ImageSet]:
+def certain_images(scopes: Iterable[ImportedScope]) -> list[ImageSet]:
     """Return the images for a policy's exclusions."""
-    return [images for scope in scopes for images in scope.at_most]
+    return [images for scope in scopes for images in scope.certain]
 
 
 def reject_others(run: Translation, node: Node, tool: str, scopes: Iterable[ImportedScope]) -> Draft:
     """Return a draft that refuses the images outside of all scopes. It is added to the import unless no image is left."""
-    draft = Draft(node, f"{tool.lower()}-unmatched", [EVERY_IMAGE], at_most(scopes), keeps_name=True)
+    draft = Draft(node, f"{tool.lower()}-unmatched", [EVERY_IMAGE], certain_images(scopes), is_for_unmatched=True)
     draft.reject(f"No rule that was imported from {tool} matches this image.")
     # If one of the scopes covers every image, nothing is unmatched.
     if EVERY_IMAGE not in draft.excluded:
@@ -87,13 +88,13 @@ def reject_others(run: Translation, node: Node, tool: str, scopes: Iterable[Impo
 
 
 def across_segments(glob: str) -> str:
-    """Convert a glob whose `*` also matches `/`."""
+    """Convert a glob in which `*` also matches `/`."""
     return re.sub(r"\*+", "**", glob)
 
 
 def glob_regex(glob: str) -> str:
     """Return an RE2 expression for a glob, without anchors."""
-    return re.sub(r"\*\*|[*?\\.+()|\[\]{}^$]", lambda found: _WILDCARDS.get(found[0], "\\" + found[0]), glob)
+    return re.sub(r"\*\*|[*?\\.+()|\[\]{}^$]", lambda match: _WILDCARDS.get(match[0], "\\" + match[0]), glob)
 
 
 def cel_matches(value: str, glob: str) -> str:
@@ -107,7 +108,7 @@ def literal_prefix(glob: str) -> str:
 
 
 def literal_registry(glob: str) -> str:
-    """Return the canonical registry of a glob; empty if it has none, or one with wildcards."""
+    """Return the canonical registry of a glob; empty if its registry is absent or has wildcards."""
     host, slash, _ = glob.partition("/")
     try:
         return registry_name(host, "") if slash else ""
@@ -125,7 +126,7 @@ def is_pattern(text: str) -> bool:
 
 
 def glob_scope(run: Translation, node: Node, glob: str, naming: Naming) -> ImportedScope:
-    """Translate a glob for whole image names. `naming` says how the other tool spells the name that it compares."""
+    """Translate a glob for whole image names. `naming` says how the original tool spells the name that it compares."""
     host, slash, path = re.sub(r"\*{3,}", "**", glob).partition("/")
     if slash:
         host = literal_registry(glob) or host.lower().removesuffix(":443")
@@ -135,35 +136,40 @@ def glob_scope(run: Translation, node: Node, glob: str, naming: Naming) -> Impor
     if naming.short_library and is_one_segment and re2.fullmatch(glob_regex(host), "docker.io"):
         globs.append(f"docker.io/library/{path}")
     translated = [_canonical_scope(run, node, spelling, naming) for spelling in globs]
-    return ImportedScope(tuple(at_least(translated)), tuple(at_most(translated)))
+    return ImportedScope(tuple(possible_images(translated)), tuple(certain_images(translated)))
 
 
 def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) -> ImportedScope:
-    """Translate a glob whose registry has Sigward's spelling, and report if the result is inexact."""
+    """Translate a glob with Sigward's spelling of the registry, and report if the result is inexact."""
     if re.search(r"[\[{\\]", glob):
         problem = "a pattern with variables, classes or alternatives matches everything with its prefix, and exempts nothing"
         run.stricter(node, problem, "write out the patterns")
-        return ImportedScope((ImageSet(_with_prefix(glob)),), ())
+        return ImportedScope((ImageSet(_patterns_by_prefix(glob)),), ())
     if not re.fullmatch(r"[\w*?./:@-]+", glob, re.ASCII):
         raise node.invalid("an image pattern", ascii(node.text()[:80]))
 
-    # Remove "any tag" from the end. Without a slash, `:*` may be the port of a registry.
-    repository = re.sub(r":\*+$", "", glob) if "/" in glob or glob == "**:**" else glob
+    # Remove "any tag" (`:*`) from the end. Without a slash, `:*` may instead be the port of a registry.
+    may_end_in_tag = "/" in glob or glob == "**:**"
+    repository = re.sub(r":\*+$", "", glob) if may_end_in_tag else glob
+    ends_in_any_tag = repository != glob
     patterns = _repository_patterns(repository, naming)
     if patterns and repository.endswith("*"):  # the wildcard also matches every tag and digest
         return ImportedScope.exactly(*patterns)
-    # The result depends on the tag or the spelling, which only CEL can test. `wide` has the images that may match, and
-    # `narrow` those that certainly do.
-    wide, narrow = (ImageSet(patterns or _with_prefix(glob), condition) for condition in _conditions(glob, naming))
-    # `repository` differs from `glob` if `:*` was removed above.
-    if patterns and repository != glob:
+
+    # The result depends on the tag or the spelling, which only CEL can test.
+    possible_condition, certain_condition = _conditions(glob, naming)
+    if patterns and ends_in_any_tag:
         problem = "a pattern that ends in :* also checks images that are named by a digest, and does not exempt them"
         run.stricter(node, problem, "sign these images, too")
     else:
         problem = "the pattern depends on an image's tag or spelling: it checks every name that may match"
         run.stricter(node, f"{problem}, and exempts only certain matches", "prefer patterns for whole repositories")
-    # Where patterns exist, the whole repositories are checked, which needs no CEL.
-    return ImportedScope((ImageSet(patterns) if patterns else wide,), (narrow,))
+    if patterns:  # check the whole repositories, which needs no CEL
+        return ImportedScope(possible=(ImageSet(patterns),), certain=(ImageSet(patterns, certain_condition),))
+    wider_patterns = _patterns_by_prefix(glob)
+    return ImportedScope(
+        possible=(ImageSet(wider_patterns, possible_condition),), certain=(ImageSet(wider_patterns, certain_condition),)
+    )
 
 
 def _repository_patterns(glob: str, naming: Naming) -> tuple[str, ...]:
@@ -178,24 +184,28 @@ def _repository_patterns(glob: str, naming: Naming) -> tuple[str, ...]:
         may_be_hub = any(re2.fullmatch(glob_regex(host), name) for name in (HUB, "docker.io"))
         if may_be_hub or "**" in host or "." not in host or "/" not in glob:
             return ()
-    patterns = [glob]
-    # Sigward's wildcards do not reach from the registry into the path. So `**` in the host needs two patterns: `**/web`
-    # becomes `*/web` (the wildcard ends within the registry) and `*/**/web` (it ends within the path). The first needs a
-    # path after the wildcard. The second is impossible if a port follows.
-    if "**" in host:
-        before, _, after = glob.partition("**")
-        patterns = [f"{before}*{after}"] if "/" in after else []
-        patterns += [] if ":" in after else [f"{before}*/**{after}"]
+    patterns = _split_host_wildcard(glob) if "**" in host else [glob]
     return tuple(patterns) if all(map(is_pattern, patterns)) else ()
 
 
-def _with_prefix(glob: str) -> tuple[str, ...]:
+def _split_host_wildcard(glob: str) -> list[str]:
+    """Rewrite a `**` in the host, because Sigward's wildcards do not reach from the registry into the path."""
+    before, _, after = glob.partition("**")
+    patterns = []
+    if "/" in after:  # the wildcard may end within the registry: `**/web` -> `*/web`
+        patterns.append(f"{before}*{after}")
+    if ":" not in after:  # unless a port follows, it may end within the path: `**/web` -> `*/**/web`
+        patterns.append(f"{before}*/**{after}")
+    return patterns
+
+
+def _patterns_by_prefix(glob: str) -> tuple[str, ...]:
     """Return a pattern that matches at least the repositories of a glob."""
     if not (registry := literal_registry(glob)):
         return EVERY_IMAGE.patterns
     # If the literal start reaches a tag or digest, as in `web:v*`, the repository is complete. Otherwise it may continue.
     path, *tag = re.split(r"[:@]", literal_prefix(glob.partition("/")[2]))
-    pattern = f"{registry}/{path}{'' if tag else '**'}"
+    pattern = f"{registry}/{path}" if tag else f"{registry}/{path}**"
     return (pattern if is_pattern(pattern) else f"{registry}/**",)
 
 
@@ -213,10 +223,12 @@ def _conditions(glob: str, naming: Naming) -> tuple[str, str]:
         names = [f"{repository} + (image.tag == '' ? '' : ':' + image.tag) + {_DIGEST}"]
     else:
         names = [f"{repository} + ({HAS_DIGEST} ? {_DIGEST} : ':' + image.tag)"]
-    names += ["image.name"] if naming.as_written else []
+    if naming.as_written:
+        names.append("image.name")
     without_digest = f"{repository} + ':' + image.tag"
-    narrow = f"[{', '.join(names)}].exists(n, {cel_matches('n', glob)})"
-    wide = f"[{', '.join([*names, without_digest])}].exists(n, {cel_matches('n', glob)})"
+    certain = f"[{', '.join(names)}].exists(n, {cel_matches('n', glob)})"
+    possible = f"[{', '.join([*names, without_digest])}].exists(n, {cel_matches('n', glob)})"
     if naming.resolves and "@" in glob:  # any tag of the repository may resolve to this digest
-        wide += f" || !{HAS_DIGEST} && {cel_matches(f'({repository})', glob.partition('@')[0])}"
-    return wide, narrow
+        repository_glob = glob.partition("@")[0]
+        possible += f" || !{HAS_DIGEST} && {cel_matches(f'({repository})', repository_glob)}"
+    return possible, certain

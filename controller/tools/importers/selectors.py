@@ -28,7 +28,7 @@ def term(key: str, values: list[str], operator: str = "In") -> Json:
 
 
 def terms(selector: Node) -> list[Json]:
-    """Read a label selector. Each of its `matchLabels` becomes an expression with `In`."""
+    """Read a label selector. Its `matchLabels` become expressions with `In`."""
     result = [term(key, [value.text()]) for key, value in selector["matchLabels"].fields().items()]
     for item in selector["matchExpressions"]:
         key, values = item["key"].text(), [value.text() for value in item["values"]]
@@ -50,9 +50,9 @@ def parse(text: str, field: str) -> list[Json]:
 
 def _parse_term(text: str, field: str) -> Json:
     for operator, form in _FORMS:
-        if found := re.fullmatch(form, text, re.ASCII):
-            values = found.groupdict().get("values", "")
-            return term(found["key"], values.replace(",", " ").split(), operator)
+        if match := re.fullmatch(form, text, re.ASCII):
+            values = match.groupdict().get("values", "")
+            return term(match["key"], values.replace(",", " ").split(), operator)
     expected = "KEY=VALUE, KEY!=VALUE, KEY in (A,B), KEY notin (A,B), KEY or !KEY"
     raise Invalid(Code.INVALID_FILE, "is no label selector", field=field, expected=expected, found=ascii(text[:80]))
 

@@ -1,7 +1,7 @@
-"""Builds Sigward's authorities (trusted signers) from the keys, identities and certificates in other tools' policies.
+"""Builds Sigward's authorities (trusted signers) from the keys, identities and certificates of imported policies.
 
 The modules of all imported tools use it. `run` is the import, which collects notes for the user, and `node` is the field of
-the original that a note or error is about. Each function may raise `UntranslatableError`.
+the original that a note or error is about. Every function may raise `UntranslatableError`.
 """
 
 import re
@@ -22,15 +22,15 @@ from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Json, Translation, UntranslatableError
 from controller.verify.authorities.identity import IdentityPattern
 
-EXPORT_KEY: Final = "put the public key there as PEM (`cosign public-key` prints it)"
+EXPORT_KEY_ADVICE: Final = "put the public key there as PEM (`cosign public-key` prints it)"
 _CLOUD_SIGNING: Final = "docs/guides/policies/cloud-signing.md"
-ANY_HASH: Final = "Sigward finds the hash function of a signature itself"
+HASH_ADVICE: Final = "Sigward finds the hash function of a signature itself"
 
 
-def checked(run: Translation, node: Node, authority: Json) -> Json:
+def validate_authority(run: Translation, node: Node, authority: Json) -> Json:
     """Return the authority if Sigward accepts it in a trial policy.
 
-    This also rejects a private key that was given in place of a public one, so that it never reaches the output.
+    This also rejects a private key that was given in place of a public key, so that it never reaches the output.
     """
     spec = {"match": {"images": ["*/**"]}, "authorities": [{"name": "signer", **authority}]}
     if problem := policy_problem(resource("ClusterTrustPolicy", "signer", spec), run.limits):
@@ -48,11 +48,11 @@ def public_keys(run: Translation, node: Node, text: str) -> list[Json]:
     """Return the `keys` for PEM text, for the name of a key in a KMS, or for cosign's `k8s://NAMESPACE/SECRET`."""
     if re.match(r"(awskms|gcpkms|azurekms|hashivault)://", text.strip()):
         return [kms_key(run, node, text.strip())]
-    if found := re.fullmatch(r"k8s://([^/]+)/([^/]+)", text.strip()):
-        return [secret_key(run, node, found[1], found[2])]
+    if match := re.fullmatch(r"k8s://([^/]+)/([^/]+)", text.strip()):
+        return [secret_key(run, node, match[1], match[2])]
     blocks = re.findall(r"-----BEGIN [A-Z ]+-----[^-]*-----END [A-Z ]+-----", text)
     if not blocks or len(blocks) != text.count("-----BEGIN"):
-        raise UntranslatableError(node, "this is no public key in PEM", EXPORT_KEY)
+        raise UntranslatableError(node, "this is no public key in PEM", EXPORT_KEY_ADVICE)
     _check_markers(run, node, text)
     keys = []
     for block in blocks:
@@ -64,7 +64,8 @@ def public_keys(run: Translation, node: Node, text: str) -> list[Json]:
 def _check_markers(run: Translation, node: Node, text: str) -> None:
     """Reject or report PEM blocks that do not begin at the start of a line.
 
-    Go's `pem.Decode`, which the other tools use, skips such a block. Sigward must not silently trust a key that they ignore.
+    Go's `pem.Decode`, which the original tools use, skips such a block.
+    Sigward must not silently trust a key that they ignore.
     """
     # The text before each BEGIN on its line. If all blocks are merely indented, as often in YAML, they are accepted with a
     # note.
@@ -91,7 +92,7 @@ def kms_key(run: Translation, node: Node, uri: str) -> Json:
     try:
         KmsKeyName.parse(uri)
     except Invalid as error:
-        raise UntranslatableError(node, str(error), f"correct the name, or {EXPORT_KEY}") from None
+        raise UntranslatableError(node, str(error), f"correct the name, or {EXPORT_KEY_ADVICE}") from None
     run.note(node, "Sigward fetches this key with its own identity", f"let it read the public key ({_CLOUD_SIGNING})")
     return {"kms": uri}
 
@@ -103,16 +104,16 @@ def secret_key(run: Translation, node: Node, namespace: str, name: str) -> Json:
     return {"secretKeyRef": {"namespace": namespace, "name": name, "key": "cosign.pub"}}
 
 
-def keyed(run: Translation, node: Node, keys: Sequence[Json], log_root: str) -> Json:
+def key_authority(run: Translation, node: Node, keys: Sequence[Json], log_root: str) -> Json:
     """Return an authority with keys. With `log_root`, a signature needs an entry in a log of this trusted root."""
     log = {"trustRoot": log_root, "transparencyLog": "Required"} if log_root else {}
-    return checked(run, node, {"keys": list(keys), **log})
+    return validate_authority(run, node, {"keys": list(keys), **log})
 
 
-def keyless(run: Translation, node: Node, identities: Sequence[Json], root: str, *, log: bool = True) -> Json:
+def keyless_authority(run: Translation, node: Node, identities: Sequence[Json], root: str, *, log: bool = True) -> Json:
     """Return a keyless authority."""
     authority = {"keyless": {"trustRoot": root, "identities": list(identities)}}
-    return checked(run, node, authority if log else {**authority, "transparencyLog": "Optional"})
+    return validate_authority(run, node, authority if log else {**authority, "transparencyLog": "Optional"})
 
 
 def identity(
@@ -125,38 +126,44 @@ def identity(
 ) -> Json:
     """Return a keyless identity from the fields `issuer` and `subject`, or `issuerRegExp` and `subjectRegExp`.
 
-    `names` and `suffix` give these names for other tools. With `wildcards`, `*` and `?` in a plain value are wildcards.
+    `names` and `suffix` can rename these fields. With `wildcards`, `*` and `?` in a plain value are wildcards.
     """
-    issuer, subject = (_value(node[name], node[name + suffix], wildcards=wildcards) for name in names)
-    if "regex" in subject and _regex(node, subject["regex"]).matches_everything:
+    issuer, subject = (_identity_matcher(node[name], node[name + suffix], wildcards=wildcards) for name in names)
+    if "regex" in subject and _compile_regex(node, subject["regex"]).matches_everything:
         run.note(node, "the subject matches every user of the issuer, so each admission has a warning", "name the subjects")
         return {"issuer": issuer, "subject": subject, "insecureAnySubject": True}
     return {"issuer": issuer, "subject": subject}
 
 
-def _value(exact: Node, regex: Node, *, wildcards: bool) -> Json:
+def _identity_matcher(exact: Node, regex: Node, *, wildcards: bool) -> Json:
     """Return `{"exact": ...}` or `{"regex": ...}` for an issuer or subject that has a plain field, a regex, or both."""
     text, expression = exact.text(), regex.text()
-    if "{{" in text + expression or not (exact or regex):
+    is_missing = not exact and not regex
+    if is_missing or "{{" in text + expression:
         raise UntranslatableError(regex or exact, "this value is missing or a variable", "write out the trusted value")
     is_glob = wildcards and bool(re.search(r"[*?]", text))
     if not regex:
         return {"regex": glob_regex(across_segments(text))} if is_glob else {"exact": text}
-    _regex(regex, expression)  # raises if it is invalid
+    _compile_regex(regex, expression)  # raises if it is invalid
     # Both fields must hold. If the plain value matches the expression, the value alone says the same.
     if exact:
         if is_glob or not re2.search(expression, text):
             raise UntranslatableError(regex, "there is both a value and a regular expression", "remove one of them")
         return {"exact": text}
-    # Go's MatchString searches anywhere, and Sigward matches the whole value. So an end without an anchor gets `.*`: `^a$`
-    # stays, `^a` becomes `^a.*`, and all others become `.*(?:…).*`. That includes `^a|b$`, where each anchor binds only one
-    # alternative.
-    if re.fullmatch(r"\^[^|]*[^|\\]\$", expression):
-        return {"regex": expression}
-    return {"regex": f"{expression}.*" if re.fullmatch(r"\^[^|]*", expression) else f".*(?:{expression}).*"}
+    return {"regex": _whole_value_regex(expression)}
 
 
-def _regex(node: Node, text: str) -> IdentityPattern:
+def _whole_value_regex(expression: str) -> str:
+    """Convert a regex for Go's `MatchString`, which searches anywhere, for Sigward, which matches the whole value."""
+    if re.fullmatch(r"\^[^|]*[^|\\]\$", expression):  # `^a$`
+        return expression
+    if re.fullmatch(r"\^[^|]*", expression):  # `^a`
+        return f"{expression}.*"
+    # This includes `^a|b$`, where an anchor binds only one alternative.
+    return f".*(?:{expression}).*"
+
+
+def _compile_regex(node: Node, text: str) -> IdentityPattern:
     try:
         return IdentityPattern("regex", text)
     except Invalid as error:
@@ -174,7 +181,7 @@ def certificates(run: Translation, node: Node, content: bytes) -> list[x509.Cert
         raise UntranslatableError(node, "found no valid certificates", "put the certificates there as PEM") from None
 
 
-def certified(
+def x509_authority(
     run: Translation, node: Node, stores: Mapping[str, Sequence[x509.Certificate]], subjects: Sequence[str] = (), **more: str
 ) -> Json:
     """Return an authority with trust stores. Without `subjects`, it trusts the organisations of the CAs.
@@ -201,11 +208,11 @@ def certified(
     pems = {}
     for name, store in stores.items():
         pems[name] = {"pem": "".join(certificate.public_bytes(Encoding.PEM).decode() for certificate in store)}
-    return checked(run, node, {"x509": {"stores": pems, **signers, **more}})
+    return validate_authority(run, node, {"x509": {"stores": pems, **signers, **more}})
 
 
 def _organisation(certificate: x509.Certificate) -> str:
-    """Return `C=DE, O=Acme` from the subject, with the escapes of RFC 4514; empty unless it has exactly one of each."""
+    """Return `C=DE, O=Acme` from the subject, with the escapes of RFC 4514; empty unless C and O both appear once."""
     parts = []
     for name, oid in (("C", NameOID.COUNTRY_NAME), ("O", NameOID.ORGANIZATION_NAME)):
         attributes = certificate.subject.get_attributes_for_oid(oid)

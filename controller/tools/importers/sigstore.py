@@ -1,13 +1,14 @@
-"""Builds trusted roots (sigstore_trustroot.proto) from the separate keys and certificates that other tools take.
+"""Builds trusted roots (sigstore_trustroot.proto) from the separate keys and certificates that imported policies have.
 
 An imported policy may name a private Sigstore instance by PEM texts: a key for Rekor (the transparency log), the
-certificates of Fulcio (the CA), and so on. Sigward takes these only as one TrustRoot resource. `Instance` collects them,
+certificates of Fulcio (the CA), and so on. Sigward takes these only as a TrustRoot resource. `Instance` collects them,
 adds the TrustRoot to the import (`run`), and returns an authority that names it.
 """
 
 import base64
 import hashlib
 import json
+import re
 from collections.abc import Sequence
 from typing import Final
 
@@ -26,8 +27,10 @@ from controller.verify import keys
 from controller.verify.roots import key_details
 
 PUBLIC: Final = "public-good"
-OWN_ROOT: Final = "write a TrustRoot for your Sigstore instance, and an authority that names it (docs/reference/policy.md)"
-_ALWAYS: Final = {"start": "1970-01-01T00:00:00Z"}
+TRUST_ROOT_ADVICE: Final = (
+    "write a TrustRoot for your Sigstore instance, and an authority that names it (docs/reference/policy.md)"
+)
+_ALWAYS_VALID: Final = {"start": "1970-01-01T00:00:00Z"}
 """The validity of every key and CA: the originals give none."""
 _KEY_TYPES: Final = (
     "PKIX_ECDSA_P256_SHA_256",
@@ -44,30 +47,32 @@ def log_entries(run: Translation, node: Node, pem: str, url: str = "") -> list[J
     The tools read only the first PEM block (cosign, pkg/cosign/tlog.go, `AddTransparencyLogPubKey`).
     """
     entries = []
-    for block in (key.get("pem", "") for key in signers.first_key(run, node, pem)):
+    for translated_key in signers.first_key(run, node, pem):
+        block = translated_key.get("pem", "")  # a reference to a KMS or Secret has no PEM, and fails to parse
         try:
             key = keys.parse(block.encode())
         except Invalid as error:
             raise UntranslatableError(node, str(error), "correct the key of the log") from None
         details = next((name for name in _KEY_TYPES if key_details.describes(name, key)), "")
         # `rawBytes` is DER in base64, which is the body of the PEM block without its line breaks.
-        public = {"rawBytes": "".join(block.split("-----")[2].split()), "keyDetails": details, "validFor": _ALWAYS}
+        body = re.split("-----(?:BEGIN|END) [A-Z ]+-----", block)[1]
+        public = {"rawBytes": "".join(body.split()), "keyDetails": details, "validFor": _ALWAYS_VALID}
         log_id = {"keyId": base64.b64encode(bytes.fromhex(key.spki_sha256)).decode()}
         entries.append({"baseUrl": url, "hashAlgorithm": "SHA2_256", "publicKey": public, "logId": log_id})
     return entries
 
 
 def authority_entries(run: Translation, node: Node, pem: str) -> list[Json]:
-    """Return the CAs of a trusted root for PEM certificates, each of which the original trusts by itself.
+    """Return the CAs of a trusted root for PEM certificates that are all trust anchors in the original.
 
     A chain may therefore end at an intermediate certificate. Use `rooted_entries` if the original trusts only chains that
-    end at a self-signed one.
+    end at a self-signed certificate.
     """
     return [_authority_entry(chain, "") for chain in _chains(signers.certificates(run, node, pem.encode()))]
 
 
 def rooted_entries(run: Translation, node: Node, pool: Sequence[x509.Certificate], uri: str = "") -> list[Json]:
-    """Translate a pool of certificates in which only the self-signed ones are trust anchors.
+    """Translate a pool of certificates in which only the self-signed certificates are trust anchors.
 
     This holds for TrustRoots of policy-controller (pkg/webhook/validator.go), and for chains of timestamp authorities.
     """
@@ -79,7 +84,7 @@ def rooted_entries(run: Translation, node: Node, pool: Sequence[x509.Certificate
 
 
 def _chains(pool: Sequence[x509.Certificate]) -> list[list[x509.Certificate]]:
-    """Sort certificates into chains by their names. Each leads from a certificate that issued no other to its root."""
+    """Sort certificates into chains by their names. A chain leads from its lowest certificate to its root."""
     issuers = {certificate.issuer for certificate in pool if certificate.issuer != certificate.subject}
     chains = [[certificate] for certificate in pool if certificate.subject not in issuers]
     for chain in chains:
@@ -93,7 +98,7 @@ def _chains(pool: Sequence[x509.Certificate]) -> list[list[x509.Certificate]]:
 
 def _authority_entry(chain: Sequence[x509.Certificate], uri: str) -> Json:
     encoded = [{"rawBytes": base64.b64encode(certificate.public_bytes(Encoding.DER)).decode()} for certificate in chain]
-    return {"uri": uri, "certChain": {"certificates": encoded}, "validFor": _ALWAYS}
+    return {"uri": uri, "certChain": {"certificates": encoded}, "validFor": _ALWAYS_VALID}
 
 
 def inline(members: Json) -> Json:
@@ -108,7 +113,7 @@ def add_root(run: Translation, node: Node, spec: Json, name: str = "") -> str:
     try:
         check_root(Document(resource("TrustRoot", name, spec)), run.limits)
     except Invalid as error:
-        raise UntranslatableError(node, f"Sigward does not accept this trusted root: {error}", OWN_ROOT) from None
+        raise UntranslatableError(node, f"Sigward does not accept this trusted root: {error}", TRUST_ROOT_ADVICE) from None
     if run.roots.setdefault(name, spec) != spec:
         raise node.invalid("one TrustRoot for each name", f"a second {name}")
     return name
@@ -117,11 +122,11 @@ def add_root(run: Translation, node: Node, spec: Json, name: str = "") -> str:
 def check_public(url: Node, service: str) -> None:
     """Check that an address is absent, or belongs to the public instance."""
     if url and url.text().removeprefix("https://").rstrip("/") != f"{service}.sigstore.dev":
-        raise UntranslatableError(url, "the keys of this Sigstore instance are not in the file", OWN_ROOT)
+        raise UntranslatableError(url, "the keys of this Sigstore instance are not in the file", TRUST_ROOT_ADVICE)
 
 
 class Instance(Struct, frozen=True):
-    """A Sigstore instance, as cosign's options describe it. Keys and certificates are PEM; empty means the public ones.
+    """A Sigstore instance, as cosign's options describe it. Keys and certificates are PEM; empty means the public instance.
 
     Attributes:
         url: The field with the address of Rekor; it may be absent.
@@ -146,7 +151,7 @@ class Instance(Struct, frozen=True):
     def log_root(self, run: Translation, draft: Draft, node: Node) -> str:
         """Return the name of the trusted root whose log must contain a signature by a key; empty if it needs no entry."""
         if self.tsa:
-            run.lacks([draft], node, "signing-time")
+            run.block_missing_check([draft], node, "signing-time")
         if not self.log:
             return ""
         if self.rekor:
@@ -154,30 +159,33 @@ class Instance(Struct, frozen=True):
         check_public(self.url, "rekor")
         return PUBLIC
 
-    def keyless(self, run: Translation, draft: Draft, node: Node, identities: Sequence[Json]) -> Json:
+    def keyless_authority(self, run: Translation, draft: Draft, node: Node, identities: Sequence[Json]) -> Json:
         """Return a keyless authority of this instance."""
         # Sigward demands one proof of the signing time: a log entry or a timestamp. It cannot demand both, or none.
         demands_both_or_neither = self.log == bool(self.tsa)
         if demands_both_or_neither:
-            run.lacks([draft], node, "signing-time")
+            run.block_missing_check([draft], node, "signing-time")
         # The original gives no keys, so it means the public instance.
         if not (self.fulcio or self.rekor or self.ct_log or self.tsa):
             check_public(self.url, "rekor")
             if not self.sct:
                 run.stricter(node, "certificates of the public instance need an SCT", "its Fulcio adds one to each")
-            return signers.keyless(run, node, identities, PUBLIC)
-        log = self.log or not self.tsa  # without a timestamp, only the log can prove the time
+            return signers.keyless_authority(run, node, identities, PUBLIC)
+        needs_log = self.log or not self.tsa  # without a timestamp, only the log can prove the time
         # A private instance needs its CA, and the key of each log that is checked. It cannot be mixed with public keys.
-        if not self.fulcio or (log and not self.rekor) or (self.sct and not self.ct_log):
-            raise UntranslatableError(node, "only some keys of this Sigstore instance are in the file", OWN_ROOT)
+        lacks_rekor_key = needs_log and not self.rekor
+        lacks_ct_log_key = self.sct and not self.ct_log
+        if not self.fulcio or lacks_rekor_key or lacks_ct_log_key:
+            raise UntranslatableError(node, "only some keys of this Sigstore instance are in the file", TRUST_ROOT_ADVICE)
         tsa_certificates = signers.certificates(run, node, self.tsa.encode()) if self.tsa else []
         members = {
             "certificateAuthorities": authority_entries(run, node, self.fulcio),
-            "tlogs": self._logs(run, node) if log else [],
+            "tlogs": self._logs(run, node) if needs_log else [],
             "ctlogs": log_entries(run, node, self.ct_log) if self.sct else [],
             "timestampAuthorities": rooted_entries(run, node, tsa_certificates),
         }
-        return signers.keyless(run, node, identities, add_root(run, node, inline(members)), log=log)
+        root_name = add_root(run, node, inline(members))
+        return signers.keyless_authority(run, node, identities, root_name, log=needs_log)
 
     def _logs(self, run: Translation, node: Node) -> list[Json]:
         return [log for pem in (self.rekor, *self.further_rekor) for log in log_entries(run, node, pem, self.url.text())]

@@ -2,7 +2,7 @@
 
 A node knows its file and line, for messages. It also remembers which of its children were read: `node["mode"]` marks the
 field `mode` as read, even if the result is not used. After a translation, `unread` lists the remaining fields, so that no
-check of the original is dropped silently. `handled` marks a whole subtree as read.
+check of the original is dropped silently. `mark_read` marks a whole subtree as read.
 """
 
 import base64
@@ -29,20 +29,22 @@ class Node:
     path: str
     lines: yaml_file.Lines
     _children: dict[str | int, "Node"] = field(default_factory=dict)
-    _is_handled: bool = False
+    _is_marked_read: bool = False
 
     def __bool__(self) -> bool:
         """Whether the value is present. Unlike in Python, `false`, 0 and an empty list or mapping are present."""
         return self.value not in (None, "")
 
     def __getitem__(self, name: str) -> "Node":
-        return self._child(name, self._typed(dict, {}).get(name), f"{self.path}.{name}" if self.path else name)
+        value = self._typed(dict, {}).get(name)
+        path = f"{self.path}.{name}" if self.path else name
+        return self._child(name, value, path)
 
     def __iter__(self) -> Iterator["Node"]:
         return iter([self._child(index, item, f"{self.path}[{index}]") for index, item in enumerate(self._typed(list, []))])
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         """File, line and field."""
         return f"{self.file}:{self.line}" + (f": {self.path}" if self.path else "")
 
@@ -51,13 +53,13 @@ class Node:
         return {name: self[name] for name in self._typed(dict, {})}
 
     def absent(self) -> "Node":
-        """Return a node without a value at this place, for a parameter that needs a field which this format lacks."""
+        """Return a node without a value at this location, for a parameter that needs a field which this format lacks."""
         return Node(None, self.file, self.line, self.path, self.lines)
 
     def required(self) -> "Node":
         """Return the node, which must not be absent or empty."""
         if self.value in (None, "", [], {}):
-            raise Invalid(Code.INVALID_FILE, "is missing or empty", field=self.place)
+            raise Invalid(Code.INVALID_FILE, "is missing or empty", field=self.location)
         return self
 
     def text(self, default: str = "") -> str:
@@ -78,10 +80,10 @@ class Node:
             raise self.invalid("0 or more", str(number))
         return number
 
-    def choice(self, default: str, *others: str) -> str:
-        """Return the text, which must be `default` or one of `others`; `default` if it is absent."""
-        if (word := self.text(default)) not in {default, *others}:
-            raise self.invalid(", ".join((default, *others)), repr(word[:80]))
+    def choice(self, default: str, *alternatives: str) -> str:
+        """Return the text, which must be `default` or among the `alternatives`; `default` if it is absent."""
+        if (word := self.text(default)) not in {default, *alternatives}:
+            raise self.invalid(", ".join((default, *alternatives)), repr(word[:80]))
         return word
 
     def decoded(self) -> bytes:
@@ -91,26 +93,27 @@ class Node:
         except ValueError:
             raise self.invalid("base64") from None
 
-    def handled(self) -> "Node":
-        """Count everything below this node as read: a note covers it, or it has no effect on images."""
-        self._is_handled = True
+    def mark_read(self) -> "Node":
+        """Mark everything below this node as read: a note covers it, or it has no effect on images."""
+        self._is_marked_read = True
         return self
 
     def unread(self) -> Iterator["Node"]:
-        """Yield the outermost fields and items that are present and were not read. Each is marked, so it is yielded once."""
-        if self._is_handled or not isinstance(self.value, dict | list):
+        """Yield the outermost fields and items that are present and were not read. Mark them, to yield them only once."""
+        if self._is_marked_read or not isinstance(self.value, dict | list):
             return
         # Take this set first: the loop creates nodes for the unread children too, which marks them as read.
         read_children = set(self._children.values())
-        for child in self.fields().values() if isinstance(self.value, dict) else self:
+        children = self.fields().values() if isinstance(self.value, dict) else list(self)
+        for child in children:
             if child in read_children:
                 yield from child.unread()
             elif child:
-                yield child.handled()
+                yield child.mark_read()
 
     def invalid(self, expected: str, found: str = "") -> Invalid:
-        """Return the error for a value that the other tool would reject, too."""
-        return Invalid(Code.INVALID_FILE, "is wrong", field=self.place, expected=expected, found=found)
+        """Return the error for a value that the original tool would reject, too."""
+        return Invalid(Code.INVALID_FILE, "is wrong", field=self.location, expected=expected, found=found)
 
     def _typed(self, kind: type[_T], default: _T) -> _T:
         """Return the value, which must have the type `kind`; `default` if it is absent."""
@@ -153,6 +156,6 @@ def read_documents(raw: bytes, name: str, limits: Limits) -> list[Node]:
 
 
 def object_name(document: Node) -> str:
-    """Return the name of a Kubernetes object. Its other metadata and its status have no effect on images."""
-    document["status"].handled()
-    return document["metadata"].handled()["name"].required().text()
+    """Return the name of a Kubernetes object. Its remaining metadata and its status have no effect on images."""
+    document["status"].mark_read()
+    return document["metadata"].mark_read()["name"].required().text()

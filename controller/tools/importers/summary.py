@@ -1,6 +1,7 @@
-"""The text that `sigward import` prints: each note once, and the steps that follow from the notes.
+"""The text that `sigward import` prints: the notes without repetitions, and the steps that follow from the notes.
 
-A note tells the user about a part of the original policy that has no exact equivalent. Equal notes are printed as one line.
+A note tells the user about a part of the original policy that has no exact equivalent.
+Equal notes are printed as a single line.
 """
 
 import re
@@ -11,22 +12,23 @@ from typing import Final
 from controller.tools.importers.output import Imported
 from controller.tools.importers.translation import LEFT_OUT, Note, NoteLevel
 
-_NAMES_SHOWN: Final = 10
+_MAX_NAMES: Final = 10
 
 
 def note_lines(notes: Iterable[Note]) -> Iterator[str]:
-    """Return a line for each different note, with all its places."""
+    """Return a line per different note, with all its locations."""
     for first, *others in _grouped(notes):
-        places = [_short_place(other, first) for other in others]
-        yield f"{first} (also at {', '.join(dict.fromkeys(places))})" if places else str(first)
+        locations = [_short_location(other, first) for other in others]
+        yield f"{first} (also at {', '.join(dict.fromkeys(locations))})" if locations else str(first)
 
 
 def closing_lines(notes: Iterable[Note], results: Sequence[Imported]) -> Iterator[str]:
     """Return the numbers of resources and different notes, and the next steps in their order."""
     counts = Counter(group[0].level for group in _grouped(notes))
-    yield ", ".join([f"resources: {len(results)}", *(f"{level}: {counts[level]}" for level in NoteLevel if counts[level])])
+    totals = [f"{level}: {counts[level]}" for level in NoteLevel if counts[level]]
+    yield ", ".join([f"resources: {len(results)}", *totals])
     if counts[NoteLevel.UNTRANSLATED]:
-        yield "next: resolve the untranslated parts first" + _blocked(results)
+        yield "next: resolve the untranslated parts first" + _describe_blocked(results)
     if counts[NoteLevel.LAXER]:
         yield "next: read the laxer notes: they describe images that Sigward admits and the other tool refuses"
     if results:
@@ -39,24 +41,25 @@ def _grouped(notes: Iterable[Note]) -> list[list[Note]]:
     groups: dict[tuple[str, ...], list[Note]] = {}
     for note in sorted(dict.fromkeys(notes), key=lambda note: (note.node.file, note.node.line)):
         field = note.node.path
-        # Usually the last name is enough: `rules[0].key` -> `key`. But "is left out" says nothing without the whole path.
+        # Group by the last name of the path, so that `rules[0].key` and `rules[1].key` share a line. A note "is left out"
+        # has only its path to say which part is lost, so it is grouped by the whole path.
         if note.problem != LEFT_OUT:
             field = re.sub(r"\[\d+\]", "", field).rpartition(".")[2]
         groups.setdefault((note.level, note.problem, note.advice, field), []).append(note)
     return list(groups.values())
 
 
-def _short_place(note: Note, first: Note) -> str:
-    """Return the place of a note, without the file if it is that of `first`, the note that the line begins with."""
+def _short_location(note: Note, first: Note) -> str:
+    """Return the location of a note, without the file if it is that of `first`, the note that the line begins with."""
     if note.node.file == first.node.file:
         return f"line {note.node.line}"
     return f"{note.node.file}:{note.node.line}"
 
 
-def _blocked(results: Sequence[Imported]) -> str:
+def _describe_blocked(results: Sequence[Imported]) -> str:
     """Return the end of a sentence that names the policies that refuse all their images; empty if there are none."""
     names = [result.value["metadata"]["name"] for result in results if result.is_blocked]
     if not names:
         return ""
-    more = f" and {len(names) - _NAMES_SHOWN} more" if len(names) > _NAMES_SHOWN else ""
-    return f"; the requirement `untranslated` refuses every image of {', '.join(names[:_NAMES_SHOWN])}{more}"
+    more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
+    return f"; the requirement `untranslated` refuses every image of {', '.join(names[:_MAX_NAMES])}{more}"

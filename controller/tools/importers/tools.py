@@ -1,4 +1,4 @@
-"""Recognises the tool of each document, and translates the documents of each tool together.
+"""Groups the documents by the tool that they belong to, and translates them group by group.
 
 This is the entry of `sigward import`. A Kubernetes object is recognised by its API group and kind (`_BY_KIND`), and a
 configuration file by a field at its top (`_BY_FIELD`). The tool's module adds drafts of policies and notes for the user to
@@ -47,7 +47,7 @@ _BY_FIELD: Final[Mapping[str, Translator]] = {
     "default": containers.translate,
     "transports": containers.translate,
 }
-_WITHOUT_RULES: Final = (
+_GROUPS_WITHOUT_RULES: Final = (
     "v1",
     "apps",
     "batch",
@@ -62,7 +62,7 @@ _WITHOUT_RULES: Final = (
     "externaldata.gatekeeper.sh",
     "mutations.gatekeeper.sh",
 )
-"""API groups whose objects contain no rules for images. They appear if a user imports the whole output of a Helm chart."""
+"""API groups without rules for images. They appear if a user imports the whole output of a Helm chart."""
 _EXPECTED: Final = "policies of policy-controller, Kyverno, Connaisseur, Ratify, OpenShift, podman, CRI-O or notation"
 
 
@@ -81,11 +81,11 @@ def translate(run: Translation, documents: Sequence[Node]) -> list[output.Import
             _leave_out(run, document)
         elif _lacks_namespace(document):
             advice = "set metadata.namespace, or import the kustomization that sets it, too"
-            run.block([], document, "this policy is left out, because its namespace is unknown", advice)
+            run.untranslated(document, "this policy is left out, because its namespace is unknown", advice)
         else:
             groups.setdefault(translator, []).append(document)
     if not found_policy:
-        found = ", ".join(f"{_describe(node)} at {node.place}" for node in documents[:3])
+        found = ", ".join(f"{_describe(node)} at {node.location}" for node in documents[:3])
         raise Invalid(Code.INVALID_FILE, "found nothing to import", expected=_EXPECTED, found=found or "no document")
     for translator, tool_documents in groups.items():
         first_draft = len(run.drafts)
@@ -96,20 +96,21 @@ def translate(run: Translation, documents: Sequence[Node]) -> list[output.Import
 
 def _leave_out(run: Translation, document: Node) -> None:
     """Report a document of no known tool. It may contain a check, unless its kind is known to have none."""
-    if _group(document) in _WITHOUT_RULES or document["kind"].text().endswith("WebhookConfiguration"):
+    if _group(document) in _GROUPS_WITHOUT_RULES or document["kind"].text().endswith("WebhookConfiguration"):
         run.note(document, "this object is no policy", "keep it if a policy refers to it")
     elif document["kind"].text() == "PolicyException":
         run.stricter(document, "the exception is left out", "narrow the policy's match, or write a TrustException")
     else:
-        # With no drafts to block (`[]`), this only reports the document as untranslated.
-        run.block([], document, f"this {_describe(document)} is left out", f"name only {_EXPECTED}")
+        run.untranslated(document, f"this {_describe(document)} is left out", f"name only {_EXPECTED}")
 
 
 def _lacks_namespace(document: Node) -> bool:
     """Whether a namespaced policy for images names no namespace. Kyverno's Policy without `verifyImages` needs none."""
     if not kustomize.is_namespaced_policy(document) or document["metadata"]["namespace"]:
         return False
-    return document["kind"].text() != "Policy" or any(rule["verifyImages"].value for rule in document["spec"]["rules"])
+    if document["kind"].text() == "Policy":
+        return any(rule["verifyImages"].value for rule in document["spec"]["rules"])
+    return True
 
 
 def _group(document: Node) -> str:
@@ -130,4 +131,7 @@ def _translator(document: Node) -> Translator | None:
         return policy_controller.translate
     if kind:
         return _BY_KIND.get((group, kind))
-    return next((translator for name, translator in _BY_FIELD.items() if document[name]), None)
+    for name, translator in _BY_FIELD.items():
+        if document[name]:
+            return translator
+    return None

@@ -1,10 +1,10 @@
 """The state of `sigward import`, which translates the policies of other tools into Sigward's.
 
-The module of each tool gets one `Translation` (always called `run`). It adds a `Draft` for each future policy, and a `Note`
-for each part of the original that has no exact equivalent. A check that cannot be translated *blocks* its drafts: their
+Every tool's module gets the shared `Translation` (always called `run`). It adds a `Draft` per future policy, and a `Note`
+per part of the original that has no exact equivalent. A check that cannot be translated *blocks* its drafts: their
 policies refuse every image that they match, until a person completes them. So an import never drops a check silently.
 
-    with run.completely([document]):  # a field that is not read blocks the drafts
+    with run.blocking_unread_fields([document]):  # a field that is not read blocks the drafts
         draft = run.add(Draft(document, "shop", images))
         with run.attempt(document["key"], draft):  # an UntranslatableError blocks the draft
             draft.require_signature(document, [draft.trust("release", authority)])
@@ -32,7 +32,7 @@ CHECKS: Final[Mapping[str, str]] = {
     "all-signatures": "Sigward ignores an untrusted signature beside a trusted one",
 }
 """Checks of other tools that Sigward does not make, by their name for `--without`."""
-LOGINS: Final = "configure access to the registry in Sigward's settings (docs/reference/registries.md)"
+REGISTRY_ACCESS_ADVICE: Final = "configure access to the registry in Sigward's settings (docs/reference/registries.md)"
 LEFT_OUT: Final = "is left out"
 NO_IMAGE: Final[Json] = {"digests": ["sha256:" + "0" * 64]}
 """A requirement that no image passes: it allows only the digest of all zeros, which no image has."""
@@ -59,7 +59,7 @@ class Note(Struct, frozen=True):
     advice: str
 
     def __str__(self) -> str:
-        return f"{self.node.place}: {self.level}: {self.problem}; {self.advice}"
+        return f"{self.node.location}: {self.level}: {self.problem}; {self.advice}"
 
 
 class UntranslatableError(Exception):
@@ -71,10 +71,10 @@ class UntranslatableError(Exception):
 
 
 class ImageSet(Struct, frozen=True):
-    """A set of images: those that match one of the `patterns` and, if there is one, the CEL `condition`.
+    """The images that match any of the `patterns` and also the optional CEL `condition`.
 
-    A condition is written so that it describes the set by itself; the patterns then only preselect. So an exclusion can
-    negate the condition and ignore the patterns.
+    A condition always selects the set by itself, and the `patterns` only preselect. So a policy excludes a set with a
+    condition by `!(condition)` alone.
     """
 
     patterns: tuple[str, ...]
@@ -103,8 +103,8 @@ class Draft:
         message: The text that users see when the policy refuses an image.
         blockers: The untranslated checks. If there are any, the policy refuses every image that it matches.
         origin: Tells originals with the same `name` apart, such as by their kind: `("ClusterImagePolicy",)`.
-        keeps_name: Whether the name gets no hash suffix if another original has the same name. This is set only for the
-            policy that refuses unmatched images.
+        is_for_unmatched: Whether this is the policy that refuses a tool's unmatched images. It keeps its name, without
+            a hash suffix, even if a second draft has the same name.
         keep_tag_reason: The reason of `unsafeKeepTag`; empty if Pods are pinned.
     """
 
@@ -122,13 +122,13 @@ class Draft:
     message: str = ""
     blockers: list[Note] = field(default_factory=list)
     origin: tuple[str, ...] = ()
-    keeps_name: bool = False
+    is_for_unmatched: bool = False
     keep_tag_reason: str = ""
 
     def trust(self, name: str, authority: Json) -> str:
-        """Add an authority unless an equal one exists, and return its name."""
-        known = next((other for other, value in self.authorities.items() if value == authority), "")
-        name = known or unique_name(name, self.authorities)
+        """Add an authority and return its name. An equal authority that exists already keeps its name."""
+        equal_names = [existing_name for existing_name, existing in self.authorities.items() if existing == authority]
+        name = equal_names[0] if equal_names else unique_name(name, self.authorities)
         self.authorities[name] = authority
         return name
 
@@ -195,12 +195,16 @@ class Translation:
         """Report a replacement that may admit more images."""
         self.notes.append(Note(node, NoteLevel.LAXER, problem, advice))
 
+    def untranslated(self, node: Node, problem: str, advice: str) -> None:
+        """Report a part that a person must translate, without blocking a draft."""
+        self.notes.append(Note(node, NoteLevel.UNTRANSLATED, problem, advice))
+
     def leave_out(self, parent: Node, names: Iterable[str], advice: str, level: NoteLevel = NoteLevel.NOTE) -> None:
         """Report that the named fields of `parent` are not translated, as far as they exist.
 
-        Nothing is blocked, so use this only for fields whose absence cannot admit an image.
+        Nothing is blocked, so use this only if dropping the fields cannot admit an image.
         """
-        self.notes += [Note(parent[name].handled(), level, LEFT_OUT, advice) for name in names if parent[name]]
+        self.notes += [Note(parent[name].mark_read(), level, LEFT_OUT, advice) for name in names if parent[name]]
 
     def block(self, drafts: Iterable[Draft], node: Node, problem: str, advice: str) -> None:
         """Report an untranslated check, and let the drafts refuse every image."""
@@ -209,47 +213,52 @@ class Translation:
         for draft in drafts:
             draft.blockers.append(note)
 
-    def weakens(self, node: Node, check: str, problem: str, advice: str) -> None:
-        """Report a missing check of `CHECKS` as laxer, or as waived if the user gave it up. Nothing is blocked.
-
-        Use this if an image needs a trusted signature even without the check, and `lacks` otherwise.
-        """
+    def block_missing_check(self, drafts: Iterable[Draft], node: Node, check: str) -> None:
+        """Block the drafts because Sigward lacks `check`, a key of `CHECKS`. If the user gave it up, only note that."""
         if check in self.without:
-            self.lacks([], node, check)
-        else:
-            self.laxer(node, problem, advice)
-
-    def lacks(self, drafts: Iterable[Draft], node: Node, check: str) -> None:
-        """Report a missing check of `CHECKS`, and block the drafts. If the user gave the check up, only note that."""
-        if check in self.without:
-            self.notes.append(Note(node, NoteLevel.WAIVED, CHECKS[check], f"accepted by --without {check}"))
+            self._note_waived(node, check)
         else:
             self.block(drafts, node, CHECKS[check], f"if you accept this, import with --without {check}")
 
+    def report_missing_check(self, node: Node, check: str, problem: str, advice: str) -> None:
+        """Like `block_missing_check`, but only report the draft as laxer.
+
+        Use this if an image needs a trusted signature even without the check.
+        """
+        if check in self.without:
+            self._note_waived(node, check)
+        else:
+            self.laxer(node, problem, advice)
+
+    def _note_waived(self, node: Node, check: str) -> None:
+        self.notes.append(Note(node, NoteLevel.WAIVED, CHECKS[check], f"accepted by --without {check}"))
+
     @contextmanager
     def attempt(self, node: Node, *drafts: Draft) -> Iterator[None]:
-        """Translate `node` in the `with` block. An `UntranslatableError` ends the block, is reported, and blocks `drafts`.
+        """Wrap the translation of `node`: catch an `UntranslatableError`, report it, and block `drafts`.
 
-        Pass no draft if the node is one of several alternatives: leaving it out only makes the policy stricter.
+        Pass no draft if the node has alternatives: leaving it out only makes the policy stricter.
         """
         try:
             yield
         except UntranslatableError as error:
-            node.handled()
-            # Both nodes count as read, so that `completely` does not report their fields again as unknown.
-            self.block(drafts, error.note.node.handled(), error.note.problem, error.note.advice)
+            # The translation stopped halfway. Without these marks, the remaining fields would be reported as unknown.
+            node.mark_read()
+            error.note.node.mark_read()
+            self.block(drafts, error.note.node, error.note.problem, error.note.advice)
 
     @contextmanager
-    def completely(self, documents: Sequence[Node]) -> Iterator[None]:
-        """Translate documents in the `with` block. Afterwards, each unread field blocks all drafts that the block added.
+    def blocking_unread_fields(self, documents: Sequence[Node]) -> Iterator[None]:
+        """Wrap the translation of `documents`. Afterwards, any unread field blocks all drafts that were added meanwhile.
 
         An unknown field may be a check, so it must not be ignored.
         """
-        first = len(self.drafts)
+        first_draft = len(self.drafts)
         yield
-        for node in (node for document in documents for node in document.unread()):
-            advice = "correct it, or remove it if it restricts nothing"
-            self.block(self.drafts[first:], node, "this field is unknown in this place", advice)
+        advice = "correct it, or remove it if it restricts nothing"
+        for document in documents:
+            for node in document.unread():
+                self.block(self.drafts[first_draft:], node, "this field is unknown in this place", advice)
 
     def path(self, node: Node) -> Path:
         """Return the file that a field names. An absolute path starts in `file_root`, a relative one at the document."""
@@ -257,8 +266,9 @@ class Translation:
         return self.file_root / name.lstrip("/") if name.startswith("/") else Path(node.file).parent / name
 
     def read_file(self, node: Node, path: Path | None = None) -> bytes:
-        """Read the keys or certificates that a field names."""
-        path, limit = path or self.path(node), self.limits.policy_file_bytes
+        """Read a file with keys or certificates: `path`, or by default the file that the field `node` names."""
+        path = path or self.path(node)
+        limit = self.limits.policy_file_bytes
         advice = "copy the file there, or name the folder with your copies with --root"
         try:
             if path.is_file() and path.stat().st_size <= limit:
