@@ -1,7 +1,7 @@
 """The `authorities` of a policy: the signers that it trusts.
 
-`Authority`, at the end, is one entry; the other pydantic models are its parts. They validate only single fields. `rules.py`
-checks what concerns several fields, such as "exactly one of".
+`Authority`, at the end, is an entry of that list; the pydantic models before it are its parts. They validate only single
+fields. `rules.py` checks combinations of fields, such as alternatives that are mutually exclusive.
 """
 
 from pydantic import Field
@@ -242,8 +242,9 @@ class Authority(Part):
     def log_required(self) -> bool:
         """Whether a signature needs a log entry.
 
-        Without `transparencyLog`, only a keyless authority needs one, unless its root is `github`, which has no log. This
-        goes by the root's name. If it went by the root's content, a root that loses its logs would weaken the policy.
+        Without `transparencyLog`, only a keyless authority needs an entry, unless its root is `github`, which has no log.
+        The test compares the root's name, and does not ask whether the root has logs: a root from which the logs were
+        removed must not turn the requirement off.
 
         The default is computed here and is not in the CRD, so the API server never writes it into a stored policy.
         """

@@ -20,9 +20,13 @@ def with_limit(description: str, schema: Mapping[str, Any]) -> str:
 
     `schema` is the JSON schema of the field. Without a maximum in it, the description is returned unchanged.
     """
-    alternatives = (schema, *schema.get("anyOf", ()))  # an optional field has its type inside `anyOf`
-    limits = (
-        alternative[key] for alternative in alternatives for key in ("maxItems", "maxProperties") if key in alternative
-    )
-    limit = next(limits, None)
+    limit = _find_max_entries(schema)
     return f"{description} At most {limit:,} entries." if limit else description
+
+
+def _find_max_entries(schema: Mapping[str, Any]) -> int | None:
+    for alternative in (schema, *schema.get("anyOf", ())):  # an optional field has its type inside `anyOf`
+        for keyword in ("maxItems", "maxProperties"):
+            if keyword in alternative:
+                return int(alternative[keyword])
+    return None

@@ -11,14 +11,16 @@ from controller.policy.api.field_types import PatternText, Text, Time
 from controller.policy.api.resources import Metadata
 
 EVERY: Final = "*"
-_LABEL: Final = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-_NAME: Final = r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?"
+_DNS_LABEL: Final = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
+_OBJECT_NAME: Final = r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?"
 
-Label = Annotated[str, StringConstraints(min_length=1, max_length=63, pattern=rf"^(\*|{_LABEL})$")]
+Label = Annotated[str, StringConstraints(min_length=1, max_length=63, pattern=rf"^(\*|{_DNS_LABEL})$")]
 """Name of a namespace or requirement, or `*` for all."""
-PolicyName = Annotated[str, StringConstraints(min_length=1, max_length=317, pattern=rf"^(\*|({_LABEL}/)?{_NAME})$")]
+PolicyName = Annotated[
+    str, StringConstraints(min_length=1, max_length=317, pattern=rf"^(\*|({_DNS_LABEL}/)?{_OBJECT_NAME})$")
+]
 """A ClusterTrustPolicy (`corp`), a TrustPolicy (`namespace/name`), or `*` for all of both kinds."""
-RequestName = Annotated[str, StringConstraints(min_length=3, max_length=317, pattern=rf"^{_LABEL}/{_NAME}$")]
+RequestName = Annotated[str, StringConstraints(min_length=3, max_length=317, pattern=rf"^{_DNS_LABEL}/{_OBJECT_NAME}$")]
 """A SigningRequest as `namespace/name`. The length 317 is 63 for the namespace, 1 for the slash, and 253 for the name."""
 
 
@@ -94,7 +96,11 @@ def check(resource: TrustExceptionResource) -> Iterator[Problem]:
     metadata, spec = resource.metadata, resource.spec
     if metadata.namespace is not None:
         yield Problem("metadata.namespace", "a TrustException has no namespace", found=metadata.namespace)
-    lists = (("match.namespaces", spec.match.namespaces), ("policies", spec.policies), ("requirements", spec.requirements))
-    for name, values in lists:
+    lists_by_field = {
+        "spec.match.namespaces": spec.match.namespaces,
+        "spec.policies": spec.policies,
+        "spec.requirements": spec.requirements,
+    }
+    for field, values in lists_by_field.items():
         if EVERY in values and len(values) > 1:
-            yield Problem(f"spec.{name}", "`*` means all, so it must be the only entry", found=", ".join(values)[:120])
+            yield Problem(field, "`*` means all, so it must be the only entry", found=", ".join(values)[:120])

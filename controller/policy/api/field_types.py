@@ -1,9 +1,9 @@
 """Types of single fields: enumerations, and text, numbers and times with their bounds.
 
 The pydantic models of this package use the `Annotated` types at the end, and the CRDs are generated from them. A private
-function such as `_timestamp` runs before pydantic's own check (`BeforeValidator`). It refuses what pydantic would silently
-convert, such as the text "true" for a boolean, or gives a clearer message. `WithJsonSchema` states the same rule for the API
-server.
+function such as `_check_boolean` runs before pydantic's check (`BeforeValidator`). It gives a clearer message, or refuses a
+value that pydantic would silently convert, such as the text "true" for a boolean. `WithJsonSchema` states the same rule for
+the API server.
 """
 
 import re
@@ -21,7 +21,7 @@ GROUP: Final = "sigward.dev"
 VERSION: Final = "v1alpha1"
 API_VERSION: Final = f"{GROUP}/{VERSION}"
 
-_DURATION_LENGTH: Final = 64
+_MAX_DURATION_LENGTH: Final = 64
 _RFC3339: Final = r"[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-][0-9]{2}:[0-9]{2})"
 """RFC 3339 without lower-case `t` and `z`, which Kubernetes does not accept either (Go, time.RFC3339)."""
 
@@ -111,19 +111,19 @@ class Operator(StrEnum):
     DOES_NOT_EXIST = "DoesNotExist"
 
 
-def _timestamp(value: object) -> object:
+def _parse_timestamp(value: object) -> object:
     if not isinstance(value, str) or not re.fullmatch(_RFC3339, value):
         raise ValueError("expected an RFC 3339 time such as 2026-01-31T00:00:00Z")
     return datetime.fromisoformat(value)
 
 
-def _duration(value: object) -> object:
-    if not isinstance(value, str) or value != value.strip() or len(value) > _DURATION_LENGTH:
+def _parse_duration(value: object) -> object:
+    if not isinstance(value, str) or value != value.strip() or len(value) > _MAX_DURATION_LENGTH:
         raise ValueError("expected a duration such as 30s, 10m or 720h")
     return duration(value)
 
 
-def _digest(value: object) -> object:
+def _check_digest(value: object) -> object:
     """Refuse a malformed digest with a clear message. A value that is not text is left to pydantic's own check."""
     if not isinstance(value, str):
         return value
@@ -134,13 +134,13 @@ def _digest(value: object) -> object:
     return value
 
 
-def _flag(value: object) -> object:
+def _check_boolean(value: object) -> object:
     if not isinstance(value, bool):
         raise ValueError("expected true or false")  # noqa: TRY004 - pydantic expects a ValueError
     return value
 
 
-def _whole(value: object) -> object:
+def _check_integer(value: object) -> object:
     if isinstance(value, bool) or not isinstance(value, int):
         raise ValueError("expected a whole number")  # noqa: TRY004 - pydantic expects a ValueError
     return value
@@ -149,28 +149,28 @@ def _whole(value: object) -> object:
 # The prefix may have any case, because messages print fingerprints as `SHA256:…`.
 _SHA256: Final = "([sS][hH][aA]256:)?[0-9a-f]{64}"
 _OPENPGP: Final = "openpgp:([0-9a-f]{40}|[0-9a-f]{64})"
-_WHOLE: Final = (
+_EXPECTED_FINGERPRINT: Final = (
     "the complete sha256:<64 hex digits> (messages show only the first 12; the status of a policy that trusts the key has "
     "all)"
 )
 """The expected form of a fingerprint, for error messages. Users tend to copy the shortened one from a message."""
 
 
-def _fingerprint(value: object) -> object:
+def _check_fingerprint(value: object) -> object:
     if isinstance(value, str) and not re.fullmatch(_SHA256, value):
-        raise ValueError(f"expected {_WHOLE}")
+        raise ValueError(f"expected {_EXPECTED_FINGERPRINT}")
     return value
 
 
-def _key_mark(value: object) -> object:
+def _check_key_fingerprint(value: object) -> object:
     if isinstance(value, str) and not re.fullmatch(f"{_SHA256}|{_OPENPGP}", value):
-        raise ValueError(f"expected {_WHOLE}, or openpgp:<40 or 64 hex digits>")
+        raise ValueError(f"expected {_EXPECTED_FINGERPRINT}, or openpgp:<40 or 64 hex digits>")
     return value
 
 
-_LABEL: Final = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
+_DNS_LABEL: Final = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
 
-Name = Annotated[str, StringConstraints(min_length=1, max_length=63, pattern=_LABEL)]
+Name = Annotated[str, StringConstraints(min_length=1, max_length=63, pattern=_DNS_LABEL)]
 """Lower-case letters, digits and `-` (RFC 1123 label)."""
 ObjectName = Annotated[str, StringConstraints(min_length=1, max_length=253, pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$")]
 """Name of an object (RFC 1123 subdomain)."""
@@ -198,7 +198,7 @@ RootText = Annotated[str, StringConstraints(min_length=1, max_length=1048576)]
 DigestText = Annotated[
     str,
     StringConstraints(min_length=71, max_length=135),
-    BeforeValidator(_digest),
+    BeforeValidator(_check_digest),
     WithJsonSchema(
         {
             "type": "string",
@@ -212,14 +212,14 @@ DigestText = Annotated[
 Fingerprint = Annotated[
     str,
     StringConstraints(min_length=64, max_length=71),
-    BeforeValidator(_fingerprint),
+    BeforeValidator(_check_fingerprint),
     WithJsonSchema({"type": "string", "minLength": 64, "maxLength": 71, "pattern": f"^{_SHA256}$"}),
 ]
 """SHA-256 in hex, with or without the prefix `sha256:`."""
-KeyMark = Annotated[
+KeyFingerprint = Annotated[
     str,
     StringConstraints(min_length=48, max_length=72),
-    BeforeValidator(_key_mark),
+    BeforeValidator(_check_key_fingerprint),
     WithJsonSchema({"type": "string", "minLength": 48, "maxLength": 72, "pattern": f"^({_SHA256}|{_OPENPGP})$"}),
 ]
 """A `Fingerprint`, or `openpgp:` and the fingerprint of an OpenPGP primary key in lower-case hex."""
@@ -234,23 +234,23 @@ LabelKey = Annotated[
 LabelValue = Annotated[str, StringConstraints(max_length=63, pattern=r"^([a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?)?$")]
 Time = Annotated[
     datetime,
-    BeforeValidator(_timestamp),
+    BeforeValidator(_parse_timestamp),
     WithJsonSchema({"type": "string", "format": "date-time", "maxLength": 35, "pattern": f"^{_RFC3339}$"}),
 ]
 """RFC 3339 time, such as `2026-01-31T00:00:00Z`."""
 Age = Annotated[
     float,
-    BeforeValidator(_duration),
+    BeforeValidator(_parse_duration),
     Field(gt=0, le=10 * 365 * 86400),
     WithJsonSchema(
         {
             "type": "string",
             "minLength": 2,
-            "maxLength": _DURATION_LENGTH,
+            "maxLength": _MAX_DURATION_LENGTH,
             "pattern": r"^(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|ms|s|m|h|d))+$",
         }
     ),
 ]
 """A duration such as `720h` or `30d`. The parsed value is in seconds."""
-Flag = Annotated[bool, BeforeValidator(_flag)]
-Count = Annotated[int, BeforeValidator(_whole), Field(ge=1, le=64)]
+Flag = Annotated[bool, BeforeValidator(_check_boolean)]
+Count = Annotated[int, BeforeValidator(_check_integer), Field(ge=1, le=64)]

@@ -1,4 +1,4 @@
-"""Reads the resources in a file or a directory. If one file is invalid, none is used.
+"""Reads the resources in a file or a directory. If any file is invalid, no file is used.
 
 `read_directory` is the entry. It returns `Document` objects: raw mappings with their file and line, which `compile`
 validates later. Objects from a cluster become documents, too, so the rest of Sigward treats both alike.
@@ -36,17 +36,13 @@ TRUST_EXCEPTION: Final = "TrustException"
 SECRET: Final = "Secret"  # noqa: S105 - a kind
 CONFIG_MAP: Final = "ConfigMap"
 _CORE_KINDS: Final = ("Namespace", SECRET, CONFIG_MAP)
-_OWN_KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION)
-_NAMESPACED: Final = ("TrustPolicy", SECRET, CONFIG_MAP)
+_SIGWARD_KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION)
+_NAMESPACED_KINDS: Final = ("TrustPolicy", SECRET, CONFIG_MAP)
 SUFFIXES: Final = (".yaml", ".yml", ".json")
 KUSTOMIZATION_FILES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
-_ATTEMPTS: Final = 3
-_LISTS: Final[Mapping[str, str]] = {
-    "List": "",
-    "NamespaceList": "Namespace",
-    **{f"{kind}List": kind for kind in _OWN_KINDS},
-}
-"""The kinds of lists, each with the kind of its items. The items of a plain `List` must name their own."""
+_READ_ATTEMPTS: Final = 3
+_ITEM_KIND_BY_LIST_KIND: Final[Mapping[str, str]] = {f"{kind}List": kind for kind in ("Namespace", *_SIGWARD_KINDS)}
+_LIST_KINDS: Final = ("List", *_ITEM_KIND_BY_LIST_KIND)
 
 
 @dataclass(frozen=True)
@@ -65,8 +61,8 @@ class Document:
         """Return file and line of a field (`policies/corp.yaml:17`), or of the object if the lines of fields are unknown."""
         if self.lines is None:
             return self.origin
-        # Keep the file of `origin`, and replace its line by that of the field.
-        return f"{self.origin.rpartition(':')[0]}:{self.lines.at(self.value, path)}"
+        file_name, _, _ = self.origin.rpartition(":")
+        return f"{file_name}:{self.lines.at(self.value, path)}"
 
     @property
     def kind(self) -> str:
@@ -76,12 +72,12 @@ class Document:
     @property
     def name(self) -> str:
         """The name of the object, or an empty text."""
-        return self._metadata("name")
+        return self._metadata_text("name")
 
     @property
     def namespace(self) -> str:
         """The namespace of the object, or an empty text."""
-        return self._metadata("namespace")
+        return self._metadata_text("namespace")
 
     @cached_property
     def content_hash_and_length(self) -> tuple[str, int]:
@@ -93,7 +89,7 @@ class Document:
         text = json.dumps(parts, sort_keys=True, default=str, separators=(",", ":")).encode()
         return hashlib.sha256(text).hexdigest(), len(text)
 
-    def _metadata(self, name: str) -> str:
+    def _metadata_text(self, name: str) -> str:
         metadata = self.value.get("metadata")
         value = metadata.get(name) if isinstance(metadata, Mapping) else None
         return value if isinstance(value, str) else ""
@@ -110,21 +106,84 @@ def read_directory(path: Path, limits: Limits) -> PolicyFiles:
 
     - A `trusted_root.json` of Sigstore becomes a TrustRoot. Its name is the name of the file up to the first dot.
     - A Kustomization is skipped, and not applied.
-    - Subdirectories and hidden entries are not read, as by `kubectl apply -f`. A mounted ConfigMap keeps its versions in
-      hidden directories, and changes one link.
+    - Subdirectories and hidden entries are skipped, such as the `..data` link of a mounted ConfigMap.
     - A directory that changes during the reading is read again.
 
     Raises:
         Invalid: `InvalidFile`, `InvalidPolicy` or `LimitExceeded`, with file and line.
     """
-    for _ in range(_ATTEMPTS):
-        files = _listing(path, limits)
-        documents = _documents(files, limits)
+    for _ in range(_READ_ATTEMPTS):
+        files = _list_files(path, limits)
+        documents = _read_files(files, limits)
         # If a second listing equals the first, no file has changed during the reading.
-        if _listing(path, limits) == files:
+        if _list_files(path, limits) == files:
             check_names(documents)
             return PolicyFiles(documents)
-    raise Invalid(Code.INVALID_FILE, f"{path} changed during each of {_ATTEMPTS} attempts to read it")
+    raise Invalid(Code.INVALID_FILE, f"{path} changed during each of {_READ_ATTEMPTS} attempts to read it")
+
+
+class _ListedFile(Struct, frozen=True):
+    """A file in a directory listing. Two listings are equal if no file changed."""
+
+    path: str
+    resolved_path: str
+    device: int
+    inode: int
+    size: int
+    modified_ns: int
+
+
+def _list_files(path: Path, limits: Limits) -> tuple[_ListedFile, ...]:
+    try:
+        if not path.is_dir():
+            return (_stat_file(path),)
+        with os.scandir(path) as entries:
+            names = sorted(entry.name for entry in entries if _is_policy_file(entry))
+        if len(names) > limits.policy_files:
+            expected = f"at most {limits.policy_files} files"
+            raise Invalid(Code.LIMIT_EXCEEDED, f"{path} contains too many files", expected=expected, found=str(len(names)))
+        return tuple(_stat_file(path / name) for name in names)
+    except (OSError, RuntimeError) as error:
+        raise _unreadable_error(path, error) from None
+
+
+def _is_policy_file(entry: os.DirEntry[str]) -> bool:
+    return entry.name.lower().endswith(SUFFIXES) and not entry.name.startswith(".") and not entry.is_dir()
+
+
+def _stat_file(path: Path) -> _ListedFile:
+    resolved_path = path.resolve(strict=True)
+    status = resolved_path.stat()
+    if not stat.S_ISREG(status.st_mode):  # reading a pipe might never end
+        raise Invalid(Code.INVALID_FILE, f"{path} is not a regular file")
+    return _ListedFile(str(path), str(resolved_path), status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns)
+
+
+def _read_files(files: Iterable[_ListedFile], limits: Limits) -> tuple[Document, ...]:
+    documents: list[Document] = []
+    bytes_left = limits.policy_bytes
+    for file in files:
+        try:
+            with Path(file.resolved_path).open("rb") as stream:
+                # Read a byte beyond the limit, so that `read_text` notices an oversized file.
+                raw = stream.read(limits.policy_file_bytes + 1)
+        except OSError as error:
+            raise _unreadable_error(Path(file.resolved_path), error) from None
+        bytes_left -= len(raw)
+        if bytes_left < 0:
+            raise Invalid(
+                Code.LIMIT_EXCEEDED, "the policy files are too long", expected=f"at most {limits.policy_bytes} bytes"
+            )
+        documents += read_text(raw, file.path, limits)
+    return tuple(documents)
+
+
+def _unreadable_error(path: Path, error: OSError | RuntimeError) -> Invalid:
+    if isinstance(error, OSError) and error.errno != errno.ELOOP and error.strerror:
+        found = error.strerror
+    else:  # depending on its version, Python reports a loop of links as ELOOP or as a `RuntimeError`
+        found = "a loop of symbolic links"
+    return Invalid(Code.INVALID_FILE, f"{path} cannot be read", found=found)
 
 
 def read_text(raw: bytes, name: str, limits: Limits) -> tuple[Document, ...]:
@@ -134,162 +193,125 @@ def read_text(raw: bytes, name: str, limits: Limits) -> tuple[Document, ...]:
         Invalid: As for `read_directory`.
     """
     documents: list[Document] = []
-    for value, lines in _parse(raw, name, limits):
-        if not is_kustomization(value, name):
-            first_line = lines.of(value) if lines else 1
-            documents.append(_accepted(Document(value, f"{name}:{first_line}", lines)))
+    for document in _parse_documents(raw, name, limits):
+        if not is_kustomization(document.value, name):
+            _check_kind(document)
+            _check_metadata(document)
+            documents.append(document)
     return tuple(documents)
 
 
-def is_kustomization(value: Mapping[str, Any], file: str) -> bool:
-    """Whether a document is a Kustomization or Component of Kustomize. In its usual files, it needs no `apiVersion`."""
-    # A file of Kustomize may leave out `kind`, so a missing kind passes this first test.
-    if str(value.get("kind") or "Kustomization") not in {"Kustomization", "Component"}:
-        return False
-    version = value.get("apiVersion")
-    return str(version).startswith("kustomize.config.k8s.io/") if version else Path(file).name in KUSTOMIZATION_FILES
-
-
-class _File(Struct, frozen=True):
-    """A file in a directory listing. Two listings are equal if no file changed.
-
-    `real` is the path after resolving links. `identity` has device, inode, size and time of modification.
-    """
-
-    name: str
-    real: str
-    identity: tuple[int, int, int, int]
-
-
-def _listing(path: Path, limits: Limits) -> tuple[_File, ...]:
-    try:
-        if not path.is_dir():
-            return (_file(path),)
-        with os.scandir(path) as entries:
-            visible = (
-                entry for entry in entries if entry.name.lower().endswith(SUFFIXES) and not entry.name.startswith(".")
-            )
-            names = sorted(entry.name for entry in visible if not entry.is_dir())
-        if len(names) > limits.policy_files:
-            expected = f"at most {limits.policy_files} files"
-            raise Invalid(Code.LIMIT_EXCEEDED, f"{path} contains too many files", expected=expected, found=str(len(names)))
-        return tuple(_file(path / name) for name in names)
-    except (OSError, RuntimeError) as error:  # RuntimeError: a loop of symbolic links
-        raise _unreadable(path, error) from None
-
-
-def _file(path: Path) -> _File:
-    real = path.resolve(strict=True)
-    status = real.stat()
-    if not stat.S_ISREG(status.st_mode):  # reading a pipe might never end
-        raise Invalid(Code.INVALID_FILE, f"{path} is not a regular file")
-    return _File(str(path), str(real), (status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns))
-
-
-def _documents(files: Iterable[_File], limits: Limits) -> tuple[Document, ...]:
-    documents: list[Document] = []
-    bytes_left = limits.policy_bytes
-    for file in files:
-        try:
-            with Path(file.real).open("rb") as stream:
-                raw = stream.read(limits.policy_file_bytes + 1)  # one more, so that `_parse` notices an oversized file
-        except OSError as error:
-            raise _unreadable(Path(file.real), error) from None
-        bytes_left -= len(raw)
-        if bytes_left < 0:
-            raise Invalid(
-                Code.LIMIT_EXCEEDED, "the policy files are too long", expected=f"at most {limits.policy_bytes} bytes"
-            )
-        documents += read_text(raw, file.name, limits)
-    return tuple(documents)
-
-
-def _unreadable(path: Path, error: OSError | RuntimeError) -> Invalid:
-    # A loop of links is an `OSError` with ELOOP or a `RuntimeError`, depending on Python's version. Both get one
-    # message.
-    reason = error.strerror if isinstance(error, OSError) and error.errno != errno.ELOOP else ""
-    found = reason or "a loop of symbolic links"
-    return Invalid(Code.INVALID_FILE, f"{path} cannot be read", found=found)
-
-
-def _parse(raw: bytes, name: str, limits: Limits) -> Iterator[tuple[Any, "yaml_file.Lines | None"]]:
-    """Yield each object of a file, with the line numbers of its fields. JSON has none."""
-    if not name.lower().endswith(".json"):
+def _parse_documents(raw: bytes, name: str, limits: Limits) -> Iterator[Document]:
+    """Yield the objects of a file. The JSON parser gives no line numbers, so all objects of a JSON file get line 1."""
+    if name.lower().endswith(".json"):
+        origin = f"{name}:1"
+        value = text_files.read_json(raw, name, limits.policy_file_bytes)
+        if _is_trusted_root_json(value):
+            value = _wrap_in_trust_root(value, name)
+        for item in _unpack_list(value, origin):
+            yield Document(item, origin)
+    else:
         for parsed in yaml_file.read(raw, name, limits):
-            yield from ((item, parsed.lines) for item in _items(parsed.value, f"{name}:{parsed.line}"))
-        return
-    value = text_files.read_json(raw, name, limits.policy_file_bytes)
-    # Sigstore's `trusted_root.json` is recognised by its `mediaType`.
-    if isinstance(value, dict) and "kind" not in value and value.get("mediaType") in MEDIA_TYPES:
-        value = _trust_root(value, name)
-    yield from ((item, None) for item in _items(value, f"{name}:1"))
+            for item in _unpack_list(parsed.value, f"{name}:{parsed.line}"):
+                yield Document(item, f"{name}:{parsed.lines.of(item)}", parsed.lines)
 
 
-def _trust_root(document: Mapping[str, Any], name: str) -> dict[str, Any]:
+def _is_trusted_root_json(value: Any) -> bool:
+    return isinstance(value, dict) and "kind" not in value and value.get("mediaType") in MEDIA_TYPES
+
+
+def _wrap_in_trust_root(document: Mapping[str, Any], name: str) -> dict[str, Any]:
     """Wrap the content of a `trusted_root.json` in a TrustRoot that is named after the file."""
     metadata = {"name": Path(name).name.partition(".")[0]}
     spec = {"inline": json.dumps(document, ensure_ascii=False)}
     return {"apiVersion": API_VERSION, "kind": TRUST_ROOT, "metadata": metadata, "spec": spec}
 
 
-def _items(value: Any, origin: str) -> Iterator[Any]:
-    """Return the object, or the objects of a List. They get the kind of the list if they have none."""
+def _unpack_list(value: Any, origin: str) -> Iterator[Any]:
+    """Yield the items of a Kubernetes list, or else the object itself.
+
+    An item of a typed list, such as a `TrustRootList`, may leave out `kind` and `apiVersion`. They are filled in.
+    """
     if not isinstance(value, dict):
         raise Invalid(Code.INVALID_FILE, f"{origin}: is not an object", expected="a mapping with apiVersion and kind")
     kind = value.get("kind")
-    if not isinstance(kind, str) or kind not in _LISTS:
+    if not isinstance(kind, str) or kind not in _LIST_KINDS:
         yield value
         return
     items = value.get("items")
     if not isinstance(items, list) or not all(isinstance(item, dict) for item in items):
         raise Invalid(Code.INVALID_FILE, f"{origin}: `items` of a {kind} must be a list of objects")
     for item in items:
-        if _LISTS[kind]:
-            item.setdefault("kind", _LISTS[kind])
+        if kind in _ITEM_KIND_BY_LIST_KIND:
+            item.setdefault("kind", _ITEM_KIND_BY_LIST_KIND[kind])
             item.setdefault("apiVersion", value.get("apiVersion"))
         yield item
 
 
-def _check_names_are_text(document: Document) -> None:
+def is_kustomization(value: Mapping[str, Any], file: str) -> bool:
+    """Whether a document is a Kustomization or Component of Kustomize. These may leave out `kind` and `apiVersion`."""
+    kind = value.get("kind")
+    if kind and str(kind) not in {"Kustomization", "Component"}:
+        return False
+    api_version = value.get("apiVersion")
+    if api_version:
+        return str(api_version).startswith("kustomize.config.k8s.io/")
+    return Path(file).name in KUSTOMIZATION_FILES
+
+
+def _check_kind(document: Document) -> None:
+    """Raise `Invalid` for an unexpected kind or version. A user has probably saved such an object here by mistake."""
+    api_version, kind = document.value.get("apiVersion"), document.value.get("kind")
+    if api_version == API_VERSION and kind in _SIGWARD_KINDS:
+        return
+    if api_version == "v1" and kind in _CORE_KINDS:
+        return
+    group, _, version = str(api_version).rpartition("/")
+    if group == GROUP and kind in _SIGWARD_KINDS:
+        raise Invalid(Code.INVALID_POLICY, f"{document.origin}: unknown version", expected=API_VERSION, found=version[:60])
+    found_version = str(api_version or "no apiVersion")[:60]
+    found_kind = str(kind or "and no kind")[:60]
+    raise Invalid(
+        Code.INVALID_FILE,
+        f"{document.origin}: objects of this kind are not allowed in policy files",
+        expected=f"{API_VERSION} {' or '.join(_SIGWARD_KINDS)}, or v1 {', '.join(_CORE_KINDS)}",
+        found=f"{found_version} {found_kind}",
+    )
+
+
+def _check_metadata(document: Document) -> None:
+    """Raise `Invalid` if the name or a required namespace is missing, or if a Namespace has labels that are not text."""
+    kind, origin = document.kind, document.origin
+    is_namespaced = kind in _NAMESPACED_KINDS
+    _refuse_number_or_boolean(document, "name")
+    if is_namespaced:
+        _refuse_number_or_boolean(document, "namespace")
+    if not document.name:
+        raise Invalid(Code.INVALID_POLICY, f"{origin}: {kind}: metadata.name is missing")
+    if is_namespaced and not document.namespace:
+        description = f"{kind} {document.name}".rstrip()
+        raise Invalid(Code.INVALID_POLICY, f"{origin}: {description}: metadata.namespace is missing")
+    if kind == "Namespace":
+        labels = document.value["metadata"].get("labels", {})
+        if not isinstance(labels, dict) or not all(isinstance(label, str) for label in labels.values()):
+            raise Invalid(Code.INVALID_FILE, f"{origin}: Namespace {document.name}: metadata.labels must contain only text")
+
+
+def _refuse_number_or_boolean(document: Document, metadata_key: str) -> None:
     """Refuse `name: 123` and `name: true`, which YAML does not read as text. The message advises quotes."""
     metadata = document.value.get("metadata")
-    for key in ("name", "namespace") if document.kind in _NAMESPACED else ("name",):
-        value = metadata.get(key) if isinstance(metadata, dict) else None
-        if isinstance(value, int | float):
-            written, place = json.dumps(value), document.line_of(f"metadata.{key}")
-            found = f"the {'boolean' if isinstance(value, bool) else 'number'} {written}"
-            problem = f"{place}: {document.kind}: metadata.{key} must be text"
-            raise Invalid(Code.INVALID_POLICY, problem, expected=f'"{written}", in quotes', found=found)
-
-
-def _accepted(document: Document) -> Document:
-    """Return the document if it has an expected kind, a name, and a namespace where it needs one. Otherwise raise `Invalid`.
-
-    Other kinds are refused and not skipped: a user has probably saved the object in this file by mistake.
-    """
-    value, origin = document.value, document.origin
-    api_version, kind = value.get("apiVersion"), value.get("kind")
-    group, _, version = str(api_version).rpartition("/")
-    if group == GROUP and kind in _OWN_KINDS and api_version != API_VERSION:
-        raise Invalid(Code.INVALID_POLICY, f"{origin}: unknown version", expected=API_VERSION, found=version[:60])
-    is_allowed = (api_version == API_VERSION and kind in _OWN_KINDS) or (api_version == "v1" and kind in _CORE_KINDS)
-    if not is_allowed:
-        found = f"{str(api_version or 'no apiVersion')[:60]} {str(kind or 'and no kind')[:60]}"
-        expected = f"{API_VERSION} {' or '.join(_OWN_KINDS)}, or v1 {', '.join(_CORE_KINDS)}"
-        raise Invalid(
-            Code.INVALID_FILE,
-            f"{origin}: objects of this kind are not allowed in policy files",
-            expected=expected,
-            found=found,
-        )
-    _check_names_are_text(document)
-    if not document.name or (kind in _NAMESPACED and not document.namespace):
-        missing = "metadata.namespace" if document.name else "metadata.name"
-        raise Invalid(Code.INVALID_POLICY, f"{origin}: {kind} {document.name}".rstrip() + f": {missing} is missing")
-    labels = value["metadata"].get("labels", {})
-    if kind == "Namespace" and not (isinstance(labels, dict) and all(isinstance(label, str) for label in labels.values())):
-        raise Invalid(Code.INVALID_FILE, f"{origin}: Namespace {document.name}: metadata.labels must contain only text")
-    return document
+    value = metadata.get(metadata_key) if isinstance(metadata, dict) else None
+    if not isinstance(value, bool | int | float):
+        return
+    field_path = f"metadata.{metadata_key}"
+    type_name = "boolean" if isinstance(value, bool) else "number"
+    value_text = json.dumps(value)
+    raise Invalid(
+        Code.INVALID_POLICY,
+        f"{document.line_of(field_path)}: {document.kind}: {field_path} must be text",
+        expected=f'"{value_text}", in quotes',
+        found=f"the {type_name} {value_text}",
+    )
 
 
 def check_names(documents: Iterable[Document]) -> None:

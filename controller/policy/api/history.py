@@ -30,7 +30,7 @@ class SeenSigner(Record):
 
     @property
     def key(self) -> tuple[str, str]:
-        """Equal for the same signer."""
+        """The pair that identifies a signer."""
         return self.signer, self.issuer
 
 

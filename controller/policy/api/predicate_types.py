@@ -20,7 +20,7 @@ CYCLONEDX: Final = "https://cyclonedx.org/bom"
 VULN: Final = "https://cosign.sigstore.dev/attestation/vuln/v1"
 OPENVEX: Final = "https://openvex.dev/ns"
 IN_TOTO_VULNS: Final = tuple(f"https://in-toto.io/attestation/vulns{version}" for version in ("/v0.2", "/v0.1", ""))
-"""in-toto's type for scans. Its specification gives the type without a version, and adds one in its example."""
+"""in-toto's type for scans. Its specification defines the type without a version, but its example has a version."""
 
 ALIASES: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -37,15 +37,15 @@ ALIASES: Final[Mapping[str, str]] = MappingProxyType(
     }
 )
 
-_COSIGN_1: Final = {
+_TYPES_BY_COSIGN_1_NAME: Final = {
     "https://cyclonedx.org/schema": CYCLONEDX,
     "cosign.sigstore.dev/attestation/vuln/v1": VULN,
     "cosign.sigstore.dev/attestation/v1": ALIASES["custom"],
 }
 """The names that cosign 1 wrote for the same types (CycloneDX: https://github.com/in-toto/in-toto-golang/pull/188)."""
-_VERSIONED: Final = frozenset({SPDX, CYCLONEDX, OPENVEX})
+_VERSIONED_TYPES: Final = frozenset({SPDX, CYCLONEDX, OPENVEX})
 _URI: Final = re.compile(r"[A-Za-z][A-Za-z0-9+.-]{0,31}:[\x21-\x7e]{1,1000}", re.ASCII)
-_VERSION: Final = re.compile(r"/v[0-9]{1,4}(\.[0-9]{1,4}){0,3}", re.ASCII)
+_VERSION_SUFFIX: Final = re.compile(r"/v[0-9]{1,4}(\.[0-9]{1,4}){0,3}", re.ASCII)
 
 
 def resolve(written: str, field: str) -> str:
@@ -70,12 +70,17 @@ def resolve(written: str, field: str) -> str:
     raise Invalid(Code.INVALID_POLICY, "is not a predicate type", field=field, expected=hint, found=repr(written[:80]))
 
 
-def matches_type(found: str, wanted: str) -> bool:
-    """Whether the types are equal, or `found` is the name that cosign 1 wrote for `wanted`.
+def matches_type(statement_type: str, required_type: str) -> bool:
+    """Whether the predicate type of a signed statement is the type that a policy requires.
 
-    For SPDX, CycloneDX and OpenVEX, `found` may end in a version (`https://spdx.dev/Document/v2.3`).
+    The statement may use cosign 1's name for the type. For SPDX, CycloneDX and OpenVEX, it may also append a version
+    (`https://spdx.dev/Document/v2.3`).
     """
-    # `found` is the type in a signed statement, and `wanted` the URI that the policy requires.
-    if wanted in {found, _COSIGN_1.get(found)}:
+    if statement_type == required_type:
         return True
-    return wanted in _VERSIONED and found.startswith(wanted) and _VERSION.fullmatch(found[len(wanted) :]) is not None
+    if _TYPES_BY_COSIGN_1_NAME.get(statement_type) == required_type:
+        return True
+    if required_type not in _VERSIONED_TYPES or not statement_type.startswith(required_type):
+        return False
+    suffix = statement_type.removeprefix(required_type)
+    return _VERSION_SUFFIX.fullmatch(suffix) is not None

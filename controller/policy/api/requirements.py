@@ -1,8 +1,8 @@
 """The requirements of a policy: the items of `require`.
 
-A requirement says what an image needs from the policy's *authorities*, its trusted signers. An authority *counts* for a
-requirement if `of` lists it. These pydantic models only validate single fields; their descriptions are published in the CRDs
-and the manual.
+A requirement names the evidence that an image needs from the policy's *authorities*, its trusted signers. An authority
+*counts* for a requirement if `of` lists it. These pydantic models only validate single fields; their descriptions are
+published in the CRDs and the manual.
 """
 
 from typing import Annotated
@@ -32,13 +32,15 @@ from controller.policy.api.field_types import (
     Url,
 )
 
-_OF = "Names of the authorities that count. Required if the policy has several authorities; the default is the only one."
-Of = Annotated[tuple[Name, ...], Field(min_length=1, max_length=64, description=_OF)]
-_STORED_AS = (
+_OF_DESCRIPTION = (
+    "Names of the authorities that count. Required if the policy has several authorities; the default is the only one."
+)
+Of = Annotated[tuple[Name, ...], Field(min_length=1, max_length=64, description=_OF_DESCRIPTION)]
+_STORED_AS_DESCRIPTION = (
     "How the document may be stored: as a signed `Attestation`, inside a `SignedIndex`, or in a `SignedManifest`. A signer "
     "in `of` must have signed the attestation, index or manifest. The default is `[Attestation]`."
 )
-StoredAsList = Annotated[tuple[StoredAs, ...], Field(min_length=1, max_length=3, description=_STORED_AS)]
+StoredAsList = Annotated[tuple[StoredAs, ...], Field(min_length=1, max_length=3, description=_STORED_AS_DESCRIPTION)]
 
 
 class Signature(Part):
@@ -47,7 +49,7 @@ class Signature(Part):
     threshold: Count = Field(
         default=1, description="Number of authorities in `of` that must have signed the image, each with another signer."
     )
-    of: Of | None = Field(default=None, description=_OF)
+    of: Of | None = Field(default=None, description=_OF_DESCRIPTION)
     per_role: dict[Name, Count] = Field(
         default_factory=dict,
         max_length=16,
@@ -87,8 +89,8 @@ class Attestation(Part):
     predicate_type: Url = Field(
         description="Predicate type: a URI, or one of cosign's short names, such as `slsaprovenance1` or `vuln`."
     )
-    of: Of | None = Field(default=None, description=_OF)
-    stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS)
+    of: Of | None = Field(default=None, description=_OF_DESCRIPTION)
+    stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS_DESCRIPTION)
     max_age: Age | None = Field(
         default=None,
         description=(
@@ -156,8 +158,8 @@ class LicenseRules(Part):
 class Sbom(Part):
     """An authority must have attested an SBOM (software bill of materials) that meets the rules."""
 
-    of: Of | None = Field(default=None, description=_OF)
-    stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS)
+    of: Of | None = Field(default=None, description=_OF_DESCRIPTION)
+    stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS_DESCRIPTION)
     formats: tuple[SbomFormat, ...] = Field(
         default=(SbomFormat.CYCLONEDX, SbomFormat.SPDX), min_length=1, max_length=2, description="Accepted formats."
     )
@@ -198,8 +200,8 @@ class SourceRules(Part):
 class Provenance(Part):
     """An authority must have attested SLSA provenance that meets the rules."""
 
-    of: Of | None = Field(default=None, description=_OF)
-    stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS)
+    of: Of | None = Field(default=None, description=_OF_DESCRIPTION)
+    stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS_DESCRIPTION)
     builders: tuple[PatternText, ...] = Field(min_length=1, max_length=64, description="Patterns for accepted builder IDs.")
     source: SourceRules | None = Field(
         default=None, description="Source from which the image must be built. By default every source is accepted."
@@ -232,8 +234,8 @@ class Vex(Part):
 class Vulnerabilities(Part):
     """An authority must have attested a vulnerability scan without findings that count."""
 
-    of: Of | None = Field(default=None, description=_OF)
-    stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS)
+    of: Of | None = Field(default=None, description=_OF_DESCRIPTION)
+    stored_as: StoredAsList | None = Field(default=None, description=_STORED_AS_DESCRIPTION)
     fail_on: Severity = Field(
         default=Severity.HIGH,
         description="Lowest severity that counts. A finding with an unknown severity always counts.",

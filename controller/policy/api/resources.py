@@ -12,7 +12,7 @@ from controller.policy.api.field_types import (
     ExpressionText,
     Fingerprint,
     Flag,
-    KeyMark,
+    KeyFingerprint,
     LabelKey,
     LabelValue,
     Mode,
@@ -108,7 +108,7 @@ class Revoked(Part):
             "one."
         ),
     )
-    keys: tuple[KeyMark, ...] = Field(
+    keys: tuple[KeyFingerprint, ...] = Field(
         default=(),
         max_length=1024,
         description=(

@@ -1,6 +1,6 @@
-"""Validation of a policy beyond single fields: rules that concern several fields. Each problem names the field at fault.
+"""Validation of a policy beyond single fields: rules that concern several fields. A problem names the field at fault.
 
-`compile/policy.py` calls `check` after pydantic has validated each field alone. An example of such a rule: `threshold: 3`
+`compile/policy.py` calls `check` after pydantic has validated the single fields. An example of such a rule: `threshold: 3`
 cannot be met by two authorities. The functions yield all problems instead of raising, so that an author sees them at once.
 Their parameter `field` is the path of the checked part, such as `spec.authorities[0]`.
 """
@@ -16,9 +16,9 @@ from controller.base.parsing.field_errors import Problem, show
 from controller.policy.api.authorities import X509, Authority, DataRef, Key, Keyring, PemSource, ValuePattern
 from controller.policy.api.field_types import Mode, OnFinding, Operator, TransparencyLog
 from controller.policy.api.requirements import Requirement, Signature
-from controller.policy.api.resources import LabelSelector, Match, Spec, TrustPolicyResource
+from controller.policy.api.resources import LabelSelector, Match, MatchCondition, Spec, TrustPolicyResource
 
-_STRICTNESS: Final = (Mode.AUDIT, Mode.WARN, Mode.ENFORCE)
+_MODES_BY_STRICTNESS: Final = (Mode.AUDIT, Mode.WARN, Mode.ENFORCE)
 AUTHORITY_KINDS: Final = ("keys", "keyless", "x509", "openpgp")
 REQUIREMENT_KINDS: Final = (
     "signature",
@@ -40,35 +40,22 @@ def check(resource: TrustPolicyResource) -> list[Problem]:
     """Return all problems of a policy that concern several fields."""
     spec = resource.spec
     problems = [
-        *_resource(resource),
-        *_unique("spec.authorities", spec.authorities),
-        *_unique("spec.require", spec.require or ()),
-        *_match(spec.match),
-        *_empty(spec),
+        *_check_resource_kind(resource),
+        *_check_unique_names("spec.authorities", spec.authorities),
+        *_check_unique_names("spec.require", spec.require or ()),
+        *_check_match(spec.match),
+        *_check_missing_requirements(spec),
     ]
     for index, authority in enumerate(spec.authorities):
-        problems += _authority(authority, index)
+        problems += _check_authority(authority, index)
     for index, requirement in enumerate(spec.require or ()):
-        problems += _requirement(spec, requirement, index)
-    problems += _references(resource)
-    problems += _known_signers(spec)
+        problems += _check_requirement(spec, requirement, index)
+    problems += _check_references(resource)
+    problems += _check_known_signers(spec)
     return problems
 
 
-def _parts(part: BaseModel, field: str) -> Iterator[tuple[BaseModel, str]]:
-    """Return all models within a model, with their paths."""
-    for name, info in type(part).model_fields.items():
-        value, path = getattr(part, name), f"{field}.{info.alias or name}"
-        candidates = [(value, path)]
-        if isinstance(value, tuple):
-            candidates = [(item, f"{path}[{index}]") for index, item in enumerate(value)]
-        for child, child_path in candidates:
-            if isinstance(child, BaseModel):
-                yield child, child_path
-                yield from _parts(child, child_path)
-
-
-def _resource(resource: TrustPolicyResource) -> Iterator[Problem]:
+def _check_resource_kind(resource: TrustPolicyResource) -> Iterator[Problem]:
     """Check the namespace, and the fields that only a ClusterTrustPolicy may use, because tenants write TrustPolicies."""
     if resource.kind == "ClusterTrustPolicy":
         if resource.metadata.namespace is not None:
@@ -83,7 +70,7 @@ def _resource(resource: TrustPolicyResource) -> Iterator[Problem]:
     if resource.spec.unsafe_keep_tag is not None:
         yield Problem("spec.unsafeKeepTag", "only a ClusterTrustPolicy can turn pinning off")
     # Sigward asks a KMS and AWS Signer with its own cloud identity, which a tenant must not be able to use.
-    for part, field in _parts(resource.spec, "spec"):
+    for part, field in _walk_models(resource.spec, "spec"):
         if isinstance(part, Key) and part.kms is not None:
             expected = "the output of `cosign public-key` in pem"
             yield Problem(f"{field}.kms", "only a ClusterTrustPolicy can name a key in a KMS", expected=expected)
@@ -91,16 +78,183 @@ def _resource(resource: TrustPolicyResource) -> Iterator[Problem]:
             yield Problem(f"{field}.signingProfiles", "only a ClusterTrustPolicy can name signing profiles")
 
 
-def _known_signers(spec: Spec) -> Iterator[Problem]:
-    for index, entry in enumerate(spec.known_signers):
-        if entry.issuer is None and not _SIGNER_ID.fullmatch(entry.signer):
-            expected = "a subject together with issuer, or key:sha256:HEX, x509:sha256:HEX or openpgp:FINGERPRINT"
-            yield Problem(f"spec.knownSigners[{index}].signer", "names no signer", expected, show(entry.signer))
+def _check_unique_names(field: str, items: Sequence[Authority | Requirement | Key | MatchCondition]) -> Iterator[Problem]:
+    first_index_by_name: dict[str, int] = {}
+    for index, item in enumerate(items):
+        if item.name is None:
+            continue
+        if item.name in first_index_by_name:
+            message = f"is the same as in [{first_index_by_name[item.name]}]"
+            yield Problem(f"{field}[{index}].name", message, expected="a unique name", found=item.name)
+        else:
+            first_index_by_name[item.name] = index
 
 
-def _references(resource: TrustPolicyResource) -> Iterator[Problem]:
+def _check_match(match: Match) -> Iterator[Problem]:
+    if match.namespace_selector is not None:
+        yield from selector_problems(match.namespace_selector, "spec.match.namespaceSelector")
+    if match.object_selector is not None:
+        yield from selector_problems(match.object_selector, "spec.match.objectSelector")
+    yield from _check_unique_names("spec.match.matchConditions", match.match_conditions)
+
+
+def selector_problems(selector: LabelSelector, field: str) -> Iterator[Problem]:
+    """Check that the values fit the operator (apimachinery, ValidateLabelSelectorRequirement)."""
+    for index, expression in enumerate(selector.match_expressions):
+        values_field = f"{field}.matchExpressions[{index}].values"
+        if expression.operator in {Operator.IN, Operator.NOT_IN}:
+            if not expression.values:
+                yield Problem(values_field, f"{expression.operator} needs at least one value")
+        elif expression.values:
+            yield Problem(values_field, f"{expression.operator} takes no values", found=show(expression.values))
+
+
+def _check_missing_requirements(spec: Spec) -> Iterator[Problem]:
+    """Check a policy without `require`: it must have a single authority, or revoke something."""
+    if spec.require is not None:
+        return
+    if len(spec.authorities) > 1:  # it would be unclear how many of them must sign
+        yield Problem(
+            "spec.require",
+            "can only be left out if the policy has a single authority",
+            expected="the authorities that must have signed",
+            found=f"{len(spec.authorities)} authorities",
+        )
+    has_revocations = bool(spec.revoked.digests or spec.revoked.keys or spec.revoked.certificates)
+    if not spec.authorities and not has_revocations:  # the policy would have no effect
+        yield Problem("spec.authorities", "is missing", expected="at least one authority, `require` or `revoked`")
+
+
+def _check_authority(authority: Authority, index: int) -> Iterator[Problem]:
+    field = f"spec.authorities[{index}]"
+    yield from one_of(authority, field, AUTHORITY_KINDS)
+    for number, key in enumerate(authority.keys or ()):
+        path = f"{field}.keys[{number}]"
+        yield from one_of(key, path, (*_PEM_SOURCES, "kms"))
+        if key.not_before and key.not_after and key.not_after < key.not_before:
+            yield Problem(f"{path}.notAfter", "is before notBefore", found=key.not_after.isoformat())
+    yield from _check_unique_names(f"{field}.keys", authority.keys or ())
+    yield from _check_root_and_log(authority, field)
+    for part, path in _walk_models(authority, field):
+        match part:
+            case PemSource():
+                yield from one_of(part, path, _PEM_SOURCES)
+            case Keyring():
+                yield from one_of(part, path, ("armored", "secretKeyRef", "configMapKeyRef"))
+            case ValuePattern():
+                yield from one_of(part, path, ("exact", "glob", "regex"))
+            case _:
+                pass
+    if authority.x509:
+        yield from _check_x509(authority.x509, f"{field}.x509")
+
+
+def _check_root_and_log(authority: Authority, field: str) -> Iterator[Problem]:
+    """Check that `trustRoot` and `transparencyLog` fit the kind of the authority, and that a required log has a root."""
+    may_have_root = bool(authority.keys or authority.x509)
+    if authority.trust_root and not may_have_root:
+        yield Problem(f"{field}.trustRoot", "exists only for keys and x509", expected="keyless.trustRoot for keyless")
+    if authority.transparency_log and authority.openpgp:
+        yield Problem(f"{field}.transparencyLog", "does not exist for openpgp, because no log contains OpenPGP signatures")
+    if authority.transparency_log is TransparencyLog.REQUIRED and may_have_root and not authority.trust_root:
+        expected = "trustRoot with the trusted root of the log"
+        yield Problem(f"{field}.transparencyLog", "can never be met", expected=expected, found="Required")
+
+
+def _check_x509(x509: X509, field: str) -> Iterator[Problem]:
+    if x509.identities is None and x509.signing_profiles is None:
+        yield Problem(f"{field}.identities", "is missing", expected="the trusted subjects, or signingProfiles")
+    else:
+        yield from one_of(x509, field, ("identities", "signingProfiles"))
+    if x509.signing_profiles and not x509.stores.signing_authority:
+        yield Problem(f"{field}.stores.signingAuthority", "is missing", expected="the root certificate of AWS Signer")
+    elif not (x509.stores.ca or x509.stores.signing_authority):
+        yield Problem(f"{field}.stores", "has no trust anchors for signers", expected="ca or signingAuthority")
+
+
+def _check_requirement(spec: Spec, requirement: Requirement, index: int) -> Iterator[Problem]:
+    field = f"spec.require[{index}]"
+    yield from one_of(requirement, field, REQUIREMENT_KINDS)
+    mode = requirement.mode
+    if mode and _MODES_BY_STRICTNESS.index(mode) > _MODES_BY_STRICTNESS.index(spec.mode):
+        yield Problem(f"{field}.mode", "is stricter than spec.mode", expected=f"at most {spec.mode}", found=mode)
+    is_about_attestations = any(getattr(requirement, kind) for kind in ATTESTATION_KINDS)
+    if not is_about_attestations:
+        for name, effect in (("onMissing", requirement.on_missing), ("onFailure", requirement.on_failure)):
+            if effect not in {None, OnFinding.DENY}:
+                message = "can only be Deny, except for requirements about attestations; use mode instead"
+                yield Problem(f"{field}.{name}", message, found=effect)
+    if requirement.config and requirement.platforms:
+        message = "does not exist for config, which applies to every platform"
+        yield Problem(f"{field}.platforms", message, found=requirement.platforms)
+    yield from _check_of_lists(spec, requirement, field)
+    if requirement.signature:
+        yield from _check_signature(spec, requirement.signature, f"{field}.signature")
+
+
+def _check_of_lists(spec: Spec, requirement: Requirement, field: str) -> Iterator[Problem]:
+    """Check every `of` in a requirement. `of` lists the names of the authorities that the requirement accepts.
+
+    An OpenPGP key can sign an image, an index or a manifest, but not an attestation.
+    """
+    if requirement.signature:
+        yield from _check_of(spec, requirement.signature.of, f"{field}.signature.of", allows_openpgp=True)
+    for kind in ATTESTATION_KINDS:
+        rule = getattr(requirement, kind)
+        if rule:
+            accepts_signed_index_or_manifest = any(form != StoredAs.ATTESTATION for form in rule.stored_as or ())
+            yield from _check_of(spec, rule.of, f"{field}.{kind}.of", allows_openpgp=accepts_signed_index_or_manifest)
+    if requirement.vulnerabilities and requirement.vulnerabilities.vex:  # OpenVEX statements are always attestations
+        vex = requirement.vulnerabilities.vex
+        yield from _check_of(spec, vex.of, f"{field}.vulnerabilities.vex.of", allows_openpgp=False)
+
+
+def _check_of(spec: Spec, listed_names: Sequence[str] | None, field: str, *, allows_openpgp: bool) -> Iterator[Problem]:
+    authority_names = [authority.name for authority in spec.authorities]
+    openpgp_names = [authority.name for authority in spec.authorities if authority.openpgp]
+    example_names = ", ".join(authority_names[:8])
+    if listed_names is None:
+        if len(authority_names) != 1:
+            expected = f"one or more of {example_names}" if authority_names else "a policy with authorities"
+            yield Problem(field, "can only be left out if the policy has a single authority", expected=expected)
+        return
+    for index, name in enumerate(listed_names):
+        entry_field = f"{field}[{index}]"
+        if name in openpgp_names and not allows_openpgp:
+            yield Problem(entry_field, "an OpenPGP authority cannot sign attestations", found=name)
+        if name not in authority_names:
+            expected = example_names or "an authority of this policy"
+            yield Problem(entry_field, "is not an authority of this policy", expected=expected, found=name)
+        elif name in listed_names[:index]:
+            yield Problem(entry_field, "is listed twice", found=name)
+
+
+def _check_signature(spec: Spec, rule: Signature, field: str) -> Iterator[Problem]:
+    """Check that the authorities in `of` can meet `threshold` and `perRole`."""
+    authorities = [authority for authority in spec.authorities if rule.of is None or authority.name in rule.of]
+    if not authorities:
+        return  # `_check_of` has reported the unknown or missing names
+    if rule.threshold > len(authorities):
+        if len(authorities) > 1:
+            expected = f"1 to {len(authorities)}"
+        elif rule.of:
+            expected = "1: `of` names one authority"
+        else:
+            expected = "1: there is one authority"
+        yield Problem(f"{field}.threshold", "can never be met", expected=expected, found=str(rule.threshold))
+    roles = [authority.role for authority in authorities if authority.role]
+    for role, count in rule.per_role.items():
+        if role not in roles:
+            expected = ", ".join(sorted(set(roles))) or "authorities with a role"
+            yield Problem(f"{field}.perRole.{role}", "no authority in `of` has this role", expected=expected)
+        elif count > roles.count(role):
+            expected = f"at most {roles.count(role)}"
+            yield Problem(f"{field}.perRole.{role}", "can never be met", expected=expected, found=str(count))
+
+
+def _check_references(resource: TrustPolicyResource) -> Iterator[Problem]:
     """Check references to Secrets and ConfigMaps: a TrustPolicy reads only its own namespace (CVE-2026-22039)."""
-    for ref, field in _parts(resource.spec, "spec"):
+    for ref, field in _walk_models(resource.spec, "spec"):
         if not isinstance(ref, DataRef):
             continue
         if resource.kind == "ClusterTrustPolicy":
@@ -115,181 +269,37 @@ def _references(resource: TrustPolicyResource) -> Iterator[Problem]:
             )
 
 
-def _unique(field: str, items: Sequence[Authority | Requirement | Key]) -> Iterator[Problem]:
-    first_index_by_name: dict[str, int] = {}
-    for index, item in enumerate(items):
-        if item.name is None:
-            continue
-        if item.name in first_index_by_name:
+def _check_known_signers(spec: Spec) -> Iterator[Problem]:
+    for index, entry in enumerate(spec.known_signers):
+        if entry.issuer is None and not _SIGNER_ID.fullmatch(entry.signer):
+            expected = "a subject together with issuer, or key:sha256:HEX, x509:sha256:HEX or openpgp:FINGERPRINT"
             yield Problem(
-                f"{field}[{index}].name", f"is the same as in [{first_index_by_name[item.name]}]", "a unique name", item.name
+                f"spec.knownSigners[{index}].signer", "names no signer", expected=expected, found=show(entry.signer)
             )
-        first_index_by_name.setdefault(item.name, index)
-
-
-def _match(match: Match) -> Iterator[Problem]:
-    for name, selector in (("namespaceSelector", match.namespace_selector), ("objectSelector", match.object_selector)):
-        if selector is not None:
-            yield from selector_problems(selector, f"spec.match.{name}")
-    names = [condition.name for condition in match.match_conditions]
-    for index, name in enumerate(names):
-        if name in names[:index]:
-            field = f"spec.match.matchConditions[{index}].name"
-            yield Problem(field, f"is the same as in [{names.index(name)}]", "a unique name", name)
-
-
-def selector_problems(selector: LabelSelector, field: str) -> Iterator[Problem]:
-    """Check the values of each operator (apimachinery, ValidateLabelSelectorRequirement)."""
-    for index, expression in enumerate(selector.match_expressions):
-        where = f"{field}.matchExpressions[{index}].values"
-        if expression.operator in {Operator.IN, Operator.NOT_IN}:
-            if not expression.values:
-                yield Problem(where, f"{expression.operator} needs at least one value")
-        elif expression.values:
-            yield Problem(where, f"{expression.operator} takes no values", found=show(expression.values))
-
-
-def _empty(spec: Spec) -> Iterator[Problem]:
-    """Refuse a policy without any effect, because users would think that it protects them.
-
-    Also refuse one with several authorities and no `require`, because it is unclear whether one or all must sign.
-    """
-    revokes = bool(spec.revoked.digests or spec.revoked.keys or spec.revoked.certificates)
-    if spec.authorities:
-        if spec.require is None and len(spec.authorities) > 1:
-            yield Problem(
-                "spec.require",
-                "can only be left out if the policy has a single authority",
-                expected="the authorities that must have signed",
-                found=f"{len(spec.authorities)} authorities",
-            )
-    elif spec.require is None and not revokes:
-        yield Problem("spec.authorities", "is missing", expected="at least one authority, `require` or `revoked`")
-
-
-def _authority(authority: Authority, index: int) -> Iterator[Problem]:
-    field = f"spec.authorities[{index}]"
-    yield from one_of(authority, field, AUTHORITY_KINDS)
-    for number, key in enumerate(authority.keys or ()):
-        path = f"{field}.keys[{number}]"
-        yield from one_of(key, path, (*_PEM_SOURCES, "kms"))
-        if key.not_before and key.not_after and key.not_after < key.not_before:
-            yield Problem(f"{path}.notAfter", "is before notBefore", found=key.not_after.isoformat())
-    yield from _unique(f"{field}.keys", authority.keys or ())
-    yield from _root_and_log(authority, field)
-    for part, path in _parts(authority, field):
-        match part:
-            case PemSource():
-                yield from one_of(part, path, _PEM_SOURCES)
-            case Keyring():
-                yield from one_of(part, path, ("armored", "secretKeyRef", "configMapKeyRef"))
-            case ValuePattern():
-                yield from one_of(part, path, ("exact", "glob", "regex"))
-            case _:
-                pass
-    if authority.x509:
-        yield from _x509(authority.x509, f"{field}.x509")
-
-
-def _x509(x509: X509, field: str) -> Iterator[Problem]:
-    if x509.identities is None and x509.signing_profiles is None:
-        yield Problem(f"{field}.identities", "is missing", expected="the trusted subjects, or signingProfiles")
-    else:
-        yield from one_of(x509, field, ("identities", "signingProfiles"))
-    if x509.signing_profiles and not x509.stores.signing_authority:
-        yield Problem(f"{field}.stores.signingAuthority", "is missing", expected="the root certificate of AWS Signer")
-    elif not (x509.stores.ca or x509.stores.signing_authority):
-        yield Problem(f"{field}.stores", "has no trust anchors for signers", expected="ca or signingAuthority")
-
-
-def _root_and_log(authority: Authority, field: str) -> Iterator[Problem]:
-    """Check that `trustRoot` and `transparencyLog` fit the kind of the authority, and each other."""
-    may_have_root = bool(authority.keys or authority.x509)
-    if authority.trust_root and not may_have_root:
-        yield Problem(f"{field}.trustRoot", "exists only for keys and x509", expected="keyless.trustRoot for keyless")
-    if authority.transparency_log and authority.openpgp:
-        yield Problem(f"{field}.transparencyLog", "does not exist for openpgp, because no log contains OpenPGP signatures")
-    if authority.transparency_log is TransparencyLog.REQUIRED and may_have_root and not authority.trust_root:
-        expected = "trustRoot with the trusted root of the log"
-        yield Problem(f"{field}.transparencyLog", "can never be met", expected=expected, found="Required")
 
 
 def one_of(part: BaseModel, field: str, names: Sequence[str]) -> Iterator[Problem]:
     """Check that exactly one of the fields `names` is set."""
-    # `names` are spelt as in YAML (`secretKeyRef`), which is the alias of the pydantic field.
-    values = {info.alias or name: getattr(part, name) for name, info in type(part).model_fields.items()}
-    found = [name for name in names if values[name] is not None]
-    if len(found) != 1:
+    values = _values_by_yaml_name(part)
+    set_names = [name for name in names if values[name] is not None]
+    if len(set_names) != 1:
         expected = f"exactly one of {', '.join(names)}"
-        yield Problem(field, "is wrong", expected=expected, found=" and ".join(found) or "none of them")
+        yield Problem(field, "is wrong", expected=expected, found=" and ".join(set_names) or "none of them")
 
 
-def _requirement(spec: Spec, item: Requirement, index: int) -> Iterator[Problem]:
-    field = f"spec.require[{index}]"
-    yield from one_of(item, field, REQUIREMENT_KINDS)
-    if item.mode and _STRICTNESS.index(item.mode) > _STRICTNESS.index(spec.mode):
-        yield Problem(f"{field}.mode", "is stricter than spec.mode", expected=f"at most {spec.mode}", found=item.mode)
-    # Only a requirement about attestations may weaken these two effects. For the others, the author must use `mode`.
-    if not any(getattr(item, name) for name in ATTESTATION_KINDS):
-        for name, value in (("onMissing", item.on_missing), ("onFailure", item.on_failure)):
-            if value not in {None, OnFinding.DENY}:
-                message = "can only be Deny, except for requirements about attestations; use mode instead"
-                yield Problem(f"{field}.{name}", message, found=value)
-    if item.config and item.platforms:
-        yield Problem(
-            f"{field}.platforms", "does not exist for config, which applies to every platform", found=item.platforms
-        )
-    yield from _of(spec, item, field)
-    if item.signature:
-        yield from _signature(spec, item.signature, f"{field}.signature")
+def _walk_models(model: BaseModel, field: str) -> Iterator[tuple[BaseModel, str]]:
+    """Yield all models that are nested in `model`, at any depth, with their paths."""
+    for name, value in _values_by_yaml_name(model).items():
+        if isinstance(value, tuple):
+            children = [(item, f"{field}.{name}[{index}]") for index, item in enumerate(value)]
+        else:
+            children = [(value, f"{field}.{name}")]
+        for child, child_path in children:
+            if isinstance(child, BaseModel):
+                yield child, child_path
+                yield from _walk_models(child, child_path)
 
 
-def _of(spec: Spec, item: Requirement, field: str) -> Iterator[Problem]:
-    """Check every `of` of a requirement: the list of the authorities whose signatures count.
-
-    It may be left out only if the policy has a single authority. Each name must exist and occur once. An OpenPGP key cannot
-    sign attestations, so it may be listed for a document only if `storedAs` also accepts a signed index or manifest.
-    """
-    of_lists = [(part.of, f"{field}.{kind}") for kind in ("signature", *ATTESTATION_KINDS) if (part := getattr(item, kind))]
-    if item.vulnerabilities and item.vulnerabilities.vex:
-        of_lists.append((item.vulnerabilities.vex.of, f"{field}.vulnerabilities.vex"))
-    authority_names = [authority.name for authority in spec.authorities]
-    openpgp_names = [authority.name for authority in spec.authorities if authority.openpgp]
-    # The parts that accept only signed attestations: OpenVEX, and each document whose `storedAs` is absent or just
-    # that.
-    attestation_only_paths = {f"{field}.vulnerabilities.vex"}
-    for kind in ATTESTATION_KINDS:
-        if (part := getattr(item, kind)) and set(part.stored_as or ()) <= {StoredAs.ATTESTATION}:
-            attestation_only_paths.add(f"{field}.{kind}")
-    for of, path in of_lists:
-        if of is None and len(authority_names) != 1:
-            expected = f"one or more of {', '.join(authority_names[:8])}" if authority_names else "a policy with authorities"
-            yield Problem(f"{path}.of", "can only be left out if the policy has a single authority", expected=expected)
-        for number, name in enumerate(of or ()):
-            entry_path = f"{path}.of[{number}]"
-            if name in openpgp_names and path in attestation_only_paths:
-                yield Problem(entry_path, "an OpenPGP authority cannot sign attestations", found=name)
-            if name not in authority_names:
-                expected = ", ".join(authority_names[:8]) or "an authority of this policy"
-                yield Problem(entry_path, "is not an authority of this policy", expected=expected, found=name)
-            elif name in (of or ())[:number]:
-                yield Problem(entry_path, "is listed twice", found=name)
-
-
-def _signature(spec: Spec, rule: Signature, field: str) -> Iterator[Problem]:
-    """Check that the authorities in `of` can meet `threshold` and `perRole`."""
-    authorities = [authority for authority in spec.authorities if rule.of is None or authority.name in rule.of]
-    if not authorities:
-        return  # `_of` reports this
-    if rule.threshold > len(authorities):
-        explanation = "`of` names one authority" if rule.of else "there is one authority"
-        expected = f"1 to {len(authorities)}" if len(authorities) > 1 else f"1: {explanation}"
-        yield Problem(f"{field}.threshold", "can never be met", expected=expected, found=str(rule.threshold))
-    roles = [authority.role for authority in authorities if authority.role]
-    for role, count in rule.per_role.items():
-        if role not in roles:
-            expected = ", ".join(sorted(set(roles))) or "authorities with a role"
-            yield Problem(f"{field}.perRole.{role}", "no authority in `of` has this role", expected=expected)
-        elif count > roles.count(role):
-            expected = f"at most {roles.count(role)}"
-            yield Problem(f"{field}.perRole.{role}", "can never be met", expected=expected, found=str(count))
+def _values_by_yaml_name(model: BaseModel) -> dict[str, object]:
+    """Return the fields of a model under their names in YAML: `secretKeyRef`, not `secret_key_ref`."""
+    return {info.alias or name: getattr(model, name) for name, info in type(model).model_fields.items()}

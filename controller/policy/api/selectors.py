@@ -24,7 +24,7 @@ class Expression(Struct, frozen=True):
                 return labels.get(self.key) not in self.values
             case "Exists":
                 return self.key in labels
-            case _:
+            case _:  # DoesNotExist
                 return self.key not in labels
 
 
@@ -36,9 +36,12 @@ class Selector(Struct, frozen=True):
     @classmethod
     def of(cls, selector: LabelSelector) -> Self:
         """Turn `matchLabels` into In expressions, as Kubernetes does, and add `matchExpressions`."""
-        labels = (Expression(key, "In", frozenset({value})) for key, value in sorted(selector.match_labels.items()))
-        others = (Expression(item.key, item.operator.value, frozenset(item.values)) for item in selector.match_expressions)
-        return cls((*labels, *others))
+        expressions = [Expression(key, "In", frozenset({value})) for key, value in sorted(selector.match_labels.items())]
+        expressions += [
+            Expression(expression.key, expression.operator.value, frozenset(expression.values))
+            for expression in selector.match_expressions
+        ]
+        return cls(tuple(expressions))
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         """Whether all expressions are true."""

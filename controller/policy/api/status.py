@@ -15,12 +15,11 @@ EXPIRING: Final = "Expiring"
 LINT_PASSED: Final = "LintPassed"
 """Type of the condition: `lint` finds no likely mistake in the object."""
 REGISTRY_UNAVAILABLE: Final = "RegistryUnavailable"
-"""Type of the condition: a registry of running images does not answer. It exists only during the outage."""
+"""Type of the condition: a registry of running images does not answer. The condition is absent otherwise."""
 WARNING: Final = "Warning"
-"""Type of the condition: the object is in force, but names or matches nothing. It exists only while it is true."""
+"""Type of the condition: the object is valid, but names or matches nothing. The condition is absent unless true."""
 
-_MANY: Final = 2**31 - 1
-"""The upper bound of every count: the largest integer of 32 bits."""
+_MAX_INT32: Final = 2**31 - 1
 
 
 class ConditionStatus(StrEnum):
@@ -76,9 +75,9 @@ class AuthorityStatus(Part):
 class ImagesStatus(Part):
     """Number of running images that the policy matches, by their result in the last re-verification."""
 
-    passing: Annotated[int, Field(ge=0, le=_MANY)] = Field(description="Number of images that pass.")
-    failing: Annotated[int, Field(ge=0, le=_MANY)] = Field(description="Number of images that fail, in any mode.")
-    undecided: Annotated[int, Field(ge=0, le=_MANY)] | None = Field(
+    passing: Annotated[int, Field(ge=0, le=_MAX_INT32)] = Field(description="Number of images that pass.")
+    failing: Annotated[int, Field(ge=0, le=_MAX_INT32)] = Field(description="Number of images that fail, in any mode.")
+    undecided: Annotated[int, Field(ge=0, le=_MAX_INT32)] | None = Field(
         default=None,
         description="Number of images without a result, because a registry, key or trusted root was out of reach.",
     )
@@ -100,13 +99,13 @@ class PolicyStatus(Status):
         default=None,
         description="Running images that the policy matches. Absent until they were evaluated with this version of it.",
     )
-    failing: Annotated[int, Field(ge=0, le=_MANY)] | None = Field(
+    failing: Annotated[int, Field(ge=0, le=_MAX_INT32)] | None = Field(
         default=None, description="As `images.failing`, but absent if Pods are left out, or 0 is uncertain."
     )
-    matched: Annotated[int, Field(ge=0, le=_MANY)] | None = Field(
+    matched: Annotated[int, Field(ge=0, le=_MAX_INT32)] | None = Field(
         default=None, description="Number of images of running Pods and waiting workloads that the policy matches."
     )
-    failing_workloads: Annotated[int, Field(ge=0, le=_MANY)] | None = Field(
+    failing_workloads: Annotated[int, Field(ge=0, le=_MAX_INT32)] | None = Field(
         default=None,
         description="Number of workloads that the policy refuses, or would refuse in mode Enforce. Absent with `failing`.",
     )
@@ -115,7 +114,7 @@ class PolicyStatus(Status):
 class ExceptionStatus(Status):
     """The status of an exception."""
 
-    images: Annotated[int, Field(ge=0, le=_MANY)] | None = Field(
+    images: Annotated[int, Field(ge=0, le=_MAX_INT32)] | None = Field(
         default=None,
         description="Number of running images that are admitted because of the exception, in the last re-verification.",
     )

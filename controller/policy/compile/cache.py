@@ -3,9 +3,9 @@
 The result of a compilation depends only on the policy itself, the keys in the Secrets and ConfigMaps to which it refers, and
 its trusted roots. So a result is used again, in any snapshot, while all of these are unchanged.
 
-`compile_policies` keeps one `CompilationCache` between snapshots. For each snapshot it calls `start`, then `reuse_or_make`
-for every document, and `finish` at the end. An *input* is something outside the document that its compilation read, such as
-a key in a Secret. A *mark* identifies the input's value, for example by a hash.
+`compile_policies` keeps a `CompilationCache` between snapshots. It calls `start`, then `reuse_or_make` for every document,
+and `finish` at the end. An *external input* is a value outside the document that its compilation read, such as a key in a
+Secret. The input's *version* changes with its value; usually it is a hash.
 """
 
 from collections.abc import Callable, Hashable, Mapping
@@ -13,7 +13,7 @@ from typing import Generic, TypeVar, cast
 
 from msgspec import Struct
 
-from controller.policy.compile.references import Input, InputMark, ReferencedObjects
+from controller.policy.compile.references import ExternalInput, InputVersion, ReferencedObjects
 
 T = TypeVar("T")
 
@@ -22,7 +22,7 @@ class _Entry(Struct, Generic[T], frozen=True):
     """A result, and the external inputs from which it was compiled."""
 
     value: T
-    inputs: tuple[tuple[Input, InputMark], ...]
+    input_versions: Mapping[ExternalInput, InputVersion]
 
 
 class CompilationCache:
@@ -37,7 +37,7 @@ class CompilationCache:
         """Start a compilation. Several compilations can run at the same time in different threads."""
         return Compilation(self, self._entries)
 
-    def keep(self, entries: Mapping[Hashable, _Entry[object]]) -> None:
+    def replace_entries(self, entries: Mapping[Hashable, _Entry[object]]) -> None:
         """Replace all results."""
         self._entries = entries
 
@@ -45,33 +45,36 @@ class CompilationCache:
 class Compilation:
     """A compilation that takes unchanged results from the last compilation."""
 
-    __slots__ = ("_entries", "_memory", "_previous")
+    __slots__ = ("_cache", "_entries", "_previous_entries")
 
-    def __init__(self, memory: CompilationCache, previous: Mapping[Hashable, _Entry[object]]) -> None:
-        self._memory = memory
-        self._previous = previous
+    def __init__(self, cache: CompilationCache, previous_entries: Mapping[Hashable, _Entry[object]]) -> None:
+        self._cache = cache
+        self._previous_entries = previous_entries
         self._entries: dict[Hashable, _Entry[object]] = {}
 
     def reuse_or_make(
-        self, key: Hashable, make: Callable[[], T], data: ReferencedObjects, read_again: Callable[[Input], InputMark]
+        self,
+        key: Hashable,
+        make: Callable[[], T],
+        recorder: ReferencedObjects,
+        read_version: Callable[[ExternalInput], InputVersion],
     ) -> T:
-        """Return the previous result for `key` if its inputs are unchanged, or else the result of `make`.
+        """Return the previous result for `key` if its external inputs are unchanged, or else the result of `make`.
 
         Args:
-            key: Identifies all inputs of `make` except Secrets, ConfigMaps and trusted roots. Calls with equal keys must
-                have the same result type.
-            make: Compiles the result. Which input it reads next may depend only on the inputs that it has read so far.
-                Then the comparison below, which stops at the first change, reads nothing that `make` would not read.
-            data: Records the external inputs that `make` reads.
-            read_again: Returns the present mark of an input. It also registers the input as used, so that the snapshot's
-                fingerprint covers it even if `make` is not called.
+            key: Identifies the document and its content. Calls with equal keys must have the same result type.
+            make: Compiles the document. It must be deterministic: with equal values, it reads the same inputs in the same
+                order.
+            recorder: Records the external inputs that `make` reads.
+            read_version: Returns the present version of an input. It also adds the input to the snapshot's fingerprint,
+                as `make` would.
         """
-        # Compile if there is no previous result, or if one of the inputs that it was made from has changed.
-        entry = cast("_Entry[T] | None", self._previous.get(key))
-        if entry is None or not all(read_again(source) == mark for source, mark in entry.inputs):
-            with data.recording_inputs() as inputs:
+        entry = cast("_Entry[T] | None", self._previous_entries.get(key))
+        # `any` stops at the first change. The later inputs may have become unused, and must stay out of the fingerprint.
+        if entry is None or any(read_version(source) != version for source, version in entry.input_versions.items()):
+            with recorder.recording_inputs() as input_versions:
                 value = make()
-            entry = _Entry(value, tuple(inputs.items()))
+            entry = _Entry(value, dict(input_versions))
         self._entries[key] = cast("_Entry[object]", entry)
         return entry.value
 
@@ -81,4 +84,4 @@ class Compilation:
 
     def finish(self) -> None:
         """Keep the results of this compilation, and drop older results."""
-        self._memory.keep(self._entries)
+        self._cache.replace_entries(self._entries)

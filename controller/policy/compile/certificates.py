@@ -2,16 +2,14 @@
 
 An *authority* is an entry of a policy that names trusted signers; `compile/policy.py` calls `compile_x509` for this kind.
 Its trust stores are either in the policy, or in a Secret or ConfigMap. A bad store in the policy makes the policy invalid. A
-bad or missing Secret makes only this authority *undecided*: its result is unknown, and the other authorities still work.
+bad or missing Secret makes only this authority *undecided*: its result is unknown, and the remaining authorities work.
 """
 
 from typing import Final
 
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.attachments import EvidenceKind
-from controller.base.parsing.field_errors import Problem
-from controller.policy.api import authorities
-from controller.policy.api.authorities import X509, PemSource
+from controller.policy.api.authorities import X509, Authority, PemSource
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.context import AuthorityContext
 from controller.policy.compile.references import without_content
@@ -25,11 +23,11 @@ from controller.verify.certificates import Certificate
 from controller.verify.pki import subject as certificate_subject
 from controller.verify.roots import TrustedRoot
 
-_USES: Final = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.ATTESTATIONS})
+_EVIDENCE_KINDS: Final = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.ATTESTATIONS})
 
 
 def compile_x509(
-    item: authorities.Authority, x509: X509, field: str, context: AuthorityContext, root: TrustedRoot | None
+    authority: Authority, x509: X509, field: str, context: AuthorityContext, root: TrustedRoot | None
 ) -> CompiledAuthority | None:
     """Compile an authority with certificates. `field` is the path of `x509`.
 
@@ -39,65 +37,66 @@ def compile_x509(
     if x509.level is Level.AUDIT and context.mode is Mode.ENFORCE:
         # This level accepts untrusted signers, which must never admit an image.
         expected = "Strict or Permissive, because spec.mode is Enforce"
-        context.problems.extend([Problem(f"{field}.level", "accepts untrusted signers", expected, x509.level.value)])
+        context.problems.add(f"{field}.level", "accepts untrusted signers", expected=expected, found=x509.level.value)
         return None
-    # One of the two fields must be set, and `api/rules.py` has already reported that neither is. Stop here, because a
-    # verifier without both would trust every subject.
+    # Without identities and signing profiles, a verifier would trust every subject. The validation of the policy has
+    # already reported that both are missing.
     if not x509.identities and not x509.signing_profiles:
         return None
-    # The list gets one verifier, or stays empty if the `with` block ends early because the policy is wrong.
-    verifiers: list[X509Authority | UnavailableAuthority] = []
+    compiled = None
     with context.problems.at(field):  # catches `Invalid`, and records it as a problem
-        identities = certificate_subject.parse_all(x509.identities, f"{field}.identities") if x509.identities else None
-        stores = _read_stores(item, x509, f"{field}.stores", context)
-        if isinstance(stores, UnavailableAuthority):
-            verifiers.append(stores)
-        else:
-            verifiers.append(
-                X509Authority(
-                    item.name,
-                    stores,
-                    identities,
-                    level=x509.level,
-                    revocation=x509.revocation,
-                    root=root,
-                    log_required=item.log_required,
-                    revoked=context.revoked_keys,
-                    limits=context.limits,
-                    verify_timestamp=x509.verify_timestamp or VerifyTimestamp.ALWAYS,
-                    signing_profiles=x509.signing_profiles or (),
-                )
-            )
-    return CompiledAuthority(verifiers[0], item.role or "", _USES) if verifiers else None
+        verifier = _create_verifier(authority, x509, field, context, root)
+        compiled = CompiledAuthority(verifier, role=authority.role or "", uses=_EVIDENCE_KINDS)
+    return compiled  # noqa: RET504 - still None after an `Invalid`
 
 
-def _read_stores(
-    item: authorities.Authority, x509: X509, field: str, context: AuthorityContext
-) -> TrustAnchors | UnavailableAuthority:
-    """Read the stores `ca`, `signingAuthority` and `tsa`. Return an `UnavailableAuthority` for the first unreadable one."""
-
-    def read(source: PemSource | None, name: str) -> tuple[Certificate, ...] | UnavailableAuthority:
-        if source is None:
-            return ()
-        referenced = context.read(source.secret_key_ref, source.config_map_key_ref)
-        if referenced is None:  # the certificates are in the policy itself
-            return x509_trust.read_store((source.pem or "").encode(), f"{field}.{name}.pem", context.limits)
-        place, content = referenced
-        if not isinstance(content, Reason):
-            try:
-                # "" is the field path for errors: the text is in no field of the policy.
-                return x509_trust.read_store(content, "", context.limits)
-            except Invalid as error:
-                content = without_content(error)  # the message must not quote a Secret
-        return UnavailableAuthority(item.name, place, content, code=Code.KEY_UNAVAILABLE)
-
-    ca = read(x509.stores.ca, "ca")
-    signing_authority = read(x509.stores.signing_authority, "signingAuthority")
-    tsa = read(x509.stores.tsa, "tsa")
+def _create_verifier(
+    authority: Authority, x509: X509, field: str, context: AuthorityContext, root: TrustedRoot | None
+) -> X509Authority | UnavailableAuthority:
+    identities = certificate_subject.parse_all(x509.identities, f"{field}.identities") if x509.identities else None
+    # All stores are read before any is checked, so that an unavailable Secret does not hide a mistake in the policy.
+    ca = _read_store(authority, x509.stores.ca, f"{field}.stores.ca", context)
+    signing_authority = _read_store(authority, x509.stores.signing_authority, f"{field}.stores.signingAuthority", context)
+    tsa = _read_store(authority, x509.stores.tsa, f"{field}.stores.tsa", context)
     if isinstance(ca, UnavailableAuthority):
         return ca
     if isinstance(signing_authority, UnavailableAuthority):
         return signing_authority
     if isinstance(tsa, UnavailableAuthority):
         return tsa
-    return TrustAnchors(ca=ca, signing_authority=signing_authority, tsa=tsa)
+    return X509Authority(
+        authority.name,
+        TrustAnchors(ca=ca, signing_authority=signing_authority, tsa=tsa),
+        identities,
+        level=x509.level,
+        revocation=x509.revocation,
+        root=root,
+        log_required=authority.log_required,
+        revoked=context.revoked_keys,
+        limits=context.limits,
+        verify_timestamp=x509.verify_timestamp or VerifyTimestamp.ALWAYS,
+        signing_profiles=x509.signing_profiles or (),
+    )
+
+
+def _read_store(
+    authority: Authority, store: PemSource | None, field: str, context: AuthorityContext
+) -> tuple[Certificate, ...] | UnavailableAuthority:
+    """Return the certificates of a trust store, or an `UnavailableAuthority` if its Secret or ConfigMap is unusable.
+
+    Raises:
+        Invalid: The certificates in the policy itself are invalid.
+    """
+    if store is None:
+        return ()
+    external_store = context.read_reference(store.secret_key_ref, store.config_map_key_ref)
+    if external_store is None:  # the certificates are in the policy itself
+        return x509_trust.read_store((store.pem or "").encode(), f"{field}.pem", context.limits)
+    if isinstance(external_store.content, Reason):
+        reason = external_store.content
+    else:
+        try:
+            return x509_trust.read_store(external_store.content, field="", limits=context.limits)
+        except Invalid as error:
+            reason = without_content(error)  # the message must not quote a Secret
+    return UnavailableAuthority(authority.name, external_store.source, reason, code=Code.KEY_UNAVAILABLE)

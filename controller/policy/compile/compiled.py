@@ -1,9 +1,8 @@
 """Compiled policies and exceptions, and the snapshot that contains them.
 
-These immutable values are the result of this package, and `gate` evaluates requests by them. A `Snapshot` has all
-`CompiledPolicy` objects. Each has a `Scope` (the images that it matches), *authorities* (the trusted signers) and
-*requirements* (what an image needs from them). An *effect* is what a result does to a request: ignore, audit, warn or deny.
-Numbered rules are in docs/explanation/rules.md.
+These immutable values are the result of this package, and admission requests are evaluated against them. A `Snapshot` has
+all `CompiledPolicy` objects. A policy has a `Scope` (the images that it matches), *authorities* (the trusted signers) and
+*requirements* (the evidence that an image needs). A result has an *effect* on a request: ignore, audit, warn or deny.
 """
 
 import hashlib
@@ -38,6 +37,8 @@ from controller.policy.compile.requirements import (
 )
 from controller.policy.predicates.validations import PathHashes, ValidationAuthority
 from controller.verify.roots import TrustedRoot
+
+_SIGNATURE_KINDS: Final = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.SIMPLE_SIGNING})
 
 
 class PolicyId(Struct, frozen=True, gc=False):
@@ -75,7 +76,7 @@ class CompiledCondition(Struct, frozen=True):
 class Scope(Struct, frozen=True):
     """The images that a policy matches.
 
-    An invalid policy still applies (rule 12). Any of its fields that could not be read matches everything.
+    An invalid policy has a scope, too, because it must refuse its images. A field that could not be read matches everything.
 
     Attributes:
         images: Patterns for images. None matches every image.
@@ -115,9 +116,6 @@ class CompiledRevocations(Struct, frozen=True):
         return bool(self.digests or self.signers)
 
 
-_ABOUT_SIGNATURES: Final = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.SIMPLE_SIGNING})
-
-
 class PolicyWarning(Struct, frozen=True):
     """A warning about a valid policy: the rule of `sigward lint`, the problem, the field, and its value."""
 
@@ -131,7 +129,7 @@ class PolicyWarning(Struct, frozen=True):
 
 
 class Help(Struct, frozen=True):
-    """The text and the link that a policy or the settings add to refusals. Each may be empty."""
+    """The text and the link that a policy or the settings add to refusals. Both may be empty."""
 
     message: str = ""
     url: str = ""
@@ -168,7 +166,7 @@ class CompiledPolicy(Struct, frozen=True):
         origin: File and line of the policy, if it comes from a file.
         request_variables: Variables of the request (not of the evidence) that its validations use. Without any, results do
             not depend on the request.
-        context: Part of the cache key of results. Empty until `for_request` sets it from the values that validations read.
+        context: Part of the cache key of results. `for_request` sets it from the request's values that validations read.
         usage: The share of the limits of its namespace that the policy uses.
         repositories: Further repositories with evidence, in addition to the image's own. Only in a ClusterTrustPolicy.
         warnings: Warnings about its authorities. They do not affect results.
@@ -213,7 +211,7 @@ class CompiledPolicy(Struct, frozen=True):
         return self.request_variables.union(*(condition.expression.variables for condition in self.scope.conditions))
 
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledPolicy":
-        """Return a copy whose CEL validations see the variables of one request and image.
+        """Return a copy in which CEL validations see the variables of a request and an image.
 
         `values` are these variables, and `hashes` hashes them. The copy's `context` is equal for requests in which the
         validations read the same values, so that cached results are shared only between such requests.
@@ -244,44 +242,43 @@ class CompiledPolicy(Struct, frozen=True):
         for requirement in self.requirements:
             rule = requirement.rule
             if isinstance(rule, CompiledSignature):
-                kinds |= self._verifiable_kinds(rule.of) & _ABOUT_SIGNATURES
+                kinds |= self._verifiable_kinds(rule.of) & _SIGNATURE_KINDS
             elif isinstance(rule, CompiledAttestation) and rule.reads_attestations:
                 kinds |= self._verifiable_kinds(rule.authority_indexes) & {EvidenceKind.ATTESTATIONS}
         return frozenset(kinds)
 
     @property
     def document_places(self) -> dict[DocumentPlace, frozenset[EvidenceKind]]:
-        """Where to look for documents without a signature of their own, such as an SBOM in a signed index (`storedAs`).
+        """The locations of accepted documents that are not attestations, such as an SBOM inside a signed index.
 
-        Each place comes with the kinds of signatures that the authorities can verify on the index or manifest around the
-        document.
+        The values are the kinds of signatures to fetch for the index or manifest that contains the document.
         """
         places: dict[DocumentPlace, frozenset[EvidenceKind]] = {}
         for requirement in self.requirements:
             rule = requirement.rule
             if isinstance(rule, CompiledAttestation):
                 for place in rule.places:
-                    signature_kinds = self._verifiable_kinds(rule.of) & _ABOUT_SIGNATURES
+                    signature_kinds = self._verifiable_kinds(rule.of) & _SIGNATURE_KINDS
                     places[place] = places.get(place, frozenset()) | signature_kinds
         return places
 
     def _verifiable_kinds(self, authority_indexes: Iterable[int]) -> frozenset[EvidenceKind]:
-        """Return the kinds of evidence that at least one of these authorities can verify."""
+        """Return the kinds of evidence that any of these authorities can verify."""
         return frozenset(kind for index in authority_indexes for kind in self.authorities[index].uses)
 
     @property
     def is_cluster(self) -> bool:
-        """Whether it is a ClusterTrustPolicy. Only these count as a match (see below), and revoke in every mode."""
+        """Whether it is a ClusterTrustPolicy."""
         return self.id.kind == "ClusterTrustPolicy"
 
     @property
     def counts_as_match(self) -> bool:
-        """Whether its images count as matched, so that the setting `unmatchedImages` does not apply to them.
-
-        This is False for a TrustPolicy, or a tenant could escape that setting with a lax policy. It is also False for a
-        policy that only revokes, because it requires nothing. An invalid policy counts, because it refuses its images.
-        """
-        return self.is_cluster and bool(self.invalid_reason or self.requirements)
+        """Whether the policy exempts its images from `unmatchedImages`, the setting for images that no policy matches."""
+        if not self.is_cluster:  # otherwise a tenant could escape that setting with a lax TrustPolicy
+            return False
+        if self.invalid_reason:  # the policy refuses its images
+            return True
+        return bool(self.requirements)  # a policy that only revokes has no requirements
 
 
 class TrustException(Struct, frozen=True):
@@ -314,7 +311,9 @@ class TrustException(Struct, frozen=True):
         """
         if self.policies is not None and str(policy) not in self.policies:
             return False
-        return self.requirements is None or (requirements is not None and self.requirements.issuperset(requirements))
+        if self.requirements is None:
+            return True
+        return requirements is not None and self.requirements.issuperset(requirements)
 
 
 class Namespace(Struct, frozen=True):
@@ -327,7 +326,8 @@ class Namespace(Struct, frozen=True):
     @classmethod
     def of(cls, metadata: object, limits: Limits) -> "Namespace":
         """Read the metadata of the Namespace. Values that are not text are left out."""
-        labels, annotations = (_texts(metadata, name) for name in ("labels", "annotations"))
+        labels = _text_entries(metadata, "labels")
+        annotations = _text_entries(metadata, "annotations")
         short_annotations = {name: text for name, text in annotations.items() if len(text) <= limits.namespace_annotation}
         return cls(
             MappingProxyType(labels),
@@ -336,8 +336,8 @@ class Namespace(Struct, frozen=True):
         )
 
 
-def _texts(metadata: object, name: str) -> dict[str, str]:
-    """Return the entries of `metadata[name]` whose values are text. Anything of another shape gives no entries."""
+def _text_entries(metadata: object, name: str) -> dict[str, str]:
+    """Return the entries of `metadata[name]` with text values. Anything of another shape gives no entries."""
     entries = metadata.get(name) if isinstance(metadata, Mapping) else None
     if not isinstance(entries, Mapping):
         return {}
@@ -356,10 +356,9 @@ class Snapshot(Struct, frozen=True):
         exceptions: All valid TrustExceptions, including expired exceptions.
         invalid_exceptions: Names of invalid TrustExceptions, with the reason.
         tuf_repositories: The TUF repositories of TrustRoots to which policies refer.
-        match_condition_counts: Number of policies with match conditions by namespace, and under "" that of
-            ClusterTrustPolicies.
+        match_condition_counts: Number of policies with match conditions by namespace; "" for ClusterTrustPolicies.
         kms_keys: The keys that ClusterTrustPolicies name in key management services.
-        written: The policies as they were written, for commands that derive a policy from them.
+        written: The raw documents of the policies.
     """
 
     number: int
@@ -378,7 +377,7 @@ class Snapshot(Struct, frozen=True):
     def named_registries(self) -> frozenset[str]:
         """Registries that a ClusterTrustPolicy names without a wildcard.
 
-        Sigward calls a private address only for a host that an administrator has named literally (rule 11), as these are.
+        Sigward connects to private IP addresses only for hosts that an administrator has named, such as these registries.
         """
         cluster_policies = [policy for policy in self.policies if policy.is_cluster]
         hosts = {pattern.text.partition("/")[0] for policy in cluster_policies for pattern in policy.scope.images or ()}

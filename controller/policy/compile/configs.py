@@ -1,7 +1,7 @@
 """Compiles the requirement `config`, and the validations that it has in common with `attestation`.
 
-A *validation* is a CEL expression that must be true. Those of `config` read the image's configuration, as in
-`config.user != ''`; those of `attestation` read a signed statement. `field` is the path in the policy, for error messages.
+A *validation* is a CEL expression that must be true. In `config`, it reads the image's configuration, as in
+`config.user != ''`. In `attestation`, it reads a signed statement. `field` is the path in the policy, for error messages.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -17,15 +17,18 @@ from controller.policy.predicates.validations import CompiledValidation
 def compile_config(rule: requirements.ConfigRequirement, context: RequirementContext, field: str) -> CompiledConfig:
     """Compile `config`. Invalid expressions are reported to `context.problems`."""
     validations = compile_validations(rule.validations, f"{field}.validations", variables.CONFIG_VALIDATION, context)
-    return CompiledConfig(ConfigRules.of(tuple(validations), is_namespaced=context.tenant))
+    return CompiledConfig(ConfigRules.of(tuple(validations), is_namespaced=context.is_namespaced))
 
 
 def compile_validations(
-    items: Sequence[requirements.Validation], field: str, names: Mapping[str, str], context: RequirementContext
+    validations: Sequence[requirements.Validation],
+    field: str,
+    allowed_variables: Mapping[str, str],
+    context: RequirementContext,
 ) -> Iterator[CompiledValidation]:
-    """Compile expressions that may use the variables `names`. Invalid ones are reported to `context.problems`."""
-    for index, validation in enumerate(items):
+    """Compile CEL validations. Invalid expressions are reported to `context.problems`."""
+    for index, validation in enumerate(validations):
         expression_field = f"{field}[{index}].expression"
         with context.problems.at(expression_field):  # catches `Invalid`, records it, and goes on with the next one
-            expression = compile_expression(validation.expression, expression_field, names, context.limits)
+            expression = compile_expression(validation.expression, expression_field, allowed_variables, context.limits)
             yield CompiledValidation(expression, validation.message or "")

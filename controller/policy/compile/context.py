@@ -1,6 +1,6 @@
 """The values that all authorities and requirements of a policy are compiled with.
 
-`compile/policy.py` creates an `AuthorityContext` and `compile/rules.py` a `RequirementContext`, once for each policy, and
+`compile/policy.py` creates an `AuthorityContext` and `compile/rules.py` a `RequirementContext`, once per policy, and
 pass them to the modules for the single kinds. Errors are collected in `problems` and not raised, so that an author sees all
 at once.
 """
@@ -12,12 +12,23 @@ from msgspec import Struct
 from controller.base.errors import Reason
 from controller.base.parsing.field_errors import Problems
 from controller.base.settings import Limits
-from controller.policy.api import authorities
-from controller.policy.api.authorities import DataRef
+from controller.policy.api.authorities import Authority, DataRef
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.compile.roots import Roots
 from controller.verify.authorities.unavailable import UnavailableAuthority
+
+
+class ExternalText(Struct, frozen=True):
+    """A key, key ring or trust store that is not in the policy itself, but in a Secret, ConfigMap or KMS.
+
+    Attributes:
+        source: A description for messages, such as `key cosign.pub of Secret team/keys`.
+        content: The text, or the reason why it is unavailable.
+    """
+
+    source: str
+    content: bytes | Reason
 
 
 class AuthorityContext(Struct, frozen=True):
@@ -39,47 +50,46 @@ class AuthorityContext(Struct, frozen=True):
     problems: Problems
     limits: Limits
 
-    def read(self, secret: DataRef | None, config_map: DataRef | None) -> tuple[str, bytes | Reason] | None:
-        """Read the text to which `secret` or `config_map` refers. Return None if both are None.
-
-        The result is a description for messages, such as `key cosign.pub of Secret team/keys`, and the text or the reason
-        why it is unavailable.
-        """
-        kind, ref = ("Secret", secret) if secret is not None else ("ConfigMap", config_map)
-        if ref is None:
+    def read_reference(self, secret: DataRef | None, config_map: DataRef | None) -> ExternalText | None:
+        """Read the text to which `secret` or `config_map` refers. Return None if both are None."""
+        if secret is not None:
+            kind, ref = "Secret", secret
+        elif config_map is not None:
+            kind, ref = "ConfigMap", config_map
+        else:
             return None
-        description = f"key {ref.key} of {kind} {ref.namespace or self.namespace}/{ref.name}"
-        return description, self.roots.data.find(kind, ref, self.namespace)
+        source = f"key {ref.key} of {kind} {ref.namespace or self.namespace}/{ref.name}"
+        return ExternalText(source, self.roots.data.find(kind, ref, self.namespace))
 
 
-def without_root(item: authorities.Authority, root: str, reason: Reason) -> CompiledAuthority:
-    """Return the stand-in for an authority whose trusted root `root` is unavailable. Its result is always unknown."""
-    return CompiledAuthority(UnavailableAuthority(item.name, f"trust root {root}", reason), item.role or "")
+def compile_without_root(authority: Authority, root_name: str, reason: Reason) -> CompiledAuthority:
+    """Compile an authority while its trusted root is unavailable. Its result is always unknown."""
+    verifier = UnavailableAuthority(authority.name, f"trust root {root_name}", reason)
+    return CompiledAuthority(verifier, role=authority.role or "")
 
 
 class RequirementContext(Struct, frozen=True):
     """The values that all requirements of a policy are compiled with.
 
     Attributes:
-        authorities: The compiled authorities of the policy. Invalid ones are left out.
-        names: The names of all authorities as written. In a valid policy, `names[i]` is the name of `authorities[i]`.
+        authorities: The compiled authorities of the policy. Invalid authorities are left out.
+        authority_names: The names of all authorities. In a valid policy, they correspond to `authorities` by index.
         limits: Bounds for attestations and expressions.
         problems: Collects the errors in the policy.
-        tenant: Whether the policy is a TrustPolicy.
+        is_namespaced: Whether the policy is a TrustPolicy.
     """
 
     authorities: tuple[CompiledAuthority, ...]
-    names: tuple[str, ...]
+    authority_names: tuple[str, ...]
     limits: Limits
     problems: Problems
-    tenant: bool
+    is_namespaced: bool
 
+    def authority_indexes(self, listed_names: Sequence[str] | None) -> tuple[int, ...]:
+        """Return the indexes of the authorities that a requirement lists in its field `of`; without `of`, all indexes.
 
-def indexes(of: Sequence[str] | None, names: Sequence[str]) -> tuple[int, ...]:
-    """Return the positions in `names` of the authorities that a requirement lists in `of`; without `of`, all positions.
-
-    An unknown name is skipped, because `api/rules.py` has already reported it.
-    """
-    if of is None:
-        return tuple(range(len(names)))
-    return tuple(names.index(name) for name in of if name in names)
+        An unknown name is skipped, because the validation of the policy has already reported it.
+        """
+        if listed_names is None:
+            return tuple(range(len(self.authority_names)))
+        return tuple(self.authority_names.index(name) for name in listed_names if name in self.authority_names)

@@ -1,22 +1,23 @@
 """Compiles an invalid policy: it refuses every image that it matches, in its own mode.
 
 Dropping the policy would let a typing error admit every image (docs/explanation/rules.md, rule 12). So `refusing_policy`
-reads what it can from the raw document, field by field, and errs on the strict side:
+reads the valid fields of the raw document, and errs on the strict side:
 
-- Every field of `match` narrows the policy. An invalid one is left out, so the policy matches more images, never fewer.
+- Every field of `match` narrows the policy. An invalid field is left out, so the policy matches more images, never fewer.
 - An invalid mode becomes Enforce.
 - All revocations that can be read still apply.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, TypeVar
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from typing import Any, Final, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 
 from controller.base.errors import Invalid, Reason
 from controller.base.model.reference import Digest, ImagePattern
 from controller.base.settings import Limits
-from controller.policy.api.field_types import DigestText, Fingerprint, KeyMark, Mode
+from controller.policy.api.field_types import DigestText, Fingerprint, KeyFingerprint, Mode
 from controller.policy.api.resources import LabelSelector, MatchCondition
 from controller.policy.api.rules import selector_problems
 from controller.policy.api.selectors import Selector
@@ -24,57 +25,62 @@ from controller.policy.cel import compile_expression, count_tokens, variables
 from controller.policy.compile.compiled import CompiledCondition, CompiledPolicy, CompiledRevocations, PolicyId, Scope
 
 _T = TypeVar("_T")
-_DIGESTS: TypeAdapter[tuple[DigestText, ...]] = TypeAdapter(tuple[DigestText, ...])
-_CERTIFICATES: TypeAdapter[tuple[Fingerprint, ...]] = TypeAdapter(tuple[Fingerprint, ...])
-_KEYS: TypeAdapter[tuple[KeyMark, ...]] = TypeAdapter(tuple[KeyMark, ...])
+_DIGEST: TypeAdapter[str] = TypeAdapter(DigestText)
+_CERTIFICATE_FINGERPRINT: TypeAdapter[str] = TypeAdapter(Fingerprint)
+_KEY_FINGERPRINT: TypeAdapter[str] = TypeAdapter(KeyFingerprint)
+_SHA256_HEX_DIGITS: Final = 64
 
 
 def refusing_policy(
-    identity: PolicyId, value: Mapping[str, Any], reason: Reason, limits: Limits, origin: str = ""
+    policy_id: PolicyId, value: Mapping[str, Any], reason: Reason, limits: Limits, origin: str = ""
 ) -> CompiledPolicy:
     """Return a policy that refuses every image it matches, with `reason`."""
-    spec = _mapping(value.get("spec"))
+    spec = _as_mapping(value.get("spec"))
     return CompiledPolicy(
-        id=identity,
-        mode=_mode(spec),
-        scope=_scope(identity, _mapping(spec.get("match")), limits),
-        revoked=_revoked(_mapping(spec.get("revoked"))),
+        id=policy_id,
+        mode=_read_mode(spec),
+        scope=_read_scope(policy_id, _as_mapping(spec.get("match")), limits),
+        revoked=_read_revocations(_as_mapping(spec.get("revoked"))),
         invalid_reason=reason,
         origin=origin,
     )
 
 
-def _mapping(value: object) -> Mapping[str, Any]:
+def _as_mapping(value: object) -> Mapping[str, Any]:
     return value if isinstance(value, Mapping) else {}
 
 
-def _mode(spec: Mapping[str, Any]) -> Mode:
+def _as_list(value: object) -> list[object]:
+    return value if isinstance(value, list) else []
+
+
+def _read_mode(spec: Mapping[str, Any]) -> Mode:
     try:
         return Mode(spec["mode"])
     except (KeyError, ValueError):
         return Mode.ENFORCE
 
 
-def _scope(identity: PolicyId, match: Mapping[str, Any], limits: Limits) -> Scope:
+def _read_scope(policy_id: PolicyId, match: Mapping[str, Any], limits: Limits) -> Scope:
     return Scope(
-        # None matches every image. It is also used for an empty list, which would match none.
-        images=_patterns(match.get("images")) or None,
-        exclude_images=_patterns(match.get("excludeImages")) or (),
-        namespace=identity.namespace,
+        # If the patterns are invalid or missing, the policy matches every image (None), and excludes no image.
+        images=_read_patterns(match.get("images")) or None,
+        exclude_images=_read_patterns(match.get("excludeImages")),
+        namespace=policy_id.namespace,
         # A TrustPolicy applies to its own namespace, and cannot have a namespace selector.
-        namespace_selector=None if identity.namespace else _selector(match.get("namespaceSelector")),
-        object_selector=_selector(match.get("objectSelector")),
-        conditions=tuple(_conditions(match.get("matchConditions"), limits)),
+        namespace_selector=None if policy_id.namespace else _read_selector(match.get("namespaceSelector")),
+        object_selector=_read_selector(match.get("objectSelector")),
+        conditions=tuple(_read_conditions(match.get("matchConditions"), limits)),
     )
 
 
-def _conditions(value: object, limits: Limits) -> Iterator[CompiledCondition]:
+def _read_conditions(value: object, limits: Limits) -> Iterator[CompiledCondition]:
     """Compile the valid match conditions, until the limits for expressions are used up.
 
-    All conditions must be true for the policy to apply, so leaving one out makes it match more images.
+    All conditions must be true for the policy to apply, so leaving a condition out makes it match more images.
     """
     characters_left, tokens_left = limits.expressions_per_policy, limits.expression_tokens
-    for item in value if isinstance(value, list) else ():
+    for item in _as_list(value):
         try:
             condition = MatchCondition.model_validate(item)
             characters_left -= len(condition.expression)
@@ -83,57 +89,57 @@ def _conditions(value: object, limits: Limits) -> Iterator[CompiledCondition]:
             tokens_left -= count_tokens(condition.expression)
             if tokens_left < 0:
                 return
-            yield CompiledCondition(
-                condition.name, compile_expression(condition.expression, "", variables.CONDITION, limits)
-            )
+            field = ""  # it only appears in errors, and these are discarded
+            expression = compile_expression(condition.expression, field, variables.CONDITION, limits)
+            yield CompiledCondition(condition.name, expression)
         except (ValidationError, Invalid):
             continue
 
 
-def _patterns(value: object) -> tuple[ImagePattern, ...] | None:
-    """Return all patterns, or None if one is invalid: the images that its author meant are unknown."""
+def _read_patterns(value: object) -> tuple[ImagePattern, ...]:
+    """Return all patterns. If any pattern is invalid, return no patterns: the images that the author meant are unknown."""
     if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
-        return None
+        return ()
     try:
         return tuple(map(ImagePattern, value))
     except Invalid:
-        return None
+        return ()
 
 
-def _selector(value: object) -> Selector | None:
+def _read_selector(value: object) -> Selector | None:
     """Return the label selector, or None (no restriction) if it is absent or invalid."""
     try:
         selector = LabelSelector.model_validate(value)
     except ValidationError:
         return None
-    return None if any(selector_problems(selector, "")) else Selector.of(selector)
+    if any(selector_problems(selector, field="")):
+        return None
+    return Selector.of(selector)
 
 
-def _revoked(value: Mapping[str, Any]) -> CompiledRevocations:
-    """Return the valid entries of `spec.revoked`. Each entry is validated alone, as a tuple of one."""
-    digests = _valid(value.get("digests"), lambda text: Digest.parse(_DIGESTS.validate_python((text,))[0]))
-    keys = _valid(value.get("keys"), lambda text: revoked_signer(_KEYS.validate_python((text,))[0]))
-    certificates = _valid(
-        value.get("certificates"), lambda text: revoked_certificate(_CERTIFICATES.validate_python((text,))[0])
-    )
-    return CompiledRevocations(frozenset(digests), frozenset((*keys, *certificates)), bool(value.get("requireAccess")))
+def _read_revocations(revoked: Mapping[str, Any]) -> CompiledRevocations:
+    """Return the valid entries of `spec.revoked`. An invalid entry must not turn off the remaining revocations."""
+    digests = _read_valid_entries(revoked.get("digests"), _DIGEST, convert=Digest.parse)
+    keys = _read_valid_entries(revoked.get("keys"), _KEY_FINGERPRINT, convert=revoked_signer_id)
+    certificates = _read_valid_entries(revoked.get("certificates"), _CERTIFICATE_FINGERPRINT, convert=revoked_certificate_id)
+    return CompiledRevocations(digests, signers=keys | certificates, requires_access=bool(revoked.get("requireAccess")))
 
 
-def _valid(value: object, read: Callable[[Any], _T]) -> Iterable[_T]:
-    """Yield `read(entry)` for the valid entries of a list. An invalid entry must not turn off the revocations beside it."""
-    for item in value if isinstance(value, list) else ():
-        try:
-            yield read(item)
-        except (Invalid, ValidationError):
-            continue
+def _read_valid_entries(entries: object, entry_type: TypeAdapter[str], *, convert: Callable[[str], _T]) -> frozenset[_T]:
+    valid_entries: set[_T] = set()
+    for entry in _as_list(entries):
+        with suppress(Invalid, ValidationError):
+            valid_entries.add(convert(entry_type.validate_python(entry)))
+    return frozenset(valid_entries)
 
 
-# In both functions below, `[-64:]` takes the hex digits of a SHA-256 hash, and so drops an optional `sha256:`.
-def revoked_signer(mark: str) -> str:
-    """Return the `Signer.id` for an entry of `revoked.keys`: `openpgp:HEX`, or 64 hex digits with or without `sha256:`."""
-    return mark if mark.startswith("openpgp:") else f"key:sha256:{mark[-64:]}"
+def revoked_signer_id(fingerprint: str) -> str:
+    """Return the signer ID for an entry of `revoked.keys`, which is `openpgp:HEX`, `sha256:HEX` or just `HEX`."""
+    if fingerprint.startswith("openpgp:"):
+        return fingerprint
+    return f"key:sha256:{fingerprint[-_SHA256_HEX_DIGITS:]}"
 
 
-def revoked_certificate(fingerprint: str) -> str:
-    """Return the ID of a revoked certificate, in the form in which a verified signature lists its certificates."""
-    return f"certificate:sha256:{fingerprint[-64:].lower()}"
+def revoked_certificate_id(fingerprint: str) -> str:
+    """Return the certificate ID for an entry of `revoked.certificates`, which is `sha256:HEX` or just `HEX`."""
+    return f"certificate:sha256:{fingerprint[-_SHA256_HEX_DIGITS:].lower()}"

@@ -8,49 +8,49 @@ from collections.abc import Sequence
 
 from controller.base.errors import Reason
 from controller.base.parsing.field_errors import Problems
-from controller.policy.api import authorities
-from controller.policy.api.authorities import Keyless, ValuePattern
-from controller.policy.compile.context import AuthorityContext, without_root
+from controller.policy.api.authorities import Authority, Identity, Keyless, ValuePattern
+from controller.policy.compile.context import AuthorityContext, compile_without_root
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.verify.authorities.identity import IdentityPattern, Kind, TrustedIdentity
 from controller.verify.authorities.keyless import KeylessAuthority
 
 
 def compile_keyless(
-    item: authorities.Authority, keyless: Keyless, field: str, context: AuthorityContext
+    authority: Authority, keyless: Keyless, field: str, context: AuthorityContext
 ) -> CompiledAuthority | None:
-    """Compile a keyless authority. `item` is the whole authority, and `keyless` its field of this name.
+    """Compile a keyless authority. `keyless` is `authority.keyless`.
 
     If the trusted root is unavailable, the policy stays valid, and only the result of this authority is unknown. Return None
     if the policy is wrong. `context.problems` then contains the reason.
     """
-    identities = _identities(keyless.identities, f"{field}.identities", context.problems)
+    identities = _compile_identities(keyless.identities, f"{field}.identities", context.problems)
     if len(identities) < len(keyless.identities):  # at least one was invalid
         return None
     root = context.roots.find(keyless.trust_root)
     if isinstance(root, Reason):
-        return without_root(item, keyless.trust_root, root)
+        return compile_without_root(authority, keyless.trust_root, root)
     verifier = KeylessAuthority(
-        item.name,
+        authority.name,
         root,
         identities,
-        log_required=item.log_required,
+        log_required=authority.log_required,
         revoked=context.revoked_keys,
         limits=context.limits,
     )
-    # A signature that is accepted by an identity for any subject causes a warning. No other keyless signature does.
-    return CompiledAuthority(
-        verifier, item.role or "", may_warn=any(identity.matches_any_subject for identity in identities)
-    )
+    # A signature causes a warning if it is accepted by a pattern for every subject (`insecureAnySubject`).
+    may_warn = any(identity.matches_any_subject for identity in identities)
+    return CompiledAuthority(verifier, role=authority.role or "", may_warn=may_warn)
 
 
-def _identities(items: Sequence[authorities.Identity], field: str, problems: Problems) -> tuple[TrustedIdentity, ...]:
+def _compile_identities(
+    written_identities: Sequence[Identity], field: str, problems: Problems
+) -> tuple[TrustedIdentity, ...]:
     """Compile the identities. Invalid identities are missing in the result, and `problems` contains the reason."""
     identities: list[TrustedIdentity] = []
-    for index, identity in enumerate(items):
+    for index, identity in enumerate(written_identities):
         identity_field = f"{field}[{index}]"
-        issuer = _pattern(identity.issuer, f"{identity_field}.issuer", problems)
-        subject = _pattern(identity.subject, f"{identity_field}.subject", problems)
+        issuer = _compile_pattern(identity.issuer, f"{identity_field}.issuer", problems)
+        subject = _compile_pattern(identity.subject, f"{identity_field}.subject", problems)
         if issuer and subject:
             with problems.at(identity_field):
                 identities.append(
@@ -61,12 +61,14 @@ def _identities(items: Sequence[authorities.Identity], field: str, problems: Pro
     return tuple(identities)
 
 
-def _pattern(value: ValuePattern, field: str, problems: Problems) -> IdentityPattern | None:
+def _compile_pattern(value: ValuePattern, field: str, problems: Problems) -> IdentityPattern | None:
     """Compile `exact`, `glob` or `regex`. Return None if the pattern is invalid, or if not exactly one is set."""
     fields: tuple[tuple[Kind, str | None], ...] = (("exact", value.exact), ("glob", value.glob), ("regex", value.regex))
     set_fields = [(kind, text) for kind, text in fields if text is not None]
-    if len(set_fields) == 1:  # `api/rules.py` reports any other number
-        kind, text = set_fields[0]
-        with problems.at(f"{field}.{kind}"):
-            return IdentityPattern(kind, text)
-    return None
+    if len(set_fields) != 1:  # the validation of the policy has already reported this
+        return None
+    kind, text = set_fields[0]
+    pattern = None
+    with problems.at(f"{field}.{kind}"):
+        pattern = IdentityPattern(kind, text)
+    return pattern  # noqa: RET504 - still None after an `Invalid`

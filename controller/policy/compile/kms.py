@@ -1,7 +1,7 @@
 """Public keys from key management services, as inputs of a compilation.
 
 A compilation does no I/O. Its caller finds the names with `kms_key_names`, fetches the keys, and adds them to the documents
-with `kms_documents`. Like a Secret, a key is then a document beside the policies.
+with `kms_documents`. The compilation then takes them from its documents with `kms_answers`.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -15,7 +15,7 @@ from controller.base.model.kms import KmsAnswer, KmsKeyName
 from controller.policy.api.files import Document
 
 KMS_KEY: Final = "KmsKey"
-"""The kind of these documents. No cluster and no file has it."""
+"""The `kind` of a document with the answer of a KMS. It exists only in memory, and is not a Kubernetes resource."""
 
 
 class _Fetched(Struct, frozen=True):
@@ -33,15 +33,15 @@ def kms_key_names(documents: Iterable[Document]) -> frozenset[KmsKeyName]:
     for document in documents:
         if document.kind != "ClusterTrustPolicy":
             continue
-        for authority in _entries(document.value.get("spec"), "authorities"):
-            for key in _entries(authority, "keys"):
+        for authority in _mappings_in_list(document.value.get("spec"), "authorities"):
+            for key in _mappings_in_list(authority, "keys"):
                 if isinstance(key.get("kms"), str):
                     with suppress(Invalid):  # the compilation reports it
                         names.add(KmsKeyName.parse(key["kms"]))
     return frozenset(names)
 
 
-def _entries(parent: Any, name: str) -> Iterator[Mapping[str, Any]]:
+def _mappings_in_list(parent: Any, name: str) -> Iterator[Mapping[str, Any]]:
     """Yield the mappings in the list `parent[name]`. The policy is not validated yet, so other shapes are skipped."""
     entries = parent.get(name) if isinstance(parent, Mapping) else None
     if isinstance(entries, list):
@@ -49,7 +49,7 @@ def _entries(parent: Any, name: str) -> Iterator[Mapping[str, Any]]:
 
 
 def kms_documents(answers: Mapping[str, KmsAnswer]) -> list[Document]:
-    """Return a document for each answer. `answers` are by URI."""
+    """Return a document for every answer. The keys of `answers` are the URIs of KMS keys."""
     return [
         Document({"kind": KMS_KEY, "metadata": {"name": uri}, "fetched": _Fetched(answer)})
         for uri, answer in answers.items()

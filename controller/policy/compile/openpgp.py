@@ -1,15 +1,15 @@
 """Compiles authorities with an OpenPGP key ring, for the signatures of podman and skopeo ("simple signing").
 
 `compile/policy.py` calls `compile_openpgp`. A bad ring in the policy itself makes the policy invalid. A bad or missing ring
-in a Secret or ConfigMap gives an `UnavailableAuthority`: its result is unknown, and the policy's other authorities still
-work.
+in a Secret or ConfigMap gives an `UnavailableAuthority`: its result is unknown, and the remaining authorities still work.
 """
 
 from typing import Final
 
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.attachments import EvidenceKind
-from controller.policy.api import authorities
+from controller.base.settings import Limits
+from controller.policy.api.authorities import Authority, Keyring
 from controller.policy.compile.context import AuthorityContext
 from controller.policy.compile.references import without_content
 from controller.policy.compile.requirements import CompiledAuthority
@@ -21,29 +21,35 @@ _SIMPLE_SIGNING: Final = frozenset({EvidenceKind.SIMPLE_SIGNING})
 
 
 def compile_openpgp(
-    item: authorities.Authority, keyring: authorities.Keyring, field: str, context: AuthorityContext
+    authority: Authority, keyring: Keyring, field: str, context: AuthorityContext
 ) -> CompiledAuthority | None:
     """Compile an authority with an OpenPGP key ring. `field` is the path of the authority.
 
     Return None if the policy is wrong. `context.problems` then contains the reason.
     """
     verifier: OpenPgpAuthority | UnavailableAuthority | None = None
-    external_ring = context.read(keyring.secret_key_ref, keyring.config_map_key_ref)
+    external_ring = context.read_reference(keyring.secret_key_ref, keyring.config_map_key_ref)
     if external_ring is not None:
-        description, content = external_ring
-        try:
-            # `content` is a `Reason` if the object could not be read. "" is the field path for errors: the ring is in
-            # no field of the policy.
-            ring = content if isinstance(content, Reason) else KeyRing.parse(content, "", context.limits)
-        except Invalid as error:
-            ring = without_content(error)  # the message must not quote a Secret
+        ring = _parse_external_ring(external_ring.content, context.limits)
         if isinstance(ring, Reason):
-            verifier = UnavailableAuthority(item.name, description, ring, code=Code.KEY_UNAVAILABLE)
+            verifier = UnavailableAuthority(authority.name, external_ring.source, ring, code=Code.KEY_UNAVAILABLE)
         else:
-            verifier = OpenPgpAuthority(item.name, ring, context.limits)
+            verifier = OpenPgpAuthority(authority.name, ring, context.limits)
     elif keyring.armored is not None:
         ring_field = f"{field}.openpgp.keyring.armored"
         with context.problems.at(ring_field):  # catches `Invalid`, and records it as a problem
             ring = KeyRing.parse(keyring.armored.encode(), ring_field, context.limits)
-            verifier = OpenPgpAuthority(item.name, ring, context.limits)
-    return CompiledAuthority(verifier, item.role or "", _SIMPLE_SIGNING) if verifier else None
+            verifier = OpenPgpAuthority(authority.name, ring, context.limits)
+    if verifier is None:
+        return None
+    return CompiledAuthority(verifier, role=authority.role or "", uses=_SIMPLE_SIGNING)
+
+
+def _parse_external_ring(content: bytes | Reason, limits: Limits) -> KeyRing | Reason:
+    """Parse the text of a Secret or ConfigMap, or pass on the reason why it could not be read."""
+    if isinstance(content, Reason):
+        return content
+    try:
+        return KeyRing.parse(content, field="", limits=limits)
+    except Invalid as error:
+        return without_content(error)  # the message must not quote a Secret

@@ -1,6 +1,6 @@
 """Compiles a single policy: from a document to a `CompiledPolicy`.
 
-There are three entries, which differ in what they do with errors:
+The three entry points differ in their handling of errors:
 
 - `compile_policy` raises for an invalid policy, and for a missing trusted root.
 - `compile_new_policy` raises only for an invalid policy.
@@ -11,8 +11,8 @@ in `Problems`, so that an author sees all at once. `with problems.at(field)` cat
 `problems.check()` raises if there is any.
 """
 
-from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
 
 from pydantic import ValidationError
 
@@ -22,12 +22,13 @@ from controller.base.model.reference import Digest, ImagePattern, Repository
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problems
 from controller.base.settings import Limits
-from controller.policy.api import authorities, rules
+from controller.policy.api import rules
+from controller.policy.api.authorities import Authority
 from controller.policy.api.field_types import NewSigners, OnUnavailable, Platforms
 from controller.policy.api.files import Document
-from controller.policy.api.resources import Match, Spec, TrustPolicyResource
+from controller.policy.api.resources import Match, MatchCondition, Spec, TrustPolicyResource
 from controller.policy.api.selectors import Selector
-from controller.policy.cel import compile_expression, count_tokens, variables
+from controller.policy.cel import compile_expression, variables
 from controller.policy.compile.compiled import (
     CompiledCondition,
     CompiledKnownSigner,
@@ -39,11 +40,12 @@ from controller.policy.compile.compiled import (
     PolicyWarning,
     Scope,
 )
-from controller.policy.compile.context import AuthorityContext, without_root
+from controller.policy.compile.context import AuthorityContext, compile_without_root
 from controller.policy.compile.effect import CEILING, Effect
-from controller.policy.compile.invalid_policy import refusing_policy, revoked_certificate, revoked_signer
+from controller.policy.compile.invalid_policy import refusing_policy, revoked_certificate_id, revoked_signer_id
 from controller.policy.compile.keys import compile_keys
-from controller.policy.compile.references import references_of, too_long
+from controller.policy.compile.policy_size import expressions_length, find_size_problem, is_oversized_trust_policy
+from controller.policy.compile.references import references_of
 from controller.policy.compile.requirements import CompiledAuthority, request_variables
 from controller.policy.compile.roots import Roots, root_problems
 from controller.policy.compile.rules import compile_requirements
@@ -57,7 +59,7 @@ else:
     openpgp = on_demand.module("controller.policy.compile.openpgp")
 
 
-_NEW_SIGNERS: Final = {NewSigners.REPORT: Effect.IGNORE, NewSigners.WARN: Effect.WARN, NewSigners.DENY: Effect.DENY}
+_NEW_SIGNER_EFFECTS: Final = {NewSigners.REPORT: Effect.IGNORE, NewSigners.WARN: Effect.WARN, NewSigners.DENY: Effect.DENY}
 
 
 def compile_policy(document: Document, limits: Limits, roots: Roots | None = None) -> CompiledPolicy:
@@ -120,66 +122,20 @@ def measure_usage(document: Document, limits: Limits) -> NamespaceUsage:
     """
     refs = references_of(document, limits) if document.kind == "TrustPolicy" else ()
     _, length = document.content_hash_and_length
-    used_bytes = 0 if too_long(document, limits) else length
-    return NamespaceUsage(used_bytes, expressions_length(document.value), frozenset(refs))
-
-
-def expressions_length(value: Mapping[str, Any]) -> int:
-    """Return the number of characters in all expressions of a policy, which may be invalid."""
-    return sum(len(text) for _, text in _expressions(value))
-
-
-def _expressions(value: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Return the paths and texts of all expressions of a policy, which may be invalid."""
-
-    def mapping(part: object) -> Mapping[str, Any]:
-        return part if isinstance(part, Mapping) else {}
-
-    def items(part: object) -> list[Mapping[str, Any]]:
-        return [*map(mapping, part)] if isinstance(part, list) else []
-
-    spec = mapping(value.get("spec"))
-    expression_lists = [("spec.match.matchConditions", mapping(spec.get("match")).get("matchConditions"))]
-    for number, requirement in enumerate(items(spec.get("require"))):
-        for kind in ("attestation", "config"):
-            field = f"spec.require[{number}].{kind}.validations"
-            expression_lists.append((field, mapping(requirement.get(kind)).get("validations")))
-    for field, entries in expression_lists:
-        for number, entry in enumerate(items(entries)):
-            if isinstance(text := entry.get("expression"), str):
-                yield f"{field}[{number}].expression", text
+    used_bytes = 0 if is_oversized_trust_policy(document, limits) else length
+    return NamespaceUsage(bytes=used_bytes, expressions=expressions_length(document.value), objects=frozenset(refs))
 
 
 def _validate(document: Document, limits: Limits) -> tuple[TrustPolicyResource, Problems]:
     """Check the size of a policy, parse its fields, and check the rules that concern several fields.
 
-    The cheap checks of the size come first, so that a huge policy costs little time.
+    Raise `Invalid` if a limit is exceeded or a field cannot be parsed. Broken rules do not raise: they are returned.
     """
     problems = Problems()
-    if too_long(document, limits):
-        expected = f"at most {limits.trust_policy_bytes} bytes as JSON (limits.trustPolicyBytes)"
-        problems.add(
-            "spec",
-            "is too long",
-            expected=expected,
-            found=str(document.content_hash_and_length[1]),
-            code=Code.LIMIT_EXCEEDED,
-        )
+    size_problem = find_size_problem(document, limits)
+    if size_problem is not None:
+        problems.extend([size_problem])
         problems.check()
-    if (length := expressions_length(document.value)) > limits.expressions_per_policy:
-        expected = f"at most {limits.expressions_per_policy} characters in all expressions (limits.expressionsPerPolicy)"
-        problems.add("spec", "has too long expressions", expected=expected, found=str(length))
-        problems.check()
-    count = 0
-    for field, text in _expressions(document.value):
-        count += count_tokens(text)
-        if count > limits.expression_tokens:
-            expected = (
-                f"at most {limits.expression_tokens} names, numbers, strings and operators in all expressions "
-                "(limits.expressionTokens)"
-            )
-            problems.add(field, "is too long, together with the expressions before it", expected=expected, found=str(count))
-            problems.check()
     try:
         resource = TrustPolicyResource.model_validate(document.value)
     except ValidationError as error:
@@ -187,9 +143,12 @@ def _validate(document: Document, limits: Limits) -> tuple[TrustPolicyResource, 
         problems.check()
         raise  # not reached, because a validation error has at least one problem
     problems.extend(rules.check(resource))
-    if (count := sum(len(authority.keys or ()) for authority in resource.spec.authorities)) > limits.keys_per_policy:
+    key_count = sum(len(authority.keys or ()) for authority in resource.spec.authorities)
+    if key_count > limits.keys_per_policy:
         expected = f"at most {limits.keys_per_policy} keys in all authorities (limits.keysPerPolicy)"
-        problems.add("spec.authorities", "have too many keys", expected=expected, found=str(count), code=Code.LIMIT_EXCEEDED)
+        problems.add(
+            "spec.authorities", "have too many keys", expected=expected, found=str(key_count), code=Code.LIMIT_EXCEEDED
+        )
         problems.check()
     return resource, problems
 
@@ -202,28 +161,23 @@ def _compile(
     # The ceiling is the strictest effect that the mode allows: a policy in mode Warn never denies.
     ceiling = CEILING[spec.mode]
     unavailable_effect = Effect.DENY if spec.on_unavailable is OnUnavailable.DENY else Effect.WARN
-    revoked_signers = [revoked_signer(key) for key in spec.revoked.keys]
+    revoked_signer_ids = [revoked_signer_id(key) for key in spec.revoked.keys]
     # The authorities compare bare fingerprints: `key:sha256:HEX` becomes `HEX`.
-    revoked_keys = frozenset(signer.rpartition(":")[2] for signer in revoked_signers)
+    revoked_keys = frozenset(signer_id.rpartition(":")[2] for signer_id in revoked_signer_ids)
     context = AuthorityContext(spec.mode, identifier.namespace, revoked_keys, roots, problems, limits)
-    compiled = (
-        _authority(written_authority, f"spec.authorities[{index}]", context)
-        for index, written_authority in enumerate(spec.authorities)
+    compiled_authorities = _compile_authorities(spec.authorities, context)
+    requirements = compile_requirements(
+        spec, compiled_authorities, problems, limits, is_namespaced=bool(identifier.namespace)
     )
-    # Requirements refer to authorities by index. Leaving out an invalid one shifts the indexes, which does no harm:
-    # it has added a problem, so the caller never uses the result.
-    compiled_authorities = tuple(authority for authority in compiled if authority is not None)
-    requirements = compile_requirements(spec, compiled_authorities, problems, limits, tenant=bool(identifier.namespace))
-    scope = _scope(spec.match, identifier.namespace, problems, limits)
+    scope = _compile_scope(spec.match, identifier.namespace, problems, limits)
     revoked = CompiledRevocations(
         digests=frozenset(map(Digest.parse, spec.revoked.digests)),
-        signers=frozenset((*revoked_signers, *map(revoked_certificate, spec.revoked.certificates))),
+        signers=frozenset((*revoked_signer_ids, *map(revoked_certificate_id, spec.revoked.certificates))),
         requires_access=spec.revoked.require_access,
     )
-    repositories = _repositories(spec.signature_repositories, problems)
+    repositories = _parse_repositories(spec.signature_repositories, problems)
     warnings: tuple[PolicyWarning, ...] = ()
-    # Warnings pair each written authority with its compiled form, which works only if none was left out.
-    if not problems:
+    if not problems:  # only a valid policy gets warnings
         warnings = (*authority_warnings(spec, compiled_authorities, requirements), *disabled_key_warnings(spec, roots.data))
     return CompiledPolicy(
         id=identifier,
@@ -241,57 +195,60 @@ def _compile(
         warnings=warnings,
         help=Help(spec.message or "", spec.help_url or ""),
         keep_tag_reason=spec.unsafe_keep_tag.reason if spec.unsafe_keep_tag else "",
-        new_signers=_NEW_SIGNERS[spec.new_signers or NewSigners.REPORT],
-        known_signers=_known_signers(spec, problems),
+        new_signers=_NEW_SIGNER_EFFECTS[spec.new_signers or NewSigners.REPORT],
+        known_signers=_compile_known_signers(spec, problems),
     )
 
 
-def _known_signers(spec: Spec, problems: Problems) -> tuple[CompiledKnownSigner, ...]:
-    known_signers: list[CompiledKnownSigner] = []
-    for index, entry in enumerate(spec.known_signers):
-        # An entry with an issuer is a keyless identity, whose case matters. One without is a key's fingerprint: gpg
-        # prints it in upper case, and Sigward compares it in lower case.
-        signer = entry.signer if entry.issuer else entry.signer.lower()
-        images = _patterns(entry.images or (), f"spec.knownSigners[{index}].images", problems)
-        known_signers.append(CompiledKnownSigner(signer, entry.issuer or "", images))
-    return tuple(known_signers)
+def _compile_authorities(authorities: Sequence[Authority], context: AuthorityContext) -> tuple[CompiledAuthority, ...]:
+    """Compile the authorities. An invalid authority is left out, and adds a problem to `context.problems`."""
+    compiled_authorities: list[CompiledAuthority] = []
+    for index, authority in enumerate(authorities):
+        compiled = _compile_authority(authority, f"spec.authorities[{index}]", context)
+        if compiled is not None:
+            compiled_authorities.append(compiled)
+    return tuple(compiled_authorities)
 
 
-def _authority(item: authorities.Authority, field: str, context: AuthorityContext) -> CompiledAuthority | None:
+def _compile_authority(authority: Authority, field: str, context: AuthorityContext) -> CompiledAuthority | None:
     """Compile an authority by its kind. Return None if it is invalid; `context.problems` then has the reason."""
-    if item.keyless:
-        return keyless.compile_keyless(item, item.keyless, f"{field}.keyless", context)
+    if authority.keyless:
+        return keyless.compile_keyless(authority, authority.keyless, f"{field}.keyless", context)
     # For the other kinds, a trusted root is optional. It supplies transparency logs and timestamp authorities.
-    root = context.roots.find(item.trust_root) if item.trust_root else None
+    root = context.roots.find(authority.trust_root) if authority.trust_root else None
     if isinstance(root, Reason):
-        return without_root(item, item.trust_root or "", root)
-    if item.x509:
-        return certificates.compile_x509(item, item.x509, f"{field}.x509", context, root)
-    if item.openpgp:
-        return openpgp.compile_openpgp(item, item.openpgp.keyring, field, context)
-    return compile_keys(item, field, context, root)
+        return compile_without_root(authority, authority.trust_root or "", root)
+    if authority.x509:
+        return certificates.compile_x509(authority, authority.x509, f"{field}.x509", context, root)
+    if authority.openpgp:
+        return openpgp.compile_openpgp(authority, authority.openpgp.keyring, field, context)
+    return compile_keys(authority, field, context, root)
 
 
-def _scope(match: Match, namespace: str, problems: Problems, limits: Limits) -> Scope:
-    def conditions() -> Iterator[CompiledCondition]:
-        for index, condition in enumerate(match.match_conditions):
-            field = f"spec.match.matchConditions[{index}].expression"
-            with problems.at(field):
-                yield CompiledCondition(
-                    condition.name, compile_expression(condition.expression, field, variables.CONDITION, limits)
-                )
-
+def _compile_scope(match: Match, namespace: str, problems: Problems, limits: Limits) -> Scope:
     return Scope(
-        images=_patterns(match.images, "spec.match.images", problems),
-        exclude_images=_patterns(match.exclude_images, "spec.match.excludeImages", problems),
+        images=_parse_patterns(match.images, "spec.match.images", problems),
+        exclude_images=_parse_patterns(match.exclude_images, "spec.match.excludeImages", problems),
         namespace=namespace,
         namespace_selector=Selector.of(match.namespace_selector) if match.namespace_selector else None,
         object_selector=Selector.of(match.object_selector) if match.object_selector else None,
-        conditions=tuple(conditions()),
+        conditions=_compile_conditions(match.match_conditions, problems, limits),
     )
 
 
-def _patterns(texts: tuple[str, ...], field: str, problems: Problems) -> tuple[ImagePattern, ...]:
+def _compile_conditions(
+    conditions: Sequence[MatchCondition], problems: Problems, limits: Limits
+) -> tuple[CompiledCondition, ...]:
+    compiled_conditions: list[CompiledCondition] = []
+    for index, condition in enumerate(conditions):
+        field = f"spec.match.matchConditions[{index}].expression"
+        with problems.at(field):
+            expression = compile_expression(condition.expression, field, variables.CONDITION, limits)
+            compiled_conditions.append(CompiledCondition(condition.name, expression))
+    return tuple(compiled_conditions)
+
+
+def _parse_patterns(texts: tuple[str, ...], field: str, problems: Problems) -> tuple[ImagePattern, ...]:
     patterns: list[ImagePattern] = []
     for index, text in enumerate(texts):
         with problems.at(f"{field}[{index}]"):
@@ -299,10 +256,21 @@ def _patterns(texts: tuple[str, ...], field: str, problems: Problems) -> tuple[I
     return tuple(patterns)
 
 
-def _repositories(texts: tuple[str, ...], problems: Problems) -> tuple[Repository, ...]:
+def _parse_repositories(texts: tuple[str, ...], problems: Problems) -> tuple[Repository, ...]:
     """Parse the repositories, without duplicates and in the order of the policy."""
     repositories: dict[Repository, None] = {}
     for index, text in enumerate(texts):
         with problems.at(f"spec.signatureRepositories[{index}]"):
             repositories[Repository.exact(text)] = None
     return tuple(repositories)
+
+
+def _compile_known_signers(spec: Spec, problems: Problems) -> tuple[CompiledKnownSigner, ...]:
+    known_signers: list[CompiledKnownSigner] = []
+    for index, entry in enumerate(spec.known_signers):
+        # With an issuer, the signer is a keyless identity, which is case-sensitive. Without an issuer, it is a
+        # fingerprint: gpg prints it in upper case, and Sigward compares it in lower case.
+        signer = entry.signer if entry.issuer else entry.signer.lower()
+        images = _parse_patterns(entry.images or (), f"spec.knownSigners[{index}].images", problems)
+        known_signers.append(CompiledKnownSigner(signer, entry.issuer or "", images))
+    return tuple(known_signers)

@@ -3,12 +3,11 @@
 A compilation does no I/O, so these objects reach it in three steps:
 
 1. `find_references` searches the raw documents, and returns the objects that the caller must fetch by name.
-2. The caller fetches them, reduces each with `keep_referenced_texts`, and adds them to the documents.
-3. The compilation reads the texts from `ReferencedObjects`, which records what was read.
+2. The caller fetches them, reduces them with `keep_referenced_texts`, and adds them to the documents.
+3. The compilation reads the texts from `ReferencedObjects`, which records every read.
 
 So a snapshot depends only on its documents, whether they come from a directory or a cluster. In this module, a *key* is a
-key in an object's `data`, and the parameter `own` is the namespace of a TrustPolicy; it is empty for cluster-scoped
-resources.
+key in an object's `data`. `policy_namespace` is the namespace of a TrustPolicy, and empty for cluster-scoped resources.
 """
 
 import hashlib
@@ -28,9 +27,9 @@ from controller.base.structs import replace
 from controller.policy.api.authorities import DataRef
 from controller.policy.api.files import CONFIG_MAP, POLICY_KINDS, SECRET, TRUST_ROOT, Document
 from controller.policy.compile.kms import kms_answers
+from controller.policy.compile.policy_size import is_oversized_trust_policy
 
-_FIELDS: Final = {"secretKeyRef": SECRET, "configMapKeyRef": CONFIG_MAP}
-_NAMESPACED: Final = "TrustPolicy"
+_KIND_BY_REFERENCE_FIELD: Final = {"secretKeyRef": SECRET, "configMapKeyRef": CONFIG_MAP}
 _MAX_DEPTH: Final = 16
 """Levels of a policy that are searched for references. The models have fewer."""
 
@@ -47,7 +46,7 @@ class ObjectRef(Struct, frozen=True):
 
 
 Keys = Mapping[str, int]
-"""Referenced keys in the data of an object, each with the maximum length of its text in bytes."""
+"""Referenced keys in the data of an object, with the maximum length of their texts in bytes."""
 
 Names = Mapping[ObjectRef, Keys]
 """Referenced objects, with the referenced keys in their data."""
@@ -65,12 +64,10 @@ class Referenced(Struct, frozen=True):
     @property
     def objects(self) -> frozenset[ObjectRef]:
         """All objects to read."""
-        return frozenset(
-            [*self.cluster, *(ref for namespace_objects in self.namespaces.values() for ref in namespace_objects)]
-        )
+        return frozenset(self.cluster).union(*self.namespaces.values())
 
 
-def find_references(documents: Iterable[Document], limits: Limits, known: ReferenceCache | None = None) -> Referenced:
+def find_references(documents: Iterable[Document], limits: Limits, cache: ReferenceCache | None = None) -> Referenced:
     """Return the objects to which policies and TrustRoots refer, at most `referenced_objects`.
 
     References of cluster-scoped resources come first. Then the namespaces take turns, and a namespace gets at most
@@ -82,90 +79,107 @@ def find_references(documents: Iterable[Document], limits: Limits, known: Refere
     Args:
         documents: Policies and TrustRoots. All further documents are ignored.
         limits: The limits above.
-        known: References from the last call, so that only changed documents are searched. It is updated.
+        cache: References from the last call, so that only changed documents are searched. It is updated.
     """
-    old_cache = known or {}
+    old_cache = cache or {}
     new_cache: ReferenceCache = {}
-    cluster: dict[ObjectRef, dict[str, int]] = {}
-    tenants: dict[str, dict[ObjectRef, dict[str, int]]] = {}
+    cluster_references: dict[ObjectRef, dict[str, int]] = {}
+    references_by_namespace: dict[str, dict[ObjectRef, dict[str, int]]] = {}
     for document in sorted(documents, key=lambda item: (item.kind, item.namespace, item.name)):
-        if document.kind in (*POLICY_KINDS, TRUST_ROOT):
-            is_tenant = document.kind == _NAMESPACED
-            references = tenants.setdefault(document.namespace, {}) if is_tenant else cluster
-            cache_key = (document.kind, document.namespace, document.content_hash_and_length)
-            new_cache[cache_key] = old_cache[cache_key] if cache_key in old_cache else references_of(document, limits)
-            _join(references, new_cache[cache_key])
-    if known is not None:
-        known.clear()
-        known.update(new_cache)
-    total, per_namespace = limits.referenced_objects, limits.referenced_objects_per_namespace
-    for_cluster = dict(itertools.islice(cluster.items(), total))
-    # The namespaces share what the cluster-scoped resources have left of `total`. Each has a queue of its objects.
-    queues: list[list[tuple[str, ObjectRef]]] = []
-    for namespace, refs in tenants.items():
-        queues.append([(namespace, ref) for ref in list(refs)[:per_namespace]])
-    # The first object of every namespace, then the second of every namespace, and so on.
-    in_turns = (entry for turn in itertools.zip_longest(*queues) for entry in turn if entry is not None)
-    for_tenants: dict[str, dict[ObjectRef, Keys]] = {}
-    for namespace, ref in itertools.islice(in_turns, total - len(for_cluster)):
-        for_tenants.setdefault(namespace, {})[ref] = tenants[namespace][ref]
-    return Referenced(for_cluster, for_tenants)
+        if document.kind not in (*POLICY_KINDS, TRUST_ROOT):
+            continue
+        cache_key = (document.kind, document.namespace, document.content_hash_and_length)
+        references = old_cache[cache_key] if cache_key in old_cache else references_of(document, limits)
+        new_cache[cache_key] = references
+        if document.kind == "TrustPolicy":
+            _merge_references(references, into=references_by_namespace.setdefault(document.namespace, {}))
+        else:
+            _merge_references(references, into=cluster_references)
+    if cache is not None:
+        cache.clear()
+        cache.update(new_cache)
+    cluster_share = dict(itertools.islice(cluster_references.items(), limits.referenced_objects))
+    namespace_shares = _share_among_namespaces(
+        references_by_namespace,
+        max_total=limits.referenced_objects - len(cluster_share),
+        max_per_namespace=limits.referenced_objects_per_namespace,
+    )
+    return Referenced(cluster_share, namespace_shares)
+
+
+def _share_among_namespaces(
+    references_by_namespace: Mapping[str, Names], *, max_total: int, max_per_namespace: int
+) -> Mapping[str, Names]:
+    """Take the first object of every namespace, then the second of every namespace, and so on, up to `max_total`."""
+    queues = [
+        [(namespace, ref) for ref in list(references)[:max_per_namespace]]
+        for namespace, references in references_by_namespace.items()
+    ]
+    # `zip_longest` pads the shorter queues with None.
+    interleaved = (entry for turn in itertools.zip_longest(*queues) for entry in turn if entry is not None)
+    shares: dict[str, dict[ObjectRef, Keys]] = {}
+    for namespace, ref in itertools.islice(interleaved, max_total):
+        shares.setdefault(namespace, {})[ref] = references_by_namespace[namespace][ref]
+    return shares
 
 
 def references_of(document: Document, limits: Limits) -> Names:
     """Return the objects to which a policy or TrustRoot refers, in the order of its fields, without forbidden references."""
-    if too_long(document, limits):
+    if is_oversized_trust_policy(document, limits):
         return {}
-    own_namespace = document.namespace if document.kind == _NAMESPACED else ""
+    search = _ReferenceSearch(
+        policy_namespace=document.namespace if document.kind == "TrustPolicy" else "",
+        max_bytes_below_field={"keys": limits.key_bytes, "keyring": limits.keyring_bytes, "stores": STORE_BYTES},
+    )
     default_max_bytes = limits.trusted_root_bytes if document.kind == TRUST_ROOT else limits.key_bytes
-    max_bytes_by_field = {"keys": limits.key_bytes, "keyring": limits.keyring_bytes, "stores": STORE_BYTES}
-    references: dict[ObjectRef, dict[str, int]] = {}
-    for ref, keys in _references(document.value.get("spec"), own_namespace, default_max_bytes, max_bytes_by_field):
-        _join(references, {ref: keys})
-    return references
+    search.visit(document.value.get("spec"), default_max_bytes, levels_left=_MAX_DEPTH)
+    return search.references
 
 
-def _join(into: dict[ObjectRef, dict[str, int]], names: Names) -> None:
-    """Add the references `names` to `into`. A key that both have keeps the larger maximum length."""
-    for ref, keys in names.items():
-        joined_keys = into.setdefault(ref, {})
-        for key, longest in keys.items():
-            joined_keys[key] = max(longest, joined_keys.get(key, 0))
+class _ReferenceSearch:
+    """Collects every `secretKeyRef` and `configMapKeyRef` of a raw document in `references`.
 
-
-def too_long(document: Document, limits: Limits) -> bool:
-    """Whether a TrustPolicy exceeds its maximum length. Reading it would delay all policies."""
-    return document.kind == _NAMESPACED and document.content_hash_and_length[1] > limits.trust_policy_bytes
-
-
-def _references(
-    value: Any, own: str, longest: int, lengths: Keys, depth: int = _MAX_DEPTH
-) -> Iterator[tuple[ObjectRef, Keys]]:
-    """Search a raw JSON value for `secretKeyRef` and `configMapKeyRef`, down to `depth` levels.
-
-    `longest` is the maximum length of a referenced text. Below a field that `lengths` names, such as `keyring`, that field's
-    length applies instead.
+    The maximum length of a referenced text depends on the enclosing field: `max_bytes_below_field` has these limits.
     """
-    if not depth:
-        return
-    if isinstance(value, list):
-        for item in value:
-            yield from _references(item, own, longest, lengths, depth - 1)
-    elif isinstance(value, Mapping):
-        for name, item in value.items():
-            kind = _FIELDS.get(name)
-            if kind is None:
-                yield from _references(item, own, lengths.get(name, longest), lengths, depth - 1)
-            elif isinstance(item, Mapping):
-                yield from _reference(item, kind, own, longest)
+
+    def __init__(self, policy_namespace: str, max_bytes_below_field: Mapping[str, int]) -> None:
+        self._policy_namespace = policy_namespace
+        self._max_bytes_below_field = max_bytes_below_field
+        self.references: dict[ObjectRef, dict[str, int]] = {}
+
+    def visit(self, value: Any, max_bytes: int, levels_left: int) -> None:
+        """Search a JSON value recursively."""
+        if levels_left == 0:
+            return
+        if isinstance(value, list):
+            for item in value:
+                self.visit(item, max_bytes, levels_left - 1)
+        elif isinstance(value, Mapping):
+            for field, child in value.items():
+                if field not in _KIND_BY_REFERENCE_FIELD:
+                    self.visit(child, self._max_bytes_below_field.get(field, max_bytes), levels_left - 1)
+                elif isinstance(child, Mapping):
+                    self._add(child, _KIND_BY_REFERENCE_FIELD[field], max_bytes)
+
+    def _add(self, reference: Mapping[str, Any], kind: str, max_bytes: int) -> None:
+        """Add a reference, unless it is incomplete or leaves the namespace of its TrustPolicy."""
+        name = reference.get("name")
+        namespace = reference.get("namespace") or self._policy_namespace
+        if not (isinstance(name, str) and name and isinstance(namespace, str) and namespace):
+            return
+        if self._policy_namespace and namespace != self._policy_namespace:
+            return
+        key = reference.get("key")
+        keys = {key: max_bytes} if isinstance(key, str) else {}
+        _merge_references({ObjectRef(kind, namespace, name): keys}, into=self.references)
 
 
-def _reference(value: Mapping[str, Any], kind: str, own: str, longest: int) -> Iterator[tuple[ObjectRef, Keys]]:
-    """Yield the object that one reference names. Yield nothing if it is incomplete, or leaves the namespace `own`."""
-    name, namespace, key = value.get("name"), value.get("namespace") or own, value.get("key")
-    is_other_namespace = bool(own) and namespace != own
-    if isinstance(name, str) and isinstance(namespace, str) and name and namespace and not is_other_namespace:
-        yield ObjectRef(kind, namespace, name), ({key: longest} if isinstance(key, str) else {})
+def _merge_references(references: Names, *, into: dict[ObjectRef, dict[str, int]]) -> None:
+    """Add `references` to `into`. A key that both have keeps the larger maximum length."""
+    for ref, keys in references.items():
+        merged_keys = into.setdefault(ref, {})
+        for key, max_bytes in keys.items():
+            merged_keys[key] = max(max_bytes, merged_keys.get(key, 0))
 
 
 ReferencedTexts = Mapping[str, Mapping[str, str | Reason]]
@@ -174,67 +188,94 @@ ReferencedTexts = Mapping[str, Mapping[str, str | Reason]]
 
 def keep_referenced_texts(value: Mapping[str, Any], keys: Keys, *, secret: bool) -> ReferencedTexts:
     """Return only the referenced texts of an object, and leave out texts that are too long."""
-    kept_texts: dict[str, dict[str, str | Reason]] = {}
-    for part, is_base64 in _parts(secret=secret):
-        for key, longest in keys.items():
-            text = _text(value, part, key)
-            if isinstance(text, str):
-                # The limit is for the decoded text. Base64 has four characters for three bytes, and each `=` at its end
-                # stands for one byte less.
-                size = len(text) * 3 // 4 - text[-2:].count("=") if is_base64 else len(text.encode())
-                kept_texts.setdefault(part, {})[key] = text if size <= longest else _oversized(key, longest, size)
-    return kept_texts
+    texts: dict[str, dict[str, str | Reason]] = {}
+    for field, is_base64 in _is_base64_by_field(secret=secret).items():
+        for key, max_bytes in keys.items():
+            text = _look_up(value, field, key)
+            if not isinstance(text, str):
+                continue
+            size = _decoded_size(text) if is_base64 else len(text.encode())
+            texts.setdefault(field, {})[key] = text if size <= max_bytes else _too_long_reason(key, max_bytes, size)
+    return texts
 
 
-def _oversized(key: str, longest: int, size: int) -> Reason:
-    expected = f"at most {longest} bytes"
+def _is_base64_by_field(*, secret: bool) -> dict[str, bool]:
+    """Return the fields of a Secret or ConfigMap that contain texts, and whether these texts are in base64."""
+    if secret:
+        return {"data": True, "stringData": False}
+    return {"data": False, "binaryData": True}
+
+
+def _look_up(value: Mapping[str, Any], field: str, key: str) -> object:
+    """Return `value[field][key]`, or None if it does not exist."""
+    data = value.get(field)
+    return data.get(key) if isinstance(data, Mapping) else None
+
+
+def _decoded_size(base64_text: str) -> int:
+    padding = base64_text[-2:].count("=")
+    return len(base64_text) * 3 // 4 - padding
+
+
+def _too_long_reason(key: str, max_bytes: int, size: int) -> Reason:
+    expected = f"at most {max_bytes} bytes"
     return Reason(Code.KEY_UNAVAILABLE, f"is too long in the key {key}", expected, found=f"{size} bytes")
 
 
-Input = tuple[str, DataRef, str] | KmsKeyName | str
-"""An external input of a policy: the arguments of `ReferencedObjects.find`, a KMS key, or the name of a trusted root."""
+class TextInput(Struct, frozen=True):
+    """A text in a Secret or ConfigMap, as a policy refers to it."""
 
-InputMark = Hashable
-"""Identifies the value of an external input. Equal values have equal marks."""
+    kind: str
+    ref: DataRef
+    policy_namespace: str
+
+
+TrustedRootName = str
+
+ExternalInput = TextInput | KmsKeyName | TrustedRootName
+"""A value outside a policy that its compilation reads."""
+
+InputVersion = Hashable
+"""Changes whenever the value of an external input changes. Usually it is a hash."""
 
 
 class ReferencedObjects:
     """The Secrets, ConfigMaps and KMS keys among the documents. Their content never appears in a message.
 
-    Every read is recorded twice: in `_used` for the snapshot's fingerprint (see `marks`), and in `_inputs` for the cache,
-    which compiles a policy again only if one of its inputs has changed (see `recording_inputs`).
+    Every read is recorded for two purposes. The snapshot's fingerprint contains `used_hashes`. The cache of compiled
+    policies gets the inputs of a single policy from `recording_inputs`, and compiles it again only if an input has changed.
     """
 
-    __slots__ = ("_inputs", "_kms_keys", "_objects", "_used")
+    __slots__ = ("_hash_by_source", "_input_versions", "_kms_keys", "_objects")
 
     def __init__(self, documents: Iterable[Document] = ()) -> None:
-        documents, kinds = tuple(documents), (SECRET, CONFIG_MAP)
+        documents = tuple(documents)
         self._kms_keys = kms_answers(documents)
         self._objects = {
             ObjectRef(document.kind, document.namespace, document.name): document.value
             for document in documents
-            if document.kind in kinds
+            if document.kind in {SECRET, CONFIG_MAP}
         }
-        self._used: dict[str, str] = {}
-        self._inputs: dict[Input, InputMark] = {}
+        self._hash_by_source: dict[str, str] = {}
+        self._input_versions: dict[ExternalInput, InputVersion] = {}
 
-    def find(self, kind: str, ref: DataRef, own: str) -> bytes | Reason:
+    def find(self, kind: str, ref: DataRef, policy_namespace: str) -> bytes | Reason:
         """Return the referenced text, or the reason why it is unavailable, and record the read.
 
         Args:
             kind: `Secret` or `ConfigMap`.
             ref: The name of the object, and the key in its data.
-            own: The namespace of the TrustPolicy with the reference; empty for cluster-scoped resources.
+            policy_namespace: The namespace of the TrustPolicy with the reference; empty for cluster-scoped resources.
         """
-        object_ref = ObjectRef(kind, ref.namespace or own, ref.name)
-        if own and object_ref.namespace != own:  # `api/rules.py` refuses this, too; checked again for safety
+        object_ref = ObjectRef(kind, ref.namespace or policy_namespace, ref.name)
+        # The validation of the policy refuses this, too. It is checked again for safety.
+        if policy_namespace and object_ref.namespace != policy_namespace:
             message = "a TrustPolicy can only refer to objects in its own namespace"
-            return Reason(Code.KEY_UNAVAILABLE, message, expected=f"namespace {own}", found=str(object_ref))
+            return Reason(Code.KEY_UNAVAILABLE, message, expected=f"namespace {policy_namespace}", found=str(object_ref))
         content = self._read(object_ref, ref.key)
-        mark = str(content) if isinstance(content, Reason) else hashlib.sha256(content).hexdigest()
-        self._used[f"{object_ref} {ref.key}"] = mark
-        # The cache compares a whole `Reason`, not its text, because the compiled policy contains all its fields.
-        self.record_input((kind, ref, own), content if isinstance(content, Reason) else mark)
+        version = content if isinstance(content, Reason) else hashlib.sha256(content).hexdigest()
+        self._hash_by_source[f"{object_ref} {ref.key}"] = str(version)
+        self.record_input(TextInput(kind, ref, policy_namespace), version)
         return content
 
     def find_kms_key(self, name: KmsKeyName) -> KmsAnswer:
@@ -242,64 +283,55 @@ class ReferencedObjects:
         answer = self._kms_keys.get(name.uri)
         if answer is None:
             answer = Reason(Code.KEY_UNAVAILABLE, "it was not fetched yet", advice="try again in a moment")
-        self._used[name.uri] = hashlib.sha256(str(answer).encode()).hexdigest()
+        self._hash_by_source[name.uri] = hashlib.sha256(str(answer).encode()).hexdigest()
         self.record_input(name, answer)
         return answer
 
     @contextmanager
-    def recording_inputs(self) -> Iterator[dict[Input, InputMark]]:
+    def recording_inputs(self) -> Iterator[dict[ExternalInput, InputVersion]]:
         """Record the external inputs that are read within the context, including trusted roots."""
-        outer_inputs, self._inputs = self._inputs, {}
+        outer_inputs, self._input_versions = self._input_versions, {}
         try:
-            yield self._inputs
+            yield self._input_versions
         finally:
-            self._inputs = outer_inputs
+            self._input_versions = outer_inputs
 
-    def read_again(self, source: Input) -> InputMark:
-        """Read an input again, which records it for `marks`, and return its present mark.
-
-        A `str` is the name of a trusted root. `Roots.read_again` handles those, and here the result is None.
-        """
-        with self.recording_inputs() as inputs:
+    def read_version(self, source: ExternalInput) -> InputVersion:
+        """Read a text or a KMS key again, and return its present version. For trusted roots, use `Roots.read_version`."""
+        with self.recording_inputs() as input_versions:
             if isinstance(source, KmsKeyName):
                 self.find_kms_key(source)
-            elif not isinstance(source, str):
-                self.find(*source)
-        return inputs.get(source)
+            elif isinstance(source, TextInput):
+                self.find(source.kind, source.ref, source.policy_namespace)
+        return input_versions.get(source)
 
-    def record_input(self, source: Input, mark: InputMark) -> None:
+    def record_input(self, source: ExternalInput, version: InputVersion) -> None:
         """Record an external input."""
-        self._inputs[source] = mark
+        self._input_versions[source] = version
 
     @property
-    def marks(self) -> tuple[str, ...]:
+    def used_hashes(self) -> tuple[str, ...]:
         """Hashes of all texts that were read. They are equal on replicas that read the same texts."""
-        return tuple(sorted(f"{where} {mark}" for where, mark in self._used.items()))
+        return tuple(sorted(f"{source} {text_hash}" for source, text_hash in self._hash_by_source.items()))
 
-    def _read(self, where: ObjectRef, key: str) -> bytes | Reason:
-        value = self._objects.get(where)
+    def _read(self, object_ref: ObjectRef, key: str) -> bytes | Reason:
+        value = self._objects.get(object_ref)
         if value is None:
-            advice = f"create this {where.kind} with the key {key}, or ask the policy's owner to correct the reference"
-            return Reason(Code.KEY_UNAVAILABLE, f"{where} not found", advice=advice)
-        content = _content(value, key, secret=where.kind == SECRET)
+            advice = f"create this {object_ref.kind} with the key {key}, or ask the policy's owner to correct the reference"
+            return Reason(Code.KEY_UNAVAILABLE, f"{object_ref} not found", advice=advice)
+        content = _decode_text(value, key, secret=object_ref.kind == SECRET)
         if isinstance(content, Reason):
-            return replace(content, message=f"{where} {content.message}")
+            return replace(content, message=f"{object_ref} {content.message}")
         if content is None:
             expected = f"text in the key {key}"
-            return Reason(Code.KEY_UNAVAILABLE, f"{where} has no text in this key", expected=expected, found="none")
+            return Reason(Code.KEY_UNAVAILABLE, f"{object_ref} has no text in this key", expected=expected, found="none")
         return content
 
 
-def without_content(error: Invalid) -> Reason:
-    """Return the reason of an error without the found value, which may be a private key that a user stored by mistake."""
-    reason = error.reason
-    return Reason(reason.code, reason.message, reason.expected)
-
-
-def _content(value: Mapping[str, Any], key: str, *, secret: bool) -> bytes | Reason | None:
+def _decode_text(value: Mapping[str, Any], key: str, *, secret: bool) -> bytes | Reason | None:
     """Return the text in a key; None if there is none; or the reason why `keep_referenced_texts` left it out."""
-    for name, is_base64 in _parts(secret=secret):
-        text = _text(value, name, key)
+    for field, is_base64 in _is_base64_by_field(secret=secret).items():
+        text = _look_up(value, field, key)
         if isinstance(text, Reason):
             return text
         if isinstance(text, str):
@@ -307,14 +339,7 @@ def _content(value: Mapping[str, Any], key: str, *, secret: bool) -> bytes | Rea
     return None
 
 
-def _parts(*, secret: bool) -> tuple[tuple[str, bool], ...]:
-    """Return the fields that contain texts, and whether these are in base64.
-
-    A Secret has `data` in base64 and plain `stringData`. A ConfigMap has plain `data`, and `binaryData` in base64.
-    """
-    return (("data", secret), ("stringData" if secret else "binaryData", not secret))
-
-
-def _text(value: Mapping[str, Any], part: str, key: str) -> object:
-    data = value.get(part)
-    return data.get(key) if isinstance(data, Mapping) else None
+def without_content(error: Invalid) -> Reason:
+    """Return the reason of an error without the found value, which may be a private key that a user stored by mistake."""
+    reason = error.reason
+    return Reason(reason.code, reason.message, reason.expected)

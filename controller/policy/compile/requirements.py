@@ -1,11 +1,11 @@
 """Compiled requirements of a policy, and the authorities to which they refer.
 
-An *authority* names trusted signers, and a *requirement* says what an image needs from them. Each `CompiledRequirement` has
-one `Rule`, whose class is the kind of the requirement. A rule refers to authorities by their indexes in
+An *authority* names trusted signers, and a *requirement* names the evidence that an image needs from them. The class of
+a requirement's `Rule` is its kind. A rule refers to authorities by their indexes in
 `CompiledPolicy.authorities`. `compile/rules.py` builds these values, and `gate/decision` evaluates them.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from msgspec import Struct
@@ -29,7 +29,7 @@ class CompiledAuthority(Struct, frozen=True):
         role: The group that it belongs to, which `perRole` of a signature requirement refers to. Empty if it has none.
         uses: The kinds of evidence that it can verify.
         may_warn: Whether a signature that it accepts may still cause a warning.
-        signers_are_keys: Whether each of its signers is a single public key, and has no other identity.
+        signers_are_keys: Whether its signers are identified only by their public keys, and not by certificates.
     """
 
     verifier: EvidenceVerifier
@@ -65,8 +65,8 @@ class CompiledAttestation(Struct, frozen=True):
     Attributes:
         of: Indexes of the authorities that count.
         predicate_types: The accepted predicate types.
-        content_verifiers: The authorities in `of`, in the same order, with the checks of the content. Empty if there are
-            none.
+        content_verifiers: The authorities in `of`, in the same order, wrapped to check the content of a statement, too.
+            Empty if the requirement only checks the signer.
         select: Which attestations must pass if a platform has several.
         names_images: Whether the content checks read the image digests inside a document, such as an SBOM. These decide
             for which platform of an index the document counts.
@@ -82,7 +82,7 @@ class CompiledAttestation(Struct, frozen=True):
 
     @property
     def places(self) -> tuple[DocumentPlace, ...]:
-        """Where to look for documents without a signature of their own, such as an SBOM in a signed index."""
+        """The locations of accepted documents that are not attestations, such as an SBOM inside a signed index."""
         return tuple(place for place in DocumentPlace if place.stored_as in self.stored_as)
 
     @property
@@ -92,12 +92,12 @@ class CompiledAttestation(Struct, frozen=True):
 
     @property
     def content_authorities(self) -> tuple[CompiledAuthority, ...]:
-        """All authorities that check content for this requirement."""
+        """The same as `content_verifiers`. `CompiledVulnerabilities` adds the authorities for OpenVEX."""
         return self.content_verifiers
 
     @property
     def authority_indexes(self) -> tuple[int, ...]:
-        """Indexes of all authorities that can sign attestations for this requirement."""
+        """The same as `of`. `CompiledVulnerabilities` adds the authorities for OpenVEX."""
         return self.of
 
 
@@ -151,7 +151,7 @@ class CompiledDigests(Struct, frozen=True):
 
 
 class CompiledAllowUnsigned(Struct, frozen=True):
-    """`unsafeAllowUnsigned`: always passes, with a warning on each use."""
+    """`unsafeAllowUnsigned`: always passes, with a warning on every use."""
 
     reason: str
 
@@ -183,29 +183,38 @@ class CompiledRequirement(Struct, frozen=True):
     platforms: Platforms = Platforms.INDEX
 
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledRequirement":
-        """Return a copy whose CEL validations see `values`, the variables of one request. `hashes` hashes these values.
+        """Return a copy in which CEL validations see the variables of an admission request.
 
-        Return the requirement itself if it has nothing that could read them.
+        Args:
+            values: The variables of the request, such as `namespace` and `object`.
+            hashes: Computes hashes of parts of `values`.
         """
         rule = self.rule
         if isinstance(rule, CompiledConfig):
             return replace(self, rule=CompiledConfig(rule.rules.for_request(values, hashes)))
-        if not isinstance(rule, CompiledAttestation) or not rule.content_verifiers:
+        if not isinstance(rule, CompiledAttestation):
             return self
-        # All authorities of a requirement have the same validations, so the first one speaks for all.
-        first_verifier = rule.content_verifiers[0].verifier
-        if not isinstance(first_verifier, ValidationAuthority) or not first_verifier.paths:
-            return self  # no expression reads the request
-        # A path is a part of the request that an expression reads. Requests with the same values at all paths get the
-        # same `context`, and so share cached results.
-        context = repr([(path, hashes.of(path, values)) for path in first_verifier.paths])
-        verifiers = tuple(
-            replace(authority, verifier=authority.verifier.for_request(values, context))
-            if isinstance(authority.verifier, ValidationAuthority)
-            else authority
-            for authority in rule.content_verifiers
-        )
-        return replace(self, rule=replace(rule, content_verifiers=verifiers))
+        paths = _request_paths(rule)
+        if not paths:
+            return self
+        # Requests with the same values at all paths get the same cache key, and so share cached results.
+        cache_key = repr([(path, hashes.of(path, values)) for path in paths])
+        authorities: list[CompiledAuthority] = []
+        for authority in rule.content_verifiers:
+            if isinstance(authority.verifier, ValidationAuthority):
+                authorities.append(replace(authority, verifier=authority.verifier.for_request(values, cache_key)))
+            else:
+                authorities.append(authority)
+        return replace(self, rule=replace(rule, content_verifiers=tuple(authorities)))
+
+
+def _request_paths(rule: CompiledAttestation) -> Collection[tuple[str, ...]]:
+    """Return the parts of a request that the rule's validations read, such as `("namespace", "labels")`."""
+    if not rule.content_verifiers:
+        return ()
+    # All authorities of a requirement have the same validations, so it is enough to look at the first.
+    verifier = rule.content_verifiers[0].verifier
+    return verifier.paths if isinstance(verifier, ValidationAuthority) else ()
 
 
 def request_variables(requirements: Sequence[CompiledRequirement]) -> frozenset[str]:
@@ -220,7 +229,7 @@ def request_variables(requirements: Sequence[CompiledRequirement]) -> frozenset[
 
 
 def content_verifiers(requirements: Iterable[CompiledRequirement]) -> list[EvidenceVerifier]:
-    """Return the verifiers that check the content of attestations, without those of OpenVEX statements."""
+    """Return the verifiers that check the content of attestations, except the verifiers of OpenVEX statements."""
     verifiers: list[EvidenceVerifier] = []
     for requirement in requirements:
         if isinstance(requirement.rule, CompiledAttestation):

@@ -1,7 +1,7 @@
 """Compiles the items of `require`. The results refer to authorities by their index.
 
-`compile/policy.py` calls `compile_requirements` after it has compiled the authorities (the trusted signers). An *effect* is
-what a result does to a request: ignore, audit, warn or deny. The *ceiling* is the strictest effect that a mode allows, so
+`compile/policy.py` calls `compile_requirements` after it has compiled the authorities (the trusted signers). A result has
+an *effect* on a request: ignore, audit, warn or deny. The *ceiling* is the strictest effect that a mode allows, so
 that a requirement in mode Warn never denies. `with problems.at(field)` catches an `Invalid` and records it, so that an
 author sees all errors at once.
 """
@@ -14,11 +14,11 @@ from controller.base import on_demand
 from controller.base.model.reference import Digest
 from controller.base.parsing.field_errors import Problems
 from controller.base.settings import Limits
-from controller.policy.api import requirements
 from controller.policy.api.field_types import OnFinding, Platforms, SignedName
+from controller.policy.api.requirements import Requirement, Signature
 from controller.policy.api.resources import Spec
 from controller.policy.compile.configs import compile_config
-from controller.policy.compile.context import RequirementContext, indexes
+from controller.policy.compile.context import RequirementContext
 from controller.policy.compile.effect import CEILING, Effect
 from controller.policy.compile.requirements import (
     CompiledAllowUnsigned,
@@ -43,55 +43,72 @@ DEFAULT_NAME: Final = "signed"
 
 
 def compile_requirements(
-    spec: Spec, authorities: tuple[CompiledAuthority, ...], problems: Problems, limits: Limits, *, tenant: bool = False
+    spec: Spec,
+    authorities: tuple[CompiledAuthority, ...],
+    problems: Problems,
+    limits: Limits,
+    *,
+    is_namespaced: bool = False,
 ) -> tuple[CompiledRequirement, ...]:
     """Compile the requirements of a policy. Values that cannot be parsed are reported to `problems`."""
-    ceiling = CEILING[spec.mode]
-    context = RequirementContext(
-        authorities, tuple(authority.name for authority in spec.authorities), limits, problems, tenant
-    )
+    authority_names = tuple(authority.name for authority in spec.authorities)
+    context = RequirementContext(authorities, authority_names, limits, problems, is_namespaced)
     if spec.require is None:
-        if not context.names:  # the policy only revokes
+        if not spec.authorities:  # the policy only revokes
             return ()
-        # The default requirement is a signature by any one authority: the arguments are all indexes, a threshold of 1,
-        # no roles and no annotations.
-        rule = CompiledSignature(tuple(range(len(context.names))), 1, MappingProxyType({}), MappingProxyType({}))
-        # `on_missing`, `on_failure` and `ceiling` are all the strictest effect that the policy's mode allows.
-        return (CompiledRequirement(DEFAULT_NAME, rule, ceiling, ceiling, ceiling, platforms=spec.platforms),)
-    # CEL validations run once for every authority of their requirement, on every attestation. So these pairs are limited.
-    with_validations = [entry.attestation for entry in spec.require if entry.attestation and entry.attestation.validations]
-    authority_count = sum(len(indexes(attestation.of, context.names)) for attestation in with_validations)
+        return (_default_requirement(spec),)
+    authority_count = _count_authorities_with_validations(spec.require, context)
     if authority_count > limits.validated_authorities:
         expected = f"at most {limits.validated_authorities} in all requirements together (limits.validatedAuthorities)"
         problems.add(
             "spec.require", "has too many authorities with validations", expected=expected, found=str(authority_count)
         )
         return ()
-    compiled = (_requirement(entry, index, context, spec, problems) for index, entry in enumerate(spec.require))
-    return tuple(requirement for requirement in compiled if requirement is not None)
+    compiled_requirements: list[CompiledRequirement] = []
+    for index, requirement in enumerate(spec.require):
+        compiled = _compile_requirement(requirement, f"spec.require[{index}]", context, spec)
+        if compiled is not None:
+            compiled_requirements.append(compiled)
+    return tuple(compiled_requirements)
 
 
-def _requirement(
-    item: requirements.Requirement, index: int, context: RequirementContext, spec: Spec, problems: Problems
+def _default_requirement(spec: Spec) -> CompiledRequirement:
+    all_indexes = tuple(range(len(spec.authorities)))
+    rule = CompiledSignature(of=all_indexes, threshold=1, per_role=MappingProxyType({}), annotations=MappingProxyType({}))
+    ceiling = CEILING[spec.mode]
+    return CompiledRequirement(
+        DEFAULT_NAME, rule, on_missing=ceiling, on_failure=ceiling, ceiling=ceiling, platforms=spec.platforms
+    )
+
+
+def _count_authorities_with_validations(requirements: Sequence[Requirement], context: RequirementContext) -> int:
+    """Measure the cost of CEL validations: a requirement runs them once per authority on every attestation."""
+    count = 0
+    for requirement in requirements:
+        if requirement.attestation and requirement.attestation.validations:
+            count += len(context.authority_indexes(requirement.attestation.of))
+    return count
+
+
+def _compile_requirement(
+    requirement: Requirement, field: str, context: RequirementContext, spec: Spec
 ) -> CompiledRequirement | None:
-    """Compile one item of `require` with its effects. Return None if it is invalid; `problems` then has the reason."""
-    field = f"spec.require[{index}]"
-    # For a multi-platform image, `platforms` says whether the signatures of the index or those of each platform count.
-    # `config` needs no signatures, and reads the configuration of every platform in any case. So it gets `Index`, the
-    # choice that fetches least.
-    platforms = Platforms.INDEX if item.config else item.platforms or spec.platforms
+    """Compile an item of `require` with its effects. Return None if it is invalid; `context.problems` has the reason."""
+    # For a multi-platform image, `platforms` says whether the signatures of the index or of the single platforms count.
+    platforms = requirement.platforms or spec.platforms
+    if requirement.config:  # it needs no signatures, so choose the value that fetches the fewest
+        platforms = Platforms.INDEX
     rule: Rule | None = None
-    with problems.at(field):
-        rule = _rule(item, context, field, platforms)
+    with context.problems.at(field):
+        rule = _compile_rule(requirement, context, field, platforms)
     if rule is None:
         return None
-    ceiling = min(CEILING[spec.mode], CEILING[item.mode or spec.mode])
-    # By default, a missing SBOM only warns, and any other missing evidence denies.
-    missing = item.on_missing or (OnFinding.WARN if item.sbom else OnFinding.DENY)
-    failure = item.on_failure or OnFinding.DENY
-    on_missing, on_failure = _EFFECTS[missing], _EFFECTS[failure]
+    ceiling = min(CEILING[spec.mode], CEILING[requirement.mode or spec.mode])
+    default_on_missing = OnFinding.WARN if requirement.sbom else OnFinding.DENY
+    on_missing = _EFFECTS[requirement.on_missing or default_on_missing]
+    on_failure = _EFFECTS[requirement.on_failure or OnFinding.DENY]
     return CompiledRequirement(
-        item.name,
+        requirement.name,
         rule,
         on_missing=min(on_missing, ceiling),
         on_failure=min(on_failure, ceiling),
@@ -102,21 +119,25 @@ def _requirement(
     )
 
 
-def _rule(item: requirements.Requirement, context: RequirementContext, field: str, platforms: Platforms) -> Rule | None:
-    """Compile the kind that is set. None means that there is none, which `api/rules.py` reports."""
-    if item.signature:
-        return _signature(item.signature, context.names)
-    if item.config:
-        return compile_config(item.config, context, f"{field}.config")
-    if item.digests is not None:
-        return CompiledDigests(frozenset(map(Digest.parse, item.digests)))
-    if item.unsafe_allow_unsigned:
-        return CompiledAllowUnsigned(item.unsafe_allow_unsigned.reason)
-    return attestations.compile_rule(item, context, field, platforms)
+def _compile_rule(requirement: Requirement, context: RequirementContext, field: str, platforms: Platforms) -> Rule | None:
+    """Compile the kind that is set. Return None if no kind is set; the validation of the policy has reported that."""
+    if requirement.signature:
+        return _compile_signature(requirement.signature, context)
+    if requirement.config:
+        return compile_config(requirement.config, context, f"{field}.config")
+    if requirement.digests is not None:
+        return CompiledDigests(frozenset(map(Digest.parse, requirement.digests)))
+    if requirement.unsafe_allow_unsigned:
+        return CompiledAllowUnsigned(requirement.unsafe_allow_unsigned.reason)
+    return attestations.compile_rule(requirement, context, field, platforms)
 
 
-def _signature(rule: requirements.Signature, names: Sequence[str]) -> CompiledSignature:
-    per_role = MappingProxyType(dict(sorted(rule.per_role.items())))
-    annotations = MappingProxyType(dict(sorted(rule.annotations.items())))
-    needs_name = rule.signed_name is SignedName.REPOSITORY
-    return CompiledSignature(indexes(rule.of, names), rule.threshold, per_role, annotations, rule.min_age, needs_name)
+def _compile_signature(rule: Signature, context: RequirementContext) -> CompiledSignature:
+    return CompiledSignature(
+        of=context.authority_indexes(rule.of),
+        threshold=rule.threshold,
+        per_role=MappingProxyType(dict(sorted(rule.per_role.items()))),
+        annotations=MappingProxyType(dict(sorted(rule.annotations.items()))),
+        min_age=rule.min_age,
+        needs_repository_name=rule.signed_name is SignedName.REPOSITORY,
+    )

@@ -10,7 +10,7 @@ import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from types import MappingProxyType
-from typing import Any
+from typing import Any, Final
 
 from controller.base.errors import Code, Reason
 from controller.base.settings import Limits
@@ -25,6 +25,9 @@ from controller.policy.compile.kms import KMS_KEY, kms_key_names
 from controller.policy.compile.policy import compile_or_refuse, measure_usage, policy_id
 from controller.policy.compile.roots import ReadBuiltInRoot, ReadTufRoot, Roots
 from controller.verify.roots import TrustedRoot
+
+_CLUSTER_SCOPE: Final = ""
+"""The namespace of ClusterTrustPolicies."""
 
 
 def compile_policies(
@@ -45,47 +48,31 @@ def compile_policies(
         documents: The documents from a directory or the cluster.
         number: The number of the snapshot, higher than the number of the last snapshot.
         limits: Includes `policies`, `policies_per_namespace` and `trust_policies`.
-        built_in: Returns built-in roots. By default, these are the roots in this version of Sigward.
-        mirrored: Returns roots from TUF repositories. By default, none has been fetched.
+        built_in: Returns the built-in trusted roots. By default, these are the roots in this version of Sigward.
+        mirrored: Returns trusted roots from TUF repositories. By default, none has been fetched.
         memory: The results of the last compilation with the same `limits`, to be used for unchanged documents.
     """
-    ordered = sorted(documents, key=lambda document: (document.kind, document.namespace, document.name))
-    cluster_policies = [document for document in ordered if document.kind == "ClusterTrustPolicy"]
-    tenants: dict[str, list[Document]] = defaultdict(list)
-    for document in ordered:
-        if document.kind == "TrustPolicy":
-            tenants[document.namespace].append(document)
+    sorted_documents = sorted(documents, key=lambda document: (document.kind, document.namespace, document.name))
+    cluster_policies = [document for document in sorted_documents if document.kind == "ClusterTrustPolicy"]
     compilation = (memory or CompilationCache()).start()
-    roots = Roots.read(ordered, limits, built_in, mirrored, compilation)
+    roots = Roots.read(sorted_documents, limits, built_in, mirrored, compilation)
     compiler = _Compiler(roots, limits, compilation)
-    # The namespace "" stands for the cluster.
-    policies = compiler.compile(cluster_policies, limits.policies, "")
-    remaining_allowance = limits.trust_policies
-    # All namespaces share the limit `trust_policies`. Namespaces with few policies are compiled first. So if the limit
-    # is reached, those with the most policies are affected, and not those that come last in the alphabet.
-    for namespace in sorted(tenants, key=lambda name: (len(tenants[name]), name)):
-        tenant_policies = tenants[namespace]
-        policies += compiler.compile(tenant_policies, min(remaining_allowance, limits.policies_per_namespace), namespace)
-        remaining_allowance -= min(len(tenant_policies), remaining_allowance)
+    policies = compiler.compile_namespace(_CLUSTER_SCOPE, cluster_policies, max_policies=limits.policies)
+    policies += compiler.compile_trust_policies(document for document in sorted_documents if document.kind == "TrustPolicy")
     compilation.finish()
     namespaces = {
         document.name: Namespace.of(document.value.get("metadata"), limits)
-        for document in ordered
+        for document in sorted_documents
         if document.kind == "Namespace"
     }
-    # Of Secrets, ConfigMaps and KMS keys, only the texts that were read are part of the fingerprint.
-    contents = [_content(document) for document in ordered if document.kind not in {SECRET, CONFIG_MAP, KMS_KEY}]
-    root_marks = [
-        f"trust root {name} {root.fingerprint if isinstance(root, TrustedRoot) else 'cannot be used'}"
-        for name, root in roots.changeable.items()
-    ]
-    exceptions, invalid_exceptions = compile_exceptions(ordered, limits)
+    fingerprint = _compute_fingerprint(sorted_documents, roots)
+    exceptions, invalid_exceptions = compile_exceptions(sorted_documents, limits)
     return Snapshot(
         number,
         tuple(policies),
-        Snapshot.fingerprint_of((*contents, *roots.data.marks, *root_marks)),
+        fingerprint,
         namespaces=MappingProxyType(namespaces),
-        built_in_roots=roots.named,
+        built_in_roots=roots.used_built_in_roots,
         exceptions=exceptions,
         invalid_exceptions=invalid_exceptions,
         tuf_repositories=MappingProxyType(roots.tuf_repositories),
@@ -93,7 +80,7 @@ def compile_policies(
         match_condition_counts=MappingProxyType(
             Counter(policy.scope.namespace for policy in policies if policy.scope.conditions)
         ),
-        written=tuple(document for document in ordered if document.kind in POLICY_KINDS),
+        written=tuple(document for document in sorted_documents if document.kind in POLICY_KINDS),
     )
 
 
@@ -105,77 +92,126 @@ class _Compiler:
         self._limits = limits
         self._compilation = compilation
 
-    def compile(self, documents: Sequence[Document], allowed: int, namespace: str) -> list[CompiledPolicy]:
-        """Compile the first `allowed` policies. The rest becomes a single policy that refuses every image in `namespace`."""
+    def compile_trust_policies(self, documents: Iterable[Document]) -> list[CompiledPolicy]:
+        """Compile the TrustPolicies of all namespaces, which share the limit `trust_policies`.
+
+        Namespaces with few policies are compiled first, so that the limit hits the namespaces with the most policies.
+        """
+        documents_by_namespace: dict[str, list[Document]] = defaultdict(list)
+        for document in documents:
+            documents_by_namespace[document.namespace].append(document)
         policies: list[CompiledPolicy] = []
-        total_usage = NamespaceUsage()
-        for document in documents[:allowed]:
-            usage = self._usage(document)
-            total_usage = NamespaceUsage(total_usage.bytes + usage.bytes, total_usage.expressions + usage.expressions)
-            if namespace and (reason := usage_problem(namespace, total_usage, self._limits)):
-                # The namespace is over its limits, so this policy is invalid and refuses its images. A limit of 0 keeps
-                # `refusing_policy` from compiling its match conditions: otherwise one namespace could keep all replicas
-                # busy.
-                no_expressions = self._limits.model_copy(update={"expressions_per_policy": 0})
-                policies.append(
-                    replace(refusing_policy(policy_id(document), document.value, reason, no_expressions), usage=usage)
-                )
-            else:
-                policies.append(self._compiled(document, usage))
-        if len(documents) > allowed:
-            where = f"namespace {namespace}" if namespace else "the cluster"
-            reason = Reason(Code.LIMIT_EXCEEDED, f"{where} has too many policies", f"at most {allowed}", str(len(documents)))
-            # The stand-in takes the name of the first policy over the limit. `Scope(None, …)` matches every image.
-            first_excess_id = PolicyId(documents[allowed].kind, namespace, documents[allowed].name)
-            policies.append(
-                CompiledPolicy(first_excess_id, Mode.ENFORCE, Scope(None, namespace=namespace), invalid_reason=reason)
-            )
+        remaining_allowance = self._limits.trust_policies
+        for namespace in sorted(documents_by_namespace, key=lambda name: (len(documents_by_namespace[name]), name)):
+            namespace_documents = documents_by_namespace[namespace]
+            max_policies = min(remaining_allowance, self._limits.policies_per_namespace)
+            policies += self.compile_namespace(namespace, namespace_documents, max_policies)
+            remaining_allowance = max(remaining_allowance - len(namespace_documents), 0)
         return policies
 
-    def _usage(self, document: Document) -> NamespaceUsage:
+    def compile_namespace(self, namespace: str, documents: Sequence[Document], max_policies: int) -> list[CompiledPolicy]:
+        """Compile the first `max_policies` policies. The rest becomes a single policy that refuses every image."""
+        policies: list[CompiledPolicy] = []
+        total_usage = NamespaceUsage()
+        for document in documents[:max_policies]:
+            usage = self._measure_usage(document)
+            total_usage = NamespaceUsage(total_usage.bytes + usage.bytes, total_usage.expressions + usage.expressions)
+            exceeded_limit = None if namespace == _CLUSTER_SCOPE else usage_problem(namespace, total_usage, self._limits)
+            if exceeded_limit is None:
+                policies.append(self._compile_policy(document, usage))
+            else:
+                policies.append(self._refuse_policy(document, usage, exceeded_limit))
+        if len(documents) > max_policies:
+            policies.append(_refuse_excess_policies(namespace, documents, max_policies))
+        return policies
+
+    def _measure_usage(self, document: Document) -> NamespaceUsage:
         key = ("usage", policy_id(document), document.content_hash_and_length)
         return self._compilation.reuse_or_make(
-            key, lambda: measure_usage(document, self._limits), self._roots.data, self._roots.read_again
+            key, lambda: measure_usage(document, self._limits), self._roots.data, self._roots.read_version
         )
 
-    def _compiled(self, document: Document, usage: NamespaceUsage) -> CompiledPolicy:
+    def _compile_policy(self, document: Document, usage: NamespaceUsage) -> CompiledPolicy:
         """Compile a policy, or take the cached result."""
 
-        def make() -> CompiledPolicy:
+        def compile_uncached() -> CompiledPolicy:
             return replace(compile_or_refuse(document, self._limits, self._roots), usage=usage)
 
         # Only a policy from a YAML file has `lines`. It is not cached: its errors name line numbers, which can move
         # while the content stays the same.
         if document.lines is not None:
-            return make()
+            return compile_uncached()
         key = ("policy", policy_id(document), document.content_hash_and_length, document.origin)
-        policy = self._compilation.reuse_or_make(key, make, self._roots.data, self._roots.read_again)
+        policy = self._compilation.reuse_or_make(key, compile_uncached, self._roots.data, self._roots.read_version)
         if policy.invalid_reason and policy.invalid_reason.code is Code.INTERNAL:  # an internal error may be temporary
             self._compilation.forget(key)
         return policy
 
+    def _refuse_policy(self, document: Document, usage: NamespaceUsage, reason: Reason) -> CompiledPolicy:
+        """Return an invalid policy, which refuses its images, for a document that exceeds the limits of its namespace."""
+        # With a limit of 0, `refusing_policy` compiles no match conditions. Otherwise a namespace could keep all replicas
+        # busy with the expressions of its excess policies.
+        limits_without_expressions = self._limits.model_copy(update={"expressions_per_policy": 0})
+        policy = refusing_policy(policy_id(document), document.value, reason, limits_without_expressions)
+        return replace(policy, usage=usage)
 
-def usage_problem(namespace: str, taken: NamespaceUsage, limits: Limits) -> Reason | None:
-    """Return the reason if `taken`, the usage of a namespace's TrustPolicies together, exceeds a limit."""
-    bounds = (
-        ("bytes", "bytes of TrustPolicies", limits.trust_policy_bytes_per_namespace, "trustPolicyBytesPerNamespace"),
-        ("expressions", "characters of CEL", limits.expressions_per_namespace, "expressionsPerNamespace"),
+
+def _refuse_excess_policies(namespace: str, documents: Sequence[Document], max_policies: int) -> CompiledPolicy:
+    """Return a policy that refuses every image in `namespace`. It has the name of the first policy over the limit."""
+    owner = "the cluster" if namespace == _CLUSTER_SCOPE else f"namespace {namespace}"
+    reason = Reason(
+        Code.LIMIT_EXCEEDED, f"{owner} has too many policies", expected=f"at most {max_policies}", found=str(len(documents))
     )
-    for field, unit, limit, setting in bounds:
-        if (found := getattr(taken, field)) > limit:
-            expected = f"at most {limit} in all its TrustPolicies (limits.{setting})"
-            return Reason(Code.LIMIT_EXCEEDED, f"namespace {namespace} has too many {unit}", expected, str(found))
+    first_excess = documents[max_policies]
+    all_images = Scope(images=None, namespace=namespace)
+    return CompiledPolicy(
+        PolicyId(first_excess.kind, namespace, first_excess.name), Mode.ENFORCE, all_images, invalid_reason=reason
+    )
+
+
+def usage_problem(namespace: str, total_usage: NamespaceUsage, limits: Limits) -> Reason | None:
+    """Return the reason if the TrustPolicies of a namespace together exceed a limit."""
+    max_bytes = limits.trust_policy_bytes_per_namespace
+    if total_usage.bytes > max_bytes:
+        return Reason(
+            Code.LIMIT_EXCEEDED,
+            f"namespace {namespace} has too many bytes of TrustPolicies",
+            expected=f"at most {max_bytes} in all its TrustPolicies (limits.trustPolicyBytesPerNamespace)",
+            found=str(total_usage.bytes),
+        )
+    max_characters = limits.expressions_per_namespace
+    if total_usage.expressions > max_characters:
+        return Reason(
+            Code.LIMIT_EXCEEDED,
+            f"namespace {namespace} has too many characters of CEL",
+            expected=f"at most {max_characters} in all its TrustPolicies (limits.expressionsPerNamespace)",
+            found=str(total_usage.expressions),
+        )
     return None
 
 
-def _content(document: Document) -> str:
-    """Hash the content of a document for the fingerprint, without the metadata that the API server changes by itself."""
+def _compute_fingerprint(documents: Sequence[Document], roots: Roots) -> str:
+    """Hash the documents and the trusted roots. Call this after the compilation, which records the inputs that it uses."""
+    # Of Secrets, ConfigMaps and KMS keys, only the texts that were read are part of the fingerprint.
+    parts = [_hash_document(document) for document in documents if document.kind not in {SECRET, CONFIG_MAP, KMS_KEY}]
+    parts += roots.data.used_hashes
+    for name, root in roots.used_changeable_roots.items():
+        version = root.fingerprint if isinstance(root, TrustedRoot) else "cannot be used"
+        parts.append(f"trust root {name} {version}")
+    return Snapshot.fingerprint_of(tuple(parts))
+
+
+def _hash_document(document: Document) -> str:
+    """Hash a document without the metadata that the API server changes by itself, such as `resourceVersion`."""
     metadata: Any = document.value.get("metadata")
-    parts = [document.kind, document.namespace, document.name]
-    content: Any = document.content_hash_and_length[0]  # the hash of everything but `metadata` and `status`
+    content_hash, _ = document.content_hash_and_length  # covers everything but `metadata` and `status`
+    parts: list[object] = [document.kind, document.namespace, document.name]
     if document.kind == TRUST_EXCEPTION:  # an exception that is deleted and created again has another lifetime
-        parts.append(str(metadata.get("creationTimestamp")))
-    elif document.kind == "Namespace":
-        names = ("labels", "annotations")
-        content = {name: metadata.get(name) for name in names} if isinstance(metadata, Mapping) else {}
-    return hashlib.sha256(json.dumps([*parts, content], sort_keys=True, default=str).encode()).hexdigest()
+        parts += [str(metadata.get("creationTimestamp")), content_hash]
+    elif document.kind == "Namespace":  # policies read only its labels and annotations
+        parts.append(
+            {name: metadata.get(name) for name in ("labels", "annotations")} if isinstance(metadata, Mapping) else {}
+        )
+    else:
+        parts.append(content_hash)
+    return hashlib.sha256(json.dumps(parts, sort_keys=True, default=str).encode()).hexdigest()

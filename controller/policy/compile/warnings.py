@@ -3,17 +3,19 @@
 They are computed when the policy is compiled. The webhook for policies returns them as warnings, and the status of the
 policy and `sigward lint` contain them.
 
-An *authority* is an entry of a policy that names trusted signers. Each signer counts only once towards a threshold. So if
-two authorities trust the same key, a signature by it meets only one of them, which may surprise the author.
+An *authority* is an entry of a policy that names trusted signers. A signer counts only once towards a threshold. So if
+two authorities trust the same key, a signature by it satisfies only a single authority, which may surprise the author.
 """
 
 from collections.abc import Hashable, Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
+from msgspec import Struct
+
 from controller.base import on_demand
 from controller.base.model.kms import DisabledKey, KmsKeyName
-from controller.base.model.verified import ListsTrusted
-from controller.policy.api import authorities
+from controller.base.model.verified import EvidenceVerifier, ListsTrusted
+from controller.policy.api.authorities import X509, Authority, Identity, Key, Keyring, ValuePattern
 from controller.policy.api.resources import Spec
 from controller.policy.compile.compiled import PolicyWarning
 from controller.policy.compile.references import ReferencedObjects
@@ -42,39 +44,47 @@ WHY: Final = {
     SHARED_IDENTITY: "two authorities trust the same identity, which counts as a single signer for both",
 }
 """The problem that each rule of `sigward lint` reports."""
-_SHOWN: Final = 120
-"""Characters of a signer's description in a warning."""
+_MAX_DESCRIPTION_LENGTH: Final = 120
+
+
+class _ComparableSigner(Struct, frozen=True):
+    """A signer that an authority trusts.
+
+    Attributes:
+        lint_rule: The rule to report if a second authority trusts the signer, too.
+        identity: A value that is equal for the same signer.
+        description: The signer, for users.
+    """
+
+    lint_rule: str
+    identity: Hashable
+    description: str
 
 
 def authority_warnings(
     spec: Spec, compiled: Sequence[CompiledAuthority], requirements: Sequence[CompiledRequirement]
 ) -> Iterator[PolicyWarning]:
     """Return the warnings about a valid policy, in the order of its authorities."""
-    names = [authority.name for authority in spec.authorities]
-    used_indexes = set[int]()
-    for requirement in requirements:
-        match requirement.rule:
-            case CompiledAttestation(authority_indexes=indexes) | CompiledSignature(of=indexes):
-                used_indexes.update(indexes)
-            case _:
-                pass
+    used_indexes = _find_used_authorities(requirements)
     first_index_by_signer: dict[Hashable, int] = {}
-    for index, (written_authority, authority) in enumerate(zip(spec.authorities, compiled, strict=True)):
+    for index, (authority, compiled_authority) in enumerate(zip(spec.authorities, compiled, strict=True)):
         field = f"spec.authorities[{index}]"
         if index not in used_indexes:
-            yield PolicyWarning(UNUSED, WHY[UNUSED], field, written_authority.name)
-        reported: set[tuple[str, int]] = set()  # two equal key rings cause one warning, not one for each key
-        for rule, signer, description in _signers(written_authority, authority):
-            # `first_index` is the first authority with this signer. If that is an earlier one, the two share the
-            # signer.
-            first_index = first_index_by_signer.setdefault((rule, signer), index)
-            if first_index != index and (rule, first_index) not in reported:
+            yield PolicyWarning(UNUSED, WHY[UNUSED], field, authority.name)
+        # Warn once per rule and earlier authority, even if the two authorities share a whole key ring.
+        reported: set[tuple[str, int]] = set()
+        for signer in _list_signers(authority, compiled_authority.verifier):
+            rule = signer.lint_rule
+            first_index = first_index_by_signer.setdefault((rule, signer.identity), index)
+            is_shared_with_earlier_authority = first_index < index
+            if is_shared_with_earlier_authority and (rule, first_index) not in reported:
                 reported.add((rule, first_index))
-                yield PolicyWarning(rule, WHY[rule], field, f"{description[:_SHOWN]}, also in {names[first_index]}")
+                description = signer.description[:_MAX_DESCRIPTION_LENGTH]
+                yield PolicyWarning(rule, WHY[rule], field, f"{description}, also in {spec.authorities[first_index].name}")
 
 
 def disabled_key_warnings(spec: Spec, data: ReferencedObjects) -> Iterator[PolicyWarning]:
-    """Return a warning for each key that its KMS reports as disabled. `sigward lint` asks no KMS, so it never has one."""
+    """Return a warning for every key that its KMS reports as disabled."""
     for index, authority in enumerate(spec.authorities):
         for number, key in enumerate(authority.keys or ()):
             if key.kms and isinstance(data.find_kms_key(KmsKeyName.parse(key.kms)), DisabledKey):
@@ -82,49 +92,78 @@ def disabled_key_warnings(spec: Spec, data: ReferencedObjects) -> Iterator[Polic
                 yield PolicyWarning(DISABLED_KEY, "the key is disabled, so its signatures do not count", field, key.kms)
 
 
-def _signers(item: authorities.Authority, authority: CompiledAuthority) -> Iterator[tuple[str, Hashable, str]]:
-    """Yield the signers of an authority, each as three values.
+def _find_used_authorities(requirements: Sequence[CompiledRequirement]) -> set[int]:
+    indexes: set[int] = set()
+    for requirement in requirements:
+        if isinstance(requirement.rule, CompiledAttestation):
+            indexes.update(requirement.rule.authority_indexes)
+        elif isinstance(requirement.rule, CompiledSignature):
+            indexes.update(requirement.rule.of)
+    return indexes
 
-    These are the lint rule to report if the signer is shared, a value that is equal for the same signer, and a description
-    for users. `item` is the authority as written, and `authority` its compiled form.
-    """
-    verifier = authority.verifier
-    if (item.keys or item.openpgp) and isinstance(verifier, ListsTrusted):
+
+def _list_signers(authority: Authority, verifier: EvidenceVerifier) -> Iterator[_ComparableSigner]:
+    """Yield the signers of an authority. `verifier` is its compiled form, which has the parsed keys and certificates."""
+    has_keys = bool(authority.keys or authority.openpgp)
+    if has_keys and isinstance(verifier, ListsTrusted):
         for key in verifier.trusted:
-            yield SHARED_KEY, key.sha256, f"SHA256:{key.sha256[:12]}…"
-    yield from ((SHARED_KEY, source, source) for source in _places(item))
-    for identity in item.keyless.identities if item.keyless else ():
-        issuer_kind, issuer = _pattern(identity.issuer)
-        subject_kind, subject = _pattern(identity.subject)
-        # An exact issuer and subject are one signer, whatever the claims. The same glob or regex with different claims
-        # may match different signers, so there the claims are compared, too.
-        is_exact = issuer_kind == subject_kind == "exact"
-        claims = [] if is_exact else sorted(identity.claims.items())
-        yield SHARED_IDENTITY, ((issuer_kind, issuer), (subject_kind, subject), *claims), f"{subject} of {issuer}"
-    # A signing profile of AWS Signer is `arn:…:/signing-profiles/NAME`, optionally followed by `/VERSION`.
-    for profile in (item.x509.signing_profiles or ()) if item.x509 else ():
-        yield SHARED_IDENTITY, tuple(profile.split("/")[:3]), profile  # the first three parts: all but the version
-    if item.x509 and isinstance(verifier, x509.X509Authority):
-        # The same subject is the same signer only under the same trust anchor.
-        for text in item.x509.identities or ():
-            subject_attributes = frozenset(certificate_subject.parse(text).values.items())
-            yield from ((SHARED_IDENTITY, (anchor, subject_attributes), text) for anchor in verifier.signer_anchors)
+            yield _ComparableSigner(SHARED_KEY, identity=key.sha256, description=f"SHA256:{key.sha256[:12]}…")
+    # Two authorities with the same source share a key, even while that key cannot be read.
+    for source in _describe_key_sources(authority):
+        yield _ComparableSigner(SHARED_KEY, identity=source, description=source)
+    if authority.keyless:
+        for identity in authority.keyless.identities:
+            yield _keyless_signer(identity)
+    if authority.x509:
+        yield from _list_x509_signers(authority.x509, verifier)
 
 
-def _places(item: authorities.Authority) -> Iterator[str]:
-    """Yield the sources of the keys in Secrets, ConfigMaps and KMS, as text.
-
-    Two authorities with the same source share a key, even while that key cannot be read.
-    """
-    yield from (key.kms for key in item.keys or () if key.kms)
-    rings = (item.openpgp.keyring,) if item.openpgp else ()
-    for source in (*(item.keys or ()), *rings):
+def _describe_key_sources(authority: Authority) -> Iterator[str]:
+    """Yield the KMS keys, Secrets and ConfigMaps from which the authority takes keys, as text."""
+    keys = authority.keys or ()
+    yield from (key.kms for key in keys if key.kms)
+    sources: list[Key | Keyring] = list(keys)
+    if authority.openpgp:
+        sources.append(authority.openpgp.keyring)
+    for source in sources:
         for kind, ref in (("Secret", source.secret_key_ref), ("ConfigMap", source.config_map_key_ref)):
             if ref is not None:
-                yield f"key {ref.key} of {kind} {ref.namespace + '/' if ref.namespace else ''}{ref.name}"
+                object_name = f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name
+                yield f"key {ref.key} of {kind} {object_name}"
 
 
-def _pattern(value: authorities.ValuePattern) -> tuple[str, str]:
-    """Return the kind and the text of a pattern, such as `("glob", "https://github.com/acme/*")`."""
-    fields = (("exact", value.exact), ("glob", value.glob), ("regex", value.regex))
-    return next(((kind, text) for kind, text in fields if text is not None), ("", ""))
+def _keyless_signer(identity: Identity) -> _ComparableSigner:
+    issuer_kind, issuer = _kind_and_text(identity.issuer)
+    subject_kind, subject = _kind_and_text(identity.subject)
+    # An exact issuer and subject name a single signer, so the claims do not matter. The same glob or regex with different
+    # claims may match different signers, so there the claims are compared, too.
+    is_exact = issuer_kind == subject_kind == "exact"
+    claims = [] if is_exact else sorted(identity.claims.items())
+    return _ComparableSigner(
+        SHARED_IDENTITY,
+        identity=((issuer_kind, issuer), (subject_kind, subject), *claims),
+        description=f"{subject} of {issuer}",
+    )
+
+
+def _kind_and_text(pattern: ValuePattern) -> tuple[str, str]:
+    """Return a pair such as `("glob", "https://github.com/acme/*")`. A valid pattern has exactly one of the three fields."""
+    if pattern.exact is not None:
+        return "exact", pattern.exact
+    if pattern.glob is not None:
+        return "glob", pattern.glob
+    return "regex", pattern.regex or ""
+
+
+def _list_x509_signers(settings: X509, verifier: EvidenceVerifier) -> Iterator[_ComparableSigner]:
+    # A signing profile of AWS Signer is `arn:…:/signing-profiles/NAME`, optionally followed by `/VERSION`.
+    for profile in settings.signing_profiles or ():
+        profile_without_version = tuple(profile.split("/")[:3])
+        yield _ComparableSigner(SHARED_IDENTITY, identity=profile_without_version, description=profile)
+    if not isinstance(verifier, x509.X509Authority):  # its trust stores or trusted root are unavailable
+        return
+    # The same subject is the same signer only under the same trust anchor.
+    for subject in settings.identities or ():
+        attributes = frozenset(certificate_subject.parse(subject).values.items())
+        for anchor in verifier.signer_anchors:
+            yield _ComparableSigner(SHARED_IDENTITY, identity=(anchor, attributes), description=subject)

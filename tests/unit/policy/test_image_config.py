@@ -7,7 +7,7 @@ import pytest
 
 from controller.base.errors import Code, Refused
 from controller.base.model.reference import Digest
-from controller.policy.compile.policy import expressions_length
+from controller.policy.compile.policy_size import expressions_length
 from controller.policy.predicates.image_config import ImageConfig
 from tests.support.builders.policies import LIMITS, policy_document
 from tests.support.tables.policy_specs import refusal, with_require
