@@ -8,15 +8,15 @@ T = TypeVar("T", bound=Hashable)
 
 
 class Backlog(Generic[T]):
-    """Keeps at most `most` different items, and counts duplicates. `EventRecorder` keeps its waiting Events here.
+    """Keeps at most `capacity` different items, and counts duplicates. `EventRecorder` keeps its waiting Events here.
 
-    Each namespace has a queue of its own. After `take`, the namespace goes to the end of the line, so namespaces take turns.
+    There is a queue per namespace. After `take`, the namespace goes to the end of the line, so namespaces take turns.
     """
 
-    def __init__(self, most: int) -> None:
-        self.most = most
+    def __init__(self, capacity: int) -> None:
+        self.capacity = capacity
         self._size = 0
-        self._items: OrderedDict[str, OrderedDict[T, int]] = OrderedDict()
+        self._items: OrderedDict[str, OrderedDict[T, int]] = OrderedDict()  # namespace -> item -> count
 
     def __len__(self) -> int:
         return self._size
@@ -27,9 +27,10 @@ class Backlog(Generic[T]):
         if item not in counts:
             self._size += 1
         counts[item] = counts.get(item, 0) + 1
-        if self._size <= self.most:
+        if self._size <= self.capacity:
             return True
-        self.take(max(self._items, key=lambda name: len(self._items[name])))
+        fullest_namespace = max(self._items, key=lambda name: len(self._items[name]))
+        self.take(fullest_namespace)
         return False
 
     def namespaces(self) -> list[str]:

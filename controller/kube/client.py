@@ -1,6 +1,6 @@
 """The client of the API server. All requests of Sigward to a cluster go through it, except kopf's (ADR 0011).
 
-`kubernetes.aio` only reads kubeconfigs. The requests are our own for two reasons: a watch must be read
+The library `kubernetes.aio` only reads kubeconfigs. Requests are sent with aiohttp, for two reasons: a watch must be read
 line by line and within limits, and objects as plain JSON need a fraction of the memory of the library's models. No token
 appears in a log line or an error.
 """
@@ -48,7 +48,7 @@ from controller.kube.responses import (
 _JSON: Final = "application/json"
 _RENEWAL: Final = 10.0
 """Minimum seconds between two readings of the identity. A lasting 401 must not cause endless logins."""
-_RETRIES: Final = 10
+_READ_RETRIES: Final = 10
 """How often a read is repeated if the API server asks for that, as in client-go."""
 
 LoadIdentity = Callable[[], Awaitable[ApiLogin]]
@@ -78,6 +78,10 @@ def _open_kubeconfig(path: Path, context: str) -> tuple[LoadIdentity, str, str]:
     return partial(from_kubeconfig, path, name), name, namespace
 
 
+async def _read_pod_identity() -> ApiLogin:
+    return PodIdentity()
+
+
 class ClusterClient:
     """A client with an identity for an API server.
 
@@ -96,7 +100,7 @@ class ClusterClient:
         self._session: ClientSession | None = None
         self._responses: WeakSet[ClientResponse] = WeakSet()
         self._renewing = asyncio.Lock()
-        self._renewed = asyncio.get_running_loop().time()  # when the identity was last read
+        self._renewed_at = asyncio.get_running_loop().time()  # when the identity was last read
         self._retry_at = -math.inf  # the end of the latest pause that the API server has asked for
         self.namespace = namespace
         self.context = context
@@ -115,16 +119,19 @@ class ClusterClient:
         Raises:
             Invalid: `InvalidSettings`: no cluster is configured, or the kubeconfig cannot be used.
         """
-        if context and not kubeconfig:  # the Pod's own cluster may be another one
+        if context and not kubeconfig:  # ignoring the context could select the wrong cluster
             raise Invalid(Code.INVALID_SETTINGS, "needs a kubeconfig", field="--context", expected="--kubeconfig FILE")
-        # Without a kubeconfig there is no reader (None) and no context, and `load` takes the identity of the Pod.
-        read, context, namespace = _open_kubeconfig(kubeconfig, context) if kubeconfig else (None, "", own_namespace())
+        read_identity: LoadIdentity
+        if kubeconfig:
+            read_identity, context, namespace = _open_kubeconfig(kubeconfig, context)
+        else:
+            read_identity, namespace = _read_pod_identity, own_namespace()
 
         async def load() -> ApiLogin:
-            identity = await read() if read else PodIdentity()
+            identity = await read_identity()
             with suppress(ValueError):  # the first request reports an invalid address
-                if not identity.proxy and (chosen := Proxies(proxy).of(URL(identity.host))):
-                    identity.proxy = str(chosen)
+                if not identity.proxy and (proxy_url := Proxies(proxy).of(URL(identity.host))):
+                    identity.proxy = str(proxy_url)
             return identity
 
         return cls(load, await load(), namespace, limits, context)
@@ -152,22 +159,22 @@ class ClusterClient:
             await session.close()
 
     def waits(self, deadline: float) -> Iterator[float]:
-        """Yield the deadlines for an admission request's attempts to read an object. The caller stops at its first success.
+        """Yield a deadline for each attempt to read an object during an admission request, until the caller succeeds.
 
-        The first deadline is `object_timeout` from now. If it has passed, and the API server has asked for a pause
-        (`Retry-After`), a later one follows: `object_timeout` after the end of the pause. A later deadline is at least
-        `object_timeout` before `deadline`, so that time is left for the registry. All times are event loop times.
+        The first attempt gets `object_timeout` seconds. If it times out while the API server asks for a pause
+        (`Retry-After`), another attempt gets until `object_timeout` after the end of that pause. Such a retry ends at least
+        `object_timeout` before the request's `deadline`, to leave time for the registry. All times are event loop times.
         """
-        now, seconds = asyncio.get_running_loop().time, self._limits.object_timeout
-        end = min(deadline, now() + seconds)
-        yield end
+        clock, timeout = asyncio.get_running_loop().time, self._limits.object_timeout
+        attempt_deadline = min(deadline, clock() + timeout)
         while True:
-            later = min(deadline - seconds, self._retry_at + seconds)
-            is_retry_useful = end <= now() < later  # the last attempt has timed out, and the later deadline is ahead
-            if not is_retry_useful:
+            yield attempt_deadline
+            retry_deadline = min(self._retry_at + timeout, deadline - timeout)
+            now = clock()
+            has_timed_out = attempt_deadline <= now
+            if not has_timed_out or retry_deadline <= now:
                 return
-            end = later
-            yield end
+            attempt_deadline = retry_deadline
 
     async def get(
         self, path: str, query: Mapping[str, str] | None = None, *, accept: str = _JSON, limit: int = 0, seconds: float = 0
@@ -205,7 +212,9 @@ class ClusterClient:
         """
         timeout = ClientTimeout(total=seconds or self._limits.cluster_timeout, sock_connect=self._limits.connect_timeout)
         data = None if body is None else msgspec.json.encode(body)
-        headers = {"Accept": accept, **({"Content-Type": content_type} if data is not None else {})}
+        headers = {"Accept": accept}
+        if data is not None:
+            headers["Content-Type"] = content_type
         request = _Request(method, path, query or {}, headers, timeout, data)
         async with self._respond(request) as response:
             raw = await read_body(response, limit or self._limits.cluster_object_bytes, str(request))
@@ -233,19 +242,9 @@ class ClusterClient:
 
     @asynccontextmanager
     async def _respond(self, request: _Request) -> AsyncIterator[ClientResponse]:
-        """Send a request. If the API server rejects the identity, or we do not trust its CA, read both again and repeat."""
+        """Send a request, and close its response after use. Network errors are raised as `Undecided`."""
         try:
-            since = self._renewed
-            try:
-                response = await self._send(request)
-            except ClientConnectorCertificateError:  # the cluster's CA may have been replaced
-                if not await self._renew(since, new_ca=True):
-                    raise
-                response = await self._send(request)
-            else:
-                if response.status == UNAUTHORIZED and await self._renew(since):
-                    response.close()
-                    response = await self._send(request)
+            response = await self._send_with_renewal(request)
             try:
                 yield response
             finally:
@@ -255,32 +254,57 @@ class ClusterClient:
         except (ClientError, OSError) as error:  # a TLS failure is an OSError
             raise unreachable(str(request), short(error)) from None
 
-    async def _send(self, request: _Request) -> ClientResponse:
+    async def _send_with_renewal(self, request: _Request) -> ClientResponse:
+        """Send a request. If the API server rejects the identity, or we do not trust its CA, read both again and repeat."""
+        identity_read_at = self._renewed_at
+        try:
+            response = await self._send_with_retries(request)
+        except ClientConnectorCertificateError:  # the cluster's CA may have been replaced
+            if not await self._renew(identity_read_at, new_ca=True):
+                raise
+            return await self._send_with_retries(request)
+        if response.status == UNAUTHORIZED and await self._renew(identity_read_at):
+            response.close()
+            return await self._send_with_retries(request)
+        return response
+
+    async def _send_with_retries(self, request: _Request) -> ClientResponse:
         """Send a request, and repeat a read within its timeout while the API server asks for that.
 
         A write is not repeated here. Only the operator that holds the Lease may write, and it may lose the Lease during the
         pause.
         """
-        now, total = asyncio.get_running_loop().time, request.timeout.total
-        deadline = now() + (total or self._limits.cluster_timeout)
+        now = asyncio.get_running_loop().time
+        total_timeout = request.timeout.total  # None for a watch
+        deadline = now() + (total_timeout or self._limits.cluster_timeout)
         response = await self._send_once(request)
-        for attempt in range(_RETRIES if request.method == "GET" else 0):
-            pause = retry_after(response, is_first=not attempt)
-            if pause is None or (left := deadline - now() - pause) <= 0:
+        if request.method != "GET":
+            return response
+        for attempt in range(_READ_RETRIES):
+            pause = retry_after(response, is_first=attempt == 0)
+            if pause is None:
+                break
+            seconds_left = deadline - now() - pause
+            if seconds_left <= 0:
                 break
             response.close()
             self._retry_at = max(self._retry_at, now() + pause)
             await asyncio.sleep(pause)
-            if total:  # the next attempt gets only the time that is left; a watch has no total timeout
-                request = replace(request, timeout=ClientTimeout(total=left, sock_connect=request.timeout.sock_connect))
+            if total_timeout:
+                timeout = ClientTimeout(total=seconds_left, sock_connect=request.timeout.sock_connect)
+                request = replace(request, timeout=timeout)
             response = await self._send_once(request)
         return response
 
     async def _send_once(self, request: _Request) -> ClientResponse:
         identity = self._identity
-        url = f"{identity.host.rstrip('/')}{request.path}" + (f"?{urlencode(request.query)}" if request.query else "")
+        url = f"{identity.host.rstrip('/')}{request.path}"
+        if request.query:
+            url += f"?{urlencode(request.query)}"
         headers = {**request.headers, **await identity.authorization()}
-        session = self._session = self._session or self._identity.new_session()
+        if self._session is None:
+            self._session = self._identity.new_session()
+        session = self._session
         target = URL(url, encoded=True)
         log_result = log_request(request.method, target)
         try:
@@ -302,25 +326,25 @@ class ClusterClient:
         self._responses.add(response)
         return response
 
-    async def _renew(self, since: float, *, new_ca: bool = False) -> bool:
+    async def _renew(self, identity_read_at: float, *, new_ca: bool = False) -> bool:
         """Read the identity again, and return whether the failed request should be repeated with a newer identity.
 
-        `since` is the value of `_renewed` before that request. If it has changed, another request has renewed the identity.
+        `identity_read_at` is the value of `_renewed_at` before that request was sent.
 
         Watches continue, because their connections do not depend on a token. After a change of the CA or of a client
         certificate, all connections are closed, and watches resume where they were.
         """
         async with self._renewing:
             now = asyncio.get_running_loop().time()
-            if self._renewed != since:
+            if self._renewed_at != identity_read_at:  # another request has renewed the identity in the meantime
                 return True
-            if now - self._renewed < _RENEWAL:
+            if now - self._renewed_at < _RENEWAL:
                 return False
             try:
                 identity = await self._load()
             except Invalid:
                 return False
-            self._renewed = now
+            self._renewed_at = now
             self._identity = identity
             if new_ca or identity.has_certificate:
                 await self.close()

@@ -44,10 +44,12 @@ class ApiLogin(ABC):
     impersonation: Headers = ()
 
     @abstractmethod
-    async def _authorization(self) -> str: ...
+    async def _authorization(self) -> str:
+        """Return the value of the `Authorization` header; empty without a token."""
 
     @abstractmethod
-    def _tls_context(self) -> ssl.SSLContext: ...
+    def _tls_context(self) -> ssl.SSLContext:
+        """Return a new TLS context with the cluster's CA, and the client certificate if there is one."""
 
     async def authorization(self) -> dict[str, str]:
         """Return the `Authorization` header, if there is a token.
@@ -76,7 +78,7 @@ class ApiLogin(ABC):
         return context
 
     def new_session(self) -> ClientSession:
-        """Return a session with this identity, but without its token, because the token changes.
+        """Return a session with this identity. The token changes, so the caller adds `authorization()` to every request.
 
         Raises:
             Undecided: For the reasons that `tls_context` lists.
@@ -106,14 +108,14 @@ class PodIdentity(ApiLogin):
         self.host = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
         self._clock = clock
         try:
-            self._token, self._read_at = _read("token"), clock()
-            _read("ca.crt")  # only to fail early if it is missing; `_tls_context` loads it
+            self._token, self._read_at = _read_account_file("token"), clock()
+            _read_account_file("ca.crt")  # only to fail early if it is missing; `_tls_context` loads it
         except OSError as error:
             raise _no_cluster(str(error)) from None
 
     async def _authorization(self) -> str:
         if self._clock() - self._read_at >= _TOKEN_AGE:
-            self._token, self._read_at = _read("token"), self._clock()
+            self._token, self._read_at = _read_account_file("token"), self._clock()
         return f"Bearer {self._token}"
 
     def _tls_context(self) -> ssl.SSLContext:
@@ -123,7 +125,7 @@ class PodIdentity(ApiLogin):
 def own_namespace() -> str:
     """Return the Pod's namespace, or an empty text outside a Pod."""
     try:
-        return _read("namespace")
+        return _read_account_file("namespace")
     except OSError:
         return ""
 
@@ -133,7 +135,7 @@ def unreadable_token(error: Exception) -> Undecided:
     return Undecided(Code.UNAUTHORIZED, "the ServiceAccount's token cannot be read", found=type(error).__name__)
 
 
-def _read(name: str) -> str:
+def _read_account_file(name: str) -> str:
     if text := (_ACCOUNT / name).read_text(encoding="utf-8", errors="replace").strip():
         return text
     raise OSError(f"the ServiceAccount's file {name} is empty")

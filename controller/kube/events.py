@@ -1,11 +1,12 @@
 """Kubernetes Events (events.k8s.io/v1): rate limited, and written in the background, so that no caller waits.
 
 `EventRecorder.record` puts an Event into a queue, and `run` writes it. If the same Event happens again, only its count is
-updated. Three kinds of Events have their own queues and rate limits, so that a flood of one kind cannot hide the others:
+updated. There are three classes of Events, with separate queues and rate limits, so that a flood in one class cannot hide
+the other classes. `NewEvent.reserved` and `NewEvent.origin` (the namespace that caused the Event) select the class:
 
-- Events about Sigward itself (`_own`): `reserved`, without an `origin`;
-- series (`_series`): `reserved`, with the namespace that caused them as `origin`;
-- all others, such as refusals of workloads (`_refusals`). They may wait in a `Backlog` instead of being dropped.
+- System Events are about Sigward itself. They are `reserved`, and have no `origin`.
+- Series are `reserved`, and have an `origin`. Events of a series may differ in their note, and are counted together.
+- Ordinary Events, such as refusals of workloads, are not `reserved`. Above the rate limit, they may wait in a `Backlog`.
 """
 
 import asyncio
@@ -59,9 +60,12 @@ class Regarding(Struct, frozen=True):
 
     def document(self) -> dict[str, str]:
         """Return it as an ObjectReference."""
-        parts = {"apiVersion": self.api_version, "kind": self.kind, "name": self.name}
-        extra = {"namespace": self.namespace, "uid": self.uid}
-        return parts | {key: text for key, text in extra.items() if text}
+        reference = {"apiVersion": self.api_version, "kind": self.kind, "name": self.name}
+        if self.namespace:
+            reference["namespace"] = self.namespace
+        if self.uid:
+            reference["uid"] = self.uid
+        return reference
 
 
 class NewEvent(Struct, frozen=True):
@@ -74,9 +78,7 @@ class NewEvent(Struct, frozen=True):
         action: A word in CamelCase.
         normal: Whether the type is `Normal` and not `Warning`.
         origin: The namespace that caused the Event. Every namespace has its own share of the rate limit.
-        reserved: Whether the Event has a rate limit and a queue that refusals cannot use up. With an `origin`, it is a
-            series: Events that differ only in their note are counted together, and the first of a series has a limit of
-            its own. Without an `origin`, it is about Sigward itself, and has a limit that no series can use up.
+        reserved: Whether it is a system Event or a series. Ordinary Events cannot use up the rate limits of these.
     """
 
     regarding: Regarding
@@ -86,6 +88,11 @@ class NewEvent(Struct, frozen=True):
     normal: bool = False
     origin: str = ""
     reserved: bool = False
+
+    @property
+    def is_system(self) -> bool:
+        """Whether the Event is about Sigward itself."""
+        return self.reserved and not self.origin
 
     @property
     def is_series(self) -> bool:
@@ -106,9 +113,9 @@ class _Written(Struct):
         name: Its name.
         count: How often it happened.
         written_count: The count that the cluster has.
-        last: When it happened last.
-        patched: When the count was written last.
-        observed: `last` as a timestamp of the API.
+        last_seen: When it happened last.
+        patched_at: When the count was written last.
+        last_seen_timestamp: `last_seen` as a timestamp of the API.
         note: The latest note.
     """
 
@@ -116,9 +123,9 @@ class _Written(Struct):
     name: str
     count: int
     written_count: int
-    last: float
-    patched: float
-    observed: str
+    last_seen: float
+    patched_at: float
+    last_seen_timestamp: str
     note: str
 
 
@@ -168,13 +175,13 @@ class EventRecorder:
         self._telemetry = telemetry
         self._clock = clock
         per_namespace, namespaces = limits.events_per_namespace, limits.namespaces_told_apart
-        self._refusal_rate = FairRateLimit(limits.events_per_minute, per_namespace, namespaces, clock)
-        self._series_rate = FairRateLimit(limits.events_reserved, per_namespace, namespaces, clock)
+        self._ordinary_rate = FairRateLimit(limits.events_per_minute, per_namespace, namespaces, clock)
+        self._series_update_rate = FairRateLimit(limits.events_reserved, per_namespace, namespaces, clock)
         self._new_series_rate = TokenBucket(limits.events_per_minute, clock)
-        self._own_rate = TokenBucket(limits.events_reserved, clock)
-        self._refusals: _Queue = OrderedDict()
-        self._series: _Queue = OrderedDict()
-        self._own: _Queue = OrderedDict()
+        self._system_rate = TokenBucket(limits.events_reserved, clock)
+        self._ordinary_queue: _Queue = OrderedDict()
+        self._series_queue: _Queue = OrderedDict()
+        self._system_queue: _Queue = OrderedDict()
         self._backlog = Backlog[NewEvent](backlog)
         self._written: OrderedDict[NewEvent, _Written] = OrderedDict()
         self._added = asyncio.Event()
@@ -182,42 +189,54 @@ class EventRecorder:
 
     def record(self, event: NewEvent) -> None:
         """Write an Event soon, or count it if it was written lately. Never waits."""
-        if self._backlog.most:  # there is a backlog, and an Event that waits in it must not keep a long note in memory
+        has_backlog = self._backlog.capacity > 0
+        if has_backlog:  # many Events may wait in the backlog, and must not keep long notes in memory
             event = replace(event, note=_shorten(event.note))
-        key = event.key
-        if key in self._written:
-            written = self._written[key]
-            written.count, written.last = written.count + 1, self._clock()
-            written.observed, written.note = _now(), event.note
-            self._telemetry.count_event("repeated")
-            return
-        queue = self._refusals
-        if event.reserved:
-            queue = self._series if event.origin else self._own
-        waits_in_backlog = not event.reserved and self._backlog.most
-        if waits_in_backlog:  # `_take_from_backlog` applies the rate limit later
+        if event.key in self._written:
+            self._count_repetition(event)
+        elif has_backlog and not event.reserved:
             if not self._backlog.add(event.origin, event):
                 self._telemetry.count_event("dropped")
             self._added.set()
-            return
-        # The rate limit is checked here and not while writing, so that a flood does not fill the queue either.
-        if key not in queue and (len(queue) >= self._limits.events or not self._allows(event, new=True)):
+        else:
+            self._enqueue(event)
+
+    def _count_repetition(self, event: NewEvent) -> None:
+        written = self._written[event.key]
+        written.count += 1
+        written.last_seen = self._clock()
+        written.last_seen_timestamp = _now()
+        written.note = event.note
+        self._telemetry.count_event("repeated")
+
+    def _enqueue(self, event: NewEvent) -> None:
+        """Queue an Event, or count it if it is queued already. Drop it if the queue is full or the rate limit is reached."""
+        if event.is_system:
+            queue = self._system_queue
+        elif event.is_series:
+            queue = self._series_queue
+        else:
+            queue = self._ordinary_queue
+        key = event.key
+        if key in queue:
+            _, count = queue[key]
+            queue[key] = event, count + 1
+        elif len(queue) < self._limits.events and self._take_rate_token(event, is_update=False):
+            queue[key] = event, 1
+        else:
             self._telemetry.count_event("dropped")
             return
-        _, count = queue.get(key, (event, 0))
-        queue[key] = event, count + 1
         self._added.set()
 
-    def _allows(self, event: NewEvent, *, new: bool = False) -> bool:
-        """Return whether the rate limits allow a request for this Event, and count it.
-
-        `new` is True for the request that creates the Event, and False for an update of its count.
-        """
-        if event.is_series and new:
-            return self._new_series_rate.take()
-        if event.reserved and not event.origin:
-            return self._own_rate.take()
-        return (self._series_rate if event.reserved else self._refusal_rate).take(event.origin)
+    def _take_rate_token(self, event: NewEvent, *, is_update: bool) -> bool:
+        """Charge the creation of an Event, or an update of its count, to its rate limit. Return whether that is allowed."""
+        if event.is_system:
+            return self._system_rate.take()
+        if not event.is_series:
+            return self._ordinary_rate.take(event.origin)
+        if is_update:
+            return self._series_update_rate.take(event.origin)
+        return self._new_series_rate.take()
 
     async def run(self) -> None:
         """Write Events until cancelled."""
@@ -226,39 +245,47 @@ class EventRecorder:
                 async with asyncio.timeout(_BACKLOG_PAUSE if self._backlog else self._update_interval):
                     await self._added.wait()
             self._added.clear()
-            # Take the first queue that is not empty, so that Sigward's own Events are written first and refusals last.
-            while queue := self._own or self._series or self._refusals or self._take_from_backlog():
+            while queue := self._next_queue():
                 _, (event, count) = queue.popitem(last=False)
                 await self._create(event, count)
             await self._update_counts()
 
-    def _take_from_backlog(self) -> _Queue:
-        """Queue an Event of each namespace that the rate limits allow, and return the queue."""
+    def _next_queue(self) -> _Queue:
+        """Return the most urgent queue with Events; an empty queue if there is nothing to write."""
+        if self._system_queue:
+            return self._system_queue
+        if self._series_queue:
+            return self._series_queue
+        if not self._ordinary_queue:
+            self._refill_from_backlog()
+        return self._ordinary_queue
+
+    def _refill_from_backlog(self) -> None:
+        """Move one Event per namespace from the backlog to the ordinary queue, as far as the rate limit allows."""
         for namespace in self._backlog.namespaces():
-            if self._refusal_rate.is_empty:
+            if self._ordinary_rate.is_empty:
                 break
-            if self._refusal_rate.take(namespace):
+            if self._ordinary_rate.take(namespace):
                 event, count = self._backlog.take(namespace)
-                self._refusals[event.key] = event, count
-        return self._refusals
+                self._ordinary_queue[event.key] = event, count
 
     async def _create(self, event: NewEvent, count: int) -> None:
         """Write a new Event that has happened `count` times, and remember it for its repetitions."""
         now = self._clock()
-        # Remember the Event before the first `await`, so that `record` counts repetitions instead of queueing them. The
-        # created object has no count. `_update_counts` adds it as soon as `count` exceeds `written_count`. A series starts
-        # with a `written_count` of 1, so that the repetitions in the queue are written, too. Any other Event gets a count
-        # only if it happens again.
+        # The object is created without a count, and `_update_counts` adds the count when it exceeds `written_count`.
+        # For a series, repetitions in the queue cause such an update. Other Events are updated only if they happen again.
+        written_count = 1 if event.is_series else count
         written = _Written(
             namespace="",  # namespace and name are set below, when the owner is known
             name="",
             count=count,
-            written_count=1 if event.is_series else count,
-            last=now,
-            patched=now,
-            observed=_now(),
+            written_count=written_count,
+            last_seen=now,
+            patched_at=now,
+            last_seen_timestamp=_now(),
             note=event.note,
         )
+        # Remember the Event before the first `await`, so that `record` counts repetitions instead of queueing them.
         self._written[event.key] = written
         while len(self._written) > self._limits.events:
             self._written.popitem(last=False)
@@ -286,15 +313,16 @@ class EventRecorder:
         """Write the counts of repeated Events, and forget Events that have not happened for `event_series`."""
         now = self._clock()
         for event, written in list(self._written.items()):
-            is_due = written.count > written.written_count and now - written.patched >= self._update_interval
-            if is_due and self._allows(event):
-                # The API server requires a count of at least 2.
-                change: dict[str, Any] = {"series": {"count": max(written.count, 2), "lastObservedTime": written.observed}}
+            is_count_outdated = written.count > written.written_count
+            is_due = is_count_outdated and now - written.patched_at >= self._update_interval
+            if is_due and self._take_rate_token(event, is_update=True):
+                count = max(written.count, 2)  # the API server requires at least 2
+                change: dict[str, Any] = {"series": {"count": count, "lastObservedTime": written.last_seen_timestamp}}
                 if event.is_series:  # the API server does not allow changes of a note
                     change["metadata"] = {"annotations": {_LAST_NOTE: _shorten(written.note)}}
-                written.written_count, written.patched = written.count, now
+                written.written_count, written.patched_at = written.count, now
                 await self._send(self._writer.merge(resources.EVENTS, change, written.namespace, written.name))
-            elif now - written.last > self._limits.event_series:
+            elif now - written.last_seen > self._limits.event_series:
                 self._written.pop(event, None)
 
     async def _send(self, request: Awaitable[Any]) -> bool:
@@ -320,15 +348,16 @@ def _event_name(name: str) -> str:
     """Return a new name for an Event about an object. Every part between dots must begin and end with a letter or digit."""
     suffix = secrets.token_hex(8)
     start = re.sub(r"[^a-z0-9.]", "-", name.lower())[: _LONGEST_NAME - len(suffix) - 1]
-    return ".".join([*filter(None, (part.strip("-") for part in start.split("."))), suffix])
+    parts = [part.strip("-") for part in start.split(".")]
+    return ".".join(part for part in [*parts, suffix] if part)
 
 
 def _shorten(note: str) -> str:
     """Leave out the middle of a long note. A refusal ends with a command, which must stay complete."""
-    # Each half gives up two bytes, to make room for the three bytes of "…".
-    raw, half = note.encode(), _LONGEST_NOTE // 2 - 2
+    raw = note.encode()
     if len(raw) <= _LONGEST_NOTE:
         return note
+    half = (_LONGEST_NOTE - len("…".encode())) // 2
     return raw[:half].decode(errors="ignore") + "…" + raw[-half:].decode(errors="ignore")
 
 

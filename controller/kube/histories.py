@@ -1,4 +1,4 @@
-"""Read the SignerHistory objects of a cluster, which record who has signed the images of a namespace so far.
+"""Read the SignerHistory objects of a cluster, which record the past signers of the images in a namespace.
 
 A namespace has at most one, with the fixed name `NAME`.
 """
@@ -18,15 +18,17 @@ SIGNER_HISTORIES: Final = ApiResource(GROUP, VERSION, "signerhistories", "Signer
 
 
 async def read_histories(client: ClusterClient, limits: Limits, namespace: str = "") -> dict[str, HistorySpec | None]:
-    """Return the history of a namespace, or of all, by namespace. An invalid history is None.
+    """Return the histories by namespace. An invalid history is None. An empty `namespace` selects all namespaces.
 
     Raises:
         Undecided: The list could not be read.
     """
     histories: dict[str, HistorySpec | None] = {}
-    path, query, size = SIGNER_HISTORIES.path(namespace), {"fieldSelector": f"metadata.name={NAME}"}, limits.cluster_page
+    path = SIGNER_HISTORIES.path(namespace)
+    query = {"fieldSelector": f"metadata.name={NAME}"}
+    page_size = limits.cluster_page
     while True:
-        answer, size = await read_page(client, path, query, size, limits, longest=limits.cluster_object_bytes)
+        answer, page_size = await read_page(client, path, query, page_size, limits, longest=limits.cluster_object_bytes)
         page = answer.json()
         for item in page.get("items") or ():
             try:

@@ -21,18 +21,23 @@ def impersonation_headers(user: Mapping[str, Any]) -> Headers:
     extra = user.get("as-user-extra") or {}
     if not isinstance(extra, dict):
         raise ConfigException("as-user-extra: expected a mapping of names to lists of texts")
-    fields: list[tuple[str, str, Any]] = []  # the kubeconfig's field, the header's name after `Impersonate-`, the values
-    for field, name in (("as", "User"), ("as-uid", "Uid")):
-        if user.get(field):
-            fields.append((field, name, [user[field]]))
-    fields.append(("as-groups", "Group", user.get("as-groups") or []))
+    headers = []
+    if user.get("as"):
+        headers += _field_headers(user, "as", "Impersonate-User", [user["as"]])
+    if user.get("as-uid"):
+        headers += _field_headers(user, "as-uid", "Impersonate-Uid", [user["as-uid"]])
+    headers += _field_headers(user, "as-groups", "Impersonate-Group", user.get("as-groups") or [])
     for key, values in extra.items():
-        fields.append(("as-user-extra", f"Extra-{quote(str(key), safe='')}", values))
-    for field, _, values in fields:
-        if not isinstance(values, list):
-            raise ConfigException(f"{field}: expected a list of texts")
-        if not all(isinstance(value, str) and value.isprintable() for value in values):
-            raise ConfigException(f"{field}: expected text on one line")
-        if values and not user.get("as"):
-            raise ConfigException(f"{field}: expected a user name in the field `as`, too")
-    return tuple((f"Impersonate-{name}", value) for _, name, values in fields for value in values)
+        headers += _field_headers(user, "as-user-extra", f"Impersonate-Extra-{quote(str(key), safe='')}", values)
+    return tuple(headers)
+
+
+def _field_headers(user: Mapping[str, Any], field: str, header: str, values: Any) -> list[tuple[str, str]]:
+    """Validate the values of a field of the user, and return a header for every value."""
+    if not isinstance(values, list):
+        raise ConfigException(f"{field}: expected a list of texts")
+    if not all(isinstance(value, str) and value.isprintable() for value in values):
+        raise ConfigException(f"{field}: expected text on one line")
+    if values and not user.get("as"):
+        raise ConfigException(f"{field}: expected a user name in the field `as`, too")
+    return [(header, value) for value in values]

@@ -52,25 +52,6 @@ async def from_kubeconfig(path: Path, context: str) -> ApiLogin:
     return KubeconfigIdentity(configuration, impersonation)
 
 
-def _unusable(path: Path, error: Exception) -> Invalid:
-    found = str(error)[:120] if isinstance(error, ConfigException) else "not the YAML of a kubeconfig"
-    return Invalid(
-        Code.INVALID_SETTINGS,
-        f"kubeconfig {path} cannot be used",
-        found="; ".join(filter(None, (found, _misplaced_character(path)))),
-    )
-
-
-def _misplaced_character(path: Path) -> str:
-    """Describe a wrong encoding, or a character that came into the file by copy and paste; empty if there is none."""
-    try:
-        return text_files.find_paste_error(path.read_text(encoding="utf-8-sig")) if path.is_file() else ""
-    except UnicodeDecodeError:
-        return "it is in UTF-16 or another encoding; save it as UTF-8"
-    except OSError:
-        return ""
-
-
 def kubeconfig_context(path: Path, wanted: str) -> tuple[str, str]:
     """Return the name and the namespace of the context `wanted`, or else of the current context.
 
@@ -80,7 +61,7 @@ def kubeconfig_context(path: Path, wanted: str) -> tuple[str, str]:
         Invalid: `InvalidSettings`: the kubeconfig cannot be used, or has no such context.
     """
     problem = f"kubeconfig {path} cannot be used"
-    # Test for a missing file first: the library would print a warning of its own beside our error.
+    # Test for a missing file first: the library would print a warning in addition to our error.
     if not any(Path(file).exists() for file in str(path).split(os.pathsep) if file):
         raise Invalid(Code.INVALID_SETTINGS, problem, found="no such file")
     try:
@@ -94,3 +75,20 @@ def kubeconfig_context(path: Path, wanted: str) -> tuple[str, str]:
         found = f"no context {name!r}" if name else "no current-context"
         raise Invalid(Code.INVALID_SETTINGS, problem, expected=expected, found=found)
     return name, str(namespaces[name] or "default")
+
+
+def _unusable(path: Path, error: Exception) -> Invalid:
+    """Return the error for a kubeconfig. Only the text of a `ConfigException` is shown: a YAML error may quote a token."""
+    problem = str(error)[:120] if isinstance(error, ConfigException) else "not the YAML of a kubeconfig"
+    details = [text for text in (problem, _encoding_problem(path)) if text]
+    return Invalid(Code.INVALID_SETTINGS, f"kubeconfig {path} cannot be used", found="; ".join(details))
+
+
+def _encoding_problem(path: Path) -> str:
+    """Describe a wrong encoding, or a character that came into the file by copy and paste; empty if there is none."""
+    try:
+        return text_files.find_paste_error(path.read_text(encoding="utf-8-sig")) if path.is_file() else ""
+    except UnicodeDecodeError:
+        return "it is in UTF-16 or another encoding; save it as UTF-8"
+    except OSError:
+        return ""

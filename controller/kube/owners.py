@@ -1,7 +1,7 @@
 """The owner of a Pod that users know: the Deployment of its ReplicaSet, or the CronJob of its Job.
 
 If a Pod is refused, the controller of the ReplicaSet writes an Event with our message, but on the ReplicaSet. `kubectl
-describe deployment` shows only the Events of the Deployment, so ours are written there.
+describe deployment` shows only the Events of the Deployment, so Sigward writes its Events on the Deployment.
 """
 
 from collections import OrderedDict
@@ -30,13 +30,16 @@ def controller_of(metadata: Mapping[str, Any], otherwise: Regarding, table: Imag
     cause Events on a Node or a policy.
     """
     references = metadata.get("ownerReferences")
-    for reference in references if isinstance(references, list) else ():
-        if isinstance(reference, dict) and reference.get("controller") is True:
-            values = [reference.get(field) for field in ("apiVersion", "kind", "name", "uid")]
-            version, kind, name, uid = (value if isinstance(value, str) else "" for value in values)
-            group = version.rpartition("/")[0]
-            if name and table.has_template((group, kind)):
-                return Regarding(version, kind, name, otherwise.namespace, uid)
+    if not isinstance(references, list):
+        return otherwise
+    for reference in references:
+        if not isinstance(reference, dict) or reference.get("controller") is not True:
+            continue
+        values = [reference.get(field) for field in ("apiVersion", "kind", "name", "uid")]
+        api_version, kind, name, uid = (value if isinstance(value, str) else "" for value in values)
+        group = api_version.rpartition("/")[0]
+        if name and table.has_template((group, kind)):
+            return Regarding(api_version, kind, name, otherwise.namespace, uid)
     return otherwise
 
 

@@ -8,7 +8,7 @@ from controller.base.settings import Limits
 from controller.kube.client import ClusterClient
 from controller.kube.responses import ApiResponse, unexpected_response
 
-_PAGES: Final = 10_000
+_MAX_PAGES: Final = 10_000
 """The maximum number of pages, so that a server that always offers another page cannot hang the caller."""
 
 
@@ -22,10 +22,10 @@ async def read_page(
     longest: int,
     accept: str = "application/json",
 ) -> tuple[ApiResponse, int]:
-    """Return the next page with at most `size` objects, and the size to ask for next.
+    """Return the next page with at max_bytes `size` objects, and the size to ask for next.
 
     Decoded JSON needs more than ten times its length in memory, and tenants write the objects. So a page that is longer than
-    `longest` is requested again with half the objects. A page with a single object may be as long as the whole list.
+    `longest` is requested again with half the objects. A page with a single object may have `cluster_list_bytes` bytes.
 
     Args:
         client: Sends the requests.
@@ -40,9 +40,9 @@ async def read_page(
         Undecided: There is no response, or a single object is longer than `cluster_list_bytes`.
     """
     while True:
-        most = longest if size > 1 else limits.cluster_list_bytes
+        max_bytes = longest if size > 1 else limits.cluster_list_bytes
         try:
-            answer = await client.get(path, {**query, "limit": str(size)}, accept=accept, limit=most)
+            answer = await client.get(path, {**query, "limit": str(size)}, accept=accept, limit=max_bytes)
         except Undecided as error:
             if size == 1 or error.reason.code is not Code.LIMIT_EXCEEDED:
                 raise
@@ -59,7 +59,7 @@ async def read_all(client: ClusterClient, path: str, query: Mapping[str, str], l
     """
     objects: list[dict[str, Any]] = []
     size = limits.cluster_page
-    for _ in range(_PAGES):
+    for _ in range(_MAX_PAGES):
         answer, size = await read_page(client, path, query, size, limits, longest=limits.cluster_list_bytes)
         page = answer.json()
         items = page.get("items")

@@ -28,29 +28,31 @@ def not_ready(pod: Mapping[str, Any]) -> NotReady | None:
     metadata, spec, status = pod["metadata"], pod.get("spec") or {}, pod.get("status") or {}
     conditions = {condition.get("type"): condition for condition in status.get("conditions") or ()}
 
-    def holds(kind: str) -> bool:
+    def is_true(kind: str) -> bool:
         return bool(conditions.get(kind, {}).get("status") == "True")
 
-    if holds("Ready"):
+    if is_true("Ready"):
         return None
-    target = f"-n {metadata.get('namespace')} {metadata['name']}"
+    pod_arguments = f"-n {metadata.get('namespace')} {metadata['name']}"
     if status.get("phase") in {"Failed", "Succeeded"}:
-        return NotReady(_described(status, "it has ended"), f"kubectl delete pod {target}")
+        return NotReady(_describe_state(status, "it has ended"), f"kubectl delete pod {pod_arguments}")
     if conditions.get("PodScheduled", {}).get("status") == "False":
-        return NotReady(_described(conditions["PodScheduled"], "it is not scheduled"), f"kubectl describe pod {target}")
+        return NotReady(
+            _describe_state(conditions["PodScheduled"], "it is not scheduled"), f"kubectl describe pod {pod_arguments}"
+        )
     # The containers are ready, but the Pod is not. Unless a readiness gate explains that, its node has stopped answering:
     # the node controller then sets `Ready` to False, and no kubelet updates `ContainersReady`.
-    if holds("ContainersReady") and not spec.get("readinessGates"):
+    if is_true("ContainersReady") and not spec.get("readinessGates"):
         node = spec.get("nodeName")
         return NotReady(f"node {node} is not ready, or does not answer", f"kubectl describe node {node}")
     if metadata.get("deletionTimestamp"):
         return NotReady("it is being deleted")
-    return _by_containers(status, target)
+    return _container_problem(status, pod_arguments)
 
 
-def _by_containers(status: Mapping[str, Any], target: str) -> NotReady:
-    """Return the reason from the states of the containers. `target` names the Pod for kubectl: `-n NAMESPACE NAME`."""
-    describe, logs = f"kubectl describe pod {target}", f"kubectl logs {target}"
+def _container_problem(status: Mapping[str, Any], pod_arguments: str) -> NotReady:
+    """Return the reason from the states of the containers. `pod_arguments` are for kubectl: `-n NAMESPACE NAME`."""
+    describe, logs = f"kubectl describe pod {pod_arguments}", f"kubectl logs {pod_arguments}"
     containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
     for container in containers:
         if waiting := (container.get("state") or {}).get("waiting"):
@@ -61,14 +63,16 @@ def _by_containers(status: Mapping[str, Any], target: str) -> NotReady:
                 step = f"{logs} --previous"
             else:
                 step = describe
-            last = (container.get("lastState") or {}).get("terminated") or {}
-            ended = f" (last exit: {last.get('reason')}, status {last.get('exitCode')})" if last else ""
-            return NotReady(_described(waiting, "its container waits") + ended, step)
+            last_exit = (container.get("lastState") or {}).get("terminated") or {}
+            exit_text = f" (last exit: {last_exit.get('reason')}, status {last_exit.get('exitCode')})" if last_exit else ""
+            return NotReady(_describe_state(waiting, "its container waits") + exit_text, step)
     if any("running" in (container_status.get("state") or {}) for container_status in containers):
         return NotReady("it runs, but its readiness probe has not passed", logs)
     return NotReady("no container of it runs", describe)
 
 
-def _described(state: Mapping[str, Any], otherwise: str) -> str:
+def _describe_state(state: Mapping[str, Any], otherwise: str) -> str:
     """Return `reason: message` of a status or condition, with `otherwise` in place of a missing reason."""
-    return ": ".join(filter(None, (state.get("reason") or otherwise, str(state.get("message") or "")[:_LONGEST_MESSAGE])))
+    reason = state.get("reason") or otherwise
+    message = str(state.get("message") or "")[:_LONGEST_MESSAGE]
+    return f"{reason}: {message}" if message else reason

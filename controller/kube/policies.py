@@ -11,7 +11,7 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from functools import partial
 from types import MappingProxyType
@@ -78,38 +78,33 @@ class PolicyWatch:
         self._telemetry = telemetry
         self._compile = compile
         self._use = use
-        self._touched = asyncio.Event()  # set after any change, also of a namespace
-        self._stale = True  # whether the change needs a compilation
-        self._pace = Backoff(_SETTLE, _LONGEST_SETTLE)
-        self._cluster_touched = asyncio.Event()  # set after a change that needs a compilation and is not a tenant's
-        self._cluster_pace = Backoff(_SETTLE, _LONGEST_SETTLE)
-        self._references: ReferenceCache = {}
+        self._needs_compilation = True
+        self._any_change = asyncio.Event()  # set after any change, also of a namespace
+        self._settle_time = Backoff(_SETTLE, _LONGEST_SETTLE)
+        self._cluster_change = asyncio.Event()  # set after a change that needs a compilation and is not a tenant's
+        self._cluster_settle_time = Backoff(_SETTLE, _LONGEST_SETTLE)
+        self._reference_cache: ReferenceCache = {}
         failed = telemetry.count_disconnection
-        # `_named` reads the Secrets and ConfigMaps that policies name. `_own` watches the resources that Sigward defines.
-        self._named = ReferenceWatch(client, limits, lambda namespace: self._touch(by_tenant=bool(namespace)), failed)
-        self._own = tuple(
-            Reflector(
-                client,
-                WatchedObjects(resource, lambda resource, value: Document(resources.trimmed(resource, value))),
-                partial(self._touch, by_tenant=resource is resources.TRUST_POLICIES),
-                limits,
-                failed=failed,
-            )
-            for resource in SIGWARD_RESOURCES
-        )
+        self._reference_watch = ReferenceWatch(client, limits, self._referenced_object_changed, failed)
+        self._policy_reflectors = tuple(self._policy_reflector(client, resource) for resource in SIGWARD_RESOURCES)
         namespaces = WatchedObjects(resources.NAMESPACES, resources.described(limits), metadata_only=True)
-        self._namespaces: Reflector[Namespace] = Reflector(client, namespaces, self._touched.set, limits, failed=failed)
-        self._listed: tuple[Reflector[Any], ...] = (*self._own, self._namespaces)
+        self._namespaces: Reflector[Namespace] = Reflector(client, namespaces, self._any_change.set, limits, failed=failed)
+        self._all_reflectors: tuple[Reflector[Any], ...] = (*self._policy_reflectors, self._namespaces)
         self._task: asyncio.Task[None] | None = None
         self.current: Snapshot | None = None
         self.documents: tuple[Document, ...] = ()
 
+    def _policy_reflector(self, client: ClusterClient, resource: resources.ApiResource) -> Reflector[Document]:
+        changed = partial(self._note_change, by_tenant=resource is resources.TRUST_POLICIES)
+        watched = WatchedObjects(resource, _read_document)
+        return Reflector(client, watched, changed, self._limits, failed=self._telemetry.count_disconnection)
+
     def start(self) -> None:
         """Start in the background. `current` is set after everything was listed."""
         self._telemetry.policy_age.set_function(self.age)
-        for reflector in self._listed:
-            # The metric shows how much of `cluster_list_bytes` the copy uses. It reads `reflector.share` at every scrape.
-            self._telemetry.set_listing_share(reflector.wanted.resource.plural, partial(getattr, reflector, "share"))
+        for reflector in self._all_reflectors:
+            read_share = partial(getattr, reflector, "share")  # called at every scrape of the metrics
+            self._telemetry.set_listing_share(reflector.wanted.resource.plural, read_share)
             reflector.start()
         self._task = asyncio.create_task(run_with_restarts("policies", self._run), name="policies")
 
@@ -117,7 +112,7 @@ class PolicyWatch:
         """Stop watching."""
         task, self._task = self._task, None
         await cancel(task)
-        await asyncio.gather(self._named.close(), *(reflector.stop() for reflector in self._listed))
+        await asyncio.gather(self._reference_watch.close(), *(reflector.stop() for reflector in self._all_reflectors))
 
     def age(self) -> float:
         """Return the seconds since the API server last confirmed all objects; infinite before the first list.
@@ -125,22 +120,24 @@ class PolicyWatch:
         This includes the Secrets and ConfigMaps that cluster policies name: while they cannot be read, a public key that was
         replaced in them is still trusted.
         """
-        return max(self._named.age(), *(reflector.age for reflector in self._listed))
+        return max(self._reference_watch.age(), *(reflector.age for reflector in self._all_reflectors))
 
     @property
     def error(self) -> str:
         """Why there is no snapshot yet."""
-        missing = [reflector for reflector in self._listed if reflector.objects is None]
-        return (
-            "; ".join(f"{reflector.wanted}: {reflector.failure or 'not listed yet'}" for reflector in missing)
-            or "not compiled yet"
-        )
+        unlisted = [reflector for reflector in self._all_reflectors if reflector.objects is None]
+        if not unlisted:
+            return "not compiled yet"
+        return "; ".join(f"{reflector.wanted}: {reflector.failure or 'not listed yet'}" for reflector in unlisted)
 
     def uid_of(self, kind: str, namespace: str, name: str) -> str:
         """Return the uid of a policy, trust root or exception; empty if unknown."""
-        objects = next((reflector.objects or {} for reflector in self._own if reflector.wanted.resource.kind == kind), {})
-        document = objects.get((namespace, name))
-        return str(document.value["metadata"].get("uid") or "") if document else ""
+        for reflector in self._policy_reflectors:
+            if reflector.wanted.resource.kind == kind and reflector.objects:
+                document = reflector.objects.get((namespace, name))
+                if document:
+                    return str(document.value["metadata"].get("uid") or "")
+        return ""
 
     async def refresh(self) -> bool:
         """Return False, for "nothing was reloaded". Only policies from files are polled; here the watches report changes."""
@@ -151,52 +148,67 @@ class PolicyWatch:
         namespaces = {name: namespace for (_, name), namespace in (self._namespaces.objects or {}).items()}
         self.current = replace(snapshot, namespaces=MappingProxyType(namespaces))
 
-    def _touch(self, *, by_tenant: bool) -> None:
+    def _referenced_object_changed(self, namespace: str) -> None:
+        """Note a changed Secret or ConfigMap. `namespace` is empty if cluster-scoped policies name it."""
+        self._note_change(by_tenant=bool(namespace))
+
+    def _note_change(self, *, by_tenant: bool) -> None:
         """Note a change that needs a compilation. `by_tenant` is true for TrustPolicies and the objects that they name."""
-        self._stale = True
-        self._touched.set()
+        self._needs_compilation = True
+        self._any_change.set()
         if not by_tenant:
-            self._cluster_touched.set()
+            self._cluster_change.set()
 
     async def _run(self) -> None:
         while True:
-            await self._touched.wait()
-            # Wait for more changes, so that a burst is compiled once. The wait (`_pace`) grows while changes keep coming, so
-            # a busy tenant can make it long. A change of a cluster policy must not suffer from that: it ends the wait early,
-            # after a pause (`_cluster_pace`) that only such changes make longer.
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._pace.next()):
-                    await self._cluster_touched.wait()
-                    await asyncio.sleep(self._cluster_pace.next())
-            self._touched.clear()
-            self._cluster_touched.clear()
+            await self._any_change.wait()
+            await self._wait_for_more_changes()
+            self._any_change.clear()
+            self._cluster_change.clear()
             try:
                 await self._renew()
             except Exception:  # noqa: BLE001 - an internal error must not end the loop
-                self._stale = True
+                self._needs_compilation = True
                 _LOG.exception("policies could not be compiled; the previous ones stay in force")
                 self._telemetry.count_reload("policies", failed=True)
 
+    async def _wait_for_more_changes(self) -> None:
+        """Pause, so that a burst of changes is compiled once.
+
+        The pause grows while changes keep coming, so a busy tenant can make it long. That must not delay a cluster-scoped
+        change. Such a change cuts the pause short: it waits only for a separate pause, which tenants cannot make longer.
+        """
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(self._settle_time.next()):
+                await self._cluster_change.wait()
+                await asyncio.sleep(self._cluster_settle_time.next())
+
     async def _renew(self) -> None:
         """Put a new snapshot in force, once all resources are listed. It is compiled unless only namespaces have changed."""
-        if any(reflector.objects is None for reflector in self._listed):
+        if any(reflector.objects is None for reflector in self._all_reflectors):
             return
-        if not self._stale:  # only namespaces have changed
-            if (before := self.current) is not None:
-                self.put(before)
-                after = self.current or before  # `put` has set `current`; `or before` is for the type checker
-                created_or_deleted = before.namespaces.keys() ^ after.namespaces.keys()
-                self._namespaces_changed(created_or_deleted)
-            return
-        self._stale = False
+        if self._needs_compilation:
+            await self._compile_snapshot()
+        elif self.current is not None:
+            old_names = self.current.namespaces.keys()
+            self.put(self.current)  # replaces `current` by a copy with the present namespaces
+            created_or_deleted = old_names ^ self.current.namespaces.keys()
+            self._namespaces_changed(created_or_deleted)
+
+    async def _compile_snapshot(self) -> None:
+        self._needs_compilation = False
         started = time.monotonic()
-        documents = [document for reflector in self._own for document in (reflector.objects or {}).values()]
-        wanted = await asyncio.to_thread(find_references, documents, self._limits, self._references)
-        await self._named.follow(wanted)
-        named = self._named.documents()
-        snapshot = await asyncio.to_thread(self._compile, [*documents, *named])
-        self.documents = (*documents, *named)
+        documents = [document for reflector in self._policy_reflectors for document in (reflector.objects or {}).values()]
+        references = await asyncio.to_thread(find_references, documents, self._limits, self._reference_cache)
+        await self._reference_watch.follow(references)
+        referenced_documents = self._reference_watch.documents()
+        snapshot = await asyncio.to_thread(self._compile, [*documents, *referenced_documents])
+        self.documents = (*documents, *referenced_documents)
         self.put(snapshot)
         self._telemetry.count_reload("policies", failed=False)
         self._use(snapshot)
         _LOG.debug("compiled in %.3f s", time.monotonic() - started)
+
+
+def _read_document(resource: resources.ApiResource, value: Mapping[str, Any]) -> Document:
+    return Document(resources.trimmed(resource, value))

@@ -30,7 +30,10 @@ from controller.registry.auth.credentials import Credentials, DockerConfig
 from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
 
 _Object = PullSecret | tuple[str, ...]
-"""A parsed Secret, or the names of the pull secrets that a ServiceAccount lists."""
+"""A parsed Secret, or the names of the pull secrets that a ServiceAccount lists.
+
+A ServiceAccount that cannot be read is a `PullSecret` without credentials, too, so that error messages report the reason.
+"""
 _Key = tuple[str, str, str]
 """Kind, namespace and name."""
 
@@ -46,24 +49,24 @@ class PullSecretSources:
 
     Args:
         client: Reads Secrets and ServiceAccounts.
-        own: The controller's own credentials. They are tried after the pull secrets.
-        source: Registry access with the controller's own credentials only.
-        view: Returns registry access with the given credentials.
+        controller_credentials: The controller's own credentials. They are tried after the pull secrets.
+        controller_source: Registry access with the controller's own credentials only.
+        source_with: Returns registry access with the given credentials.
         limits: `pull_secrets`, `pull_secret_age`, `pull_secret_stale`, `pull_secret_bytes`.
     """
 
     def __init__(
         self,
         client: ClusterClient,
-        own: Credentials,
-        source: Source,
-        view: Callable[[Credentials], Source],
+        controller_credentials: Credentials,
+        controller_source: Source,
+        source_with: Callable[[Credentials], Source],
         limits: Limits,
     ) -> None:
         self._client = client
-        self._own = own
-        self._source = source
-        self._view = view
+        self._controller_credentials = controller_credentials
+        self._controller_source = controller_source
+        self._source_with = source_with
         self._limits = limits
         self._objects: LruCache[_Key, _Object] = LruCache(_CACHED_OBJECTS, limits.pull_secret_bytes)
         share = Share.of(limits.lookups_in_flight, limits.namespace_share, "limits.namespaceShare")
@@ -80,18 +83,20 @@ class PullSecretSources:
             if not any(secret.away for secret in secrets):
                 break
         if not secrets:
-            return self._source
+            return self._controller_source
         if any(secret.away for secret in secrets):  # not cached, because the reason may differ next time
-            return self._view(PullSecrets(secrets, self._own, self._limits.logins_per_repository))
+            return self._new_source(secrets)
         # Workloads share a source if their secrets have the same contents. Unusable secrets have no `mark`, and differ in
         # their `note`.
         key = tuple((secret.mark, secret.note) for secret in secrets)
         entry = self._sources.get(key)
         if entry is None:
-            source = self._view(PullSecrets(secrets, self._own, self._limits.logins_per_repository))
-            # The time of the entry (0.0) is never read: the key changes with the contents, so an entry cannot become stale.
-            entry = self._sources.put(key, source, 0.0, sum(map(_size, secrets)))
+            # The entry needs no time: the key changes with the contents, so an entry cannot become stale.
+            entry = self._sources.put(key, self._new_source(secrets), since=0.0, weight=sum(map(_size, secrets)))
         return entry.value
+
+    def _new_source(self, secrets: tuple[PullSecret, ...]) -> Source:
+        return self._source_with(PullSecrets(secrets, self._controller_credentials, self._limits.logins_per_repository))
 
     async def close(self) -> None:
         """Cancel all requests."""
@@ -104,15 +109,15 @@ class PullSecretSources:
             return ()
         unreadable: list[PullSecret] = []
         if workload.service_account:
-            listed = await self._read(resources.SERVICE_ACCOUNTS, namespace, workload.service_account, deadline)
-            if isinstance(listed, PullSecret):  # no list of names, but the reason why the ServiceAccount was not read
-                unreadable.append(listed)
+            account_secrets = await self._read(resources.SERVICE_ACCOUNTS, namespace, workload.service_account, deadline)
+            if isinstance(account_secrets, PullSecret):  # it holds the reason why the ServiceAccount was not read
+                unreadable.append(account_secrets)
             else:
-                names += [name for name in listed if name not in names]
-        most = self._limits.pull_secrets
-        if len(names) > most:
-            _LOG.warning("of %d pull secrets in namespace %s only %d are read", len(names), namespace, most)
-        reads = (self._read(resources.SECRETS, namespace, name, deadline) for name in names[:most])
+                names += [name for name in account_secrets if name not in names]
+        max_secrets = self._limits.pull_secrets
+        if len(names) > max_secrets:
+            _LOG.warning("of %d pull secrets in namespace %s only %d are read", len(names), namespace, max_secrets)
+        reads = (self._read(resources.SECRETS, namespace, name, deadline) for name in names[:max_secrets])
         secrets = [result for result in await asyncio.gather(*reads) if isinstance(result, PullSecret)]
         return (*secrets, *unreadable)
 
@@ -121,10 +126,9 @@ class PullSecretSources:
 
         If the request fails, the cached object is used up to the age `pull_secret_stale`.
         """
-        where = f"{resource.kind} {namespace}/{name[:253]}"
+        object_name = f"{resource.kind} {namespace}/{name[:253]}"
         if not resources.is_name(name):
-            # Here and in `_fetch`, the empty first argument is the `mark` of a secret that gives no credentials.
-            return PullSecret("", note=f"{where}: no object can have this name")
+            return _unusable_secret(f"{object_name}: no object can have this name")
         key, limits = (resource.kind, namespace, name), self._limits
         entry, now = self._objects.get(key), time.monotonic()
         if entry is not None and entry.is_fresh(now, limits.pull_secret_age):
@@ -132,20 +136,20 @@ class PullSecretSources:
 
         async def fetch() -> _Object:
             since = time.monotonic()
-            value = await self._fetch(resource, namespace, name, where)
+            value = await self._fetch(resource, namespace, name, object_name)
             self._objects.put(key, value, since, _size(value))
             return value
 
         try:
-            return await self._requests.join(key, fetch, deadline, where, namespace=namespace)
+            return await self._requests.join(key, fetch, deadline, object_name, namespace=namespace)
         except SigwardError as error:
             if entry is not None and entry.is_fresh(now, limits.pull_secret_stale):
                 return entry.value
-            reason = Reason(error.reason.code, f"{where} could not be read", found=error.reason.found)
+            reason = Reason(error.reason.code, f"{object_name} could not be read", found=error.reason.found)
             # The content is unknown, so the `mark` names the secret instead of a hash.
-            return PullSecret(f"away {where}", away=reason)
+            return PullSecret(mark=f"away {object_name}", away=reason)
 
-    async def _fetch(self, resource: ApiResource, namespace: str, name: str, where: str) -> _Object:
+    async def _fetch(self, resource: ApiResource, namespace: str, name: str, object_name: str) -> _Object:
         """Read an object. A missing, forbidden or unusable object is returned as a `PullSecret` with a `note`.
 
         It is not raised as an error, so that the result is cached and the request is not repeated for every workload.
@@ -155,11 +159,11 @@ class PullSecretSources:
         except Undecided as error:
             if error.reason.code is not Code.LIMIT_EXCEEDED:
                 raise
-            return PullSecret("", note=f"{where} is too long to be read")
+            return _unusable_secret(f"{object_name} is too long to be read")
         if answer.status == NOT_FOUND:
-            return PullSecret("", note=f"{where} does not exist")
+            return _unusable_secret(f"{object_name} does not exist")
         if answer.status == FORBIDDEN:  # `rbac.secrets` may exclude this namespace; the controller's own credentials remain
-            return PullSecret("", note=f"{where} may not be read by Sigward (rbac.secrets)")
+            return _unusable_secret(f"{object_name} may not be read by Sigward (rbac.secrets)")
         value = answer.shallow_json()
         if resource is resources.SERVICE_ACCOUNTS:
             items = value.get("imagePullSecrets")
@@ -167,19 +171,19 @@ class PullSecretSources:
                 return ()
             names = (item.get("name") for item in items if isinstance(item, dict))
             return tuple(name for name in names if isinstance(name, str) and name)
-        return self._parse(value, where)
+        return self._parse(value, object_name)
 
-    def _parse(self, secret: Mapping[str, Any], where: str) -> PullSecret:
+    def _parse(self, secret: Mapping[str, Any], object_name: str) -> PullSecret:
         raw = docker_config(secret)
         if raw is None:
-            return PullSecret("", note=f"{where} is no pull secret")
+            return _unusable_secret(f"{object_name} is no pull secret")
         mark = hashlib.sha256(raw).hexdigest()  # equal in all processes, for the shared evidence; never log it
         try:
-            config = DockerConfig.parse(raw, where, most=self._limits.logins_per_secret)
+            config = DockerConfig.parse(raw, object_name, most=self._limits.logins_per_secret)
             return PullSecret(mark, config, size=len(raw))
         except Invalid as error:  # the message names entries, but contains no password
             _LOG.warning("a pull secret is ignored: %s", error.reason.message)
-            return PullSecret("", note=f"{where} cannot be parsed")
+            return _unusable_secret(f"{object_name} cannot be parsed")
 
 
 def docker_config(secret: Mapping[str, Any]) -> bytes | None:
@@ -190,8 +194,14 @@ def docker_config(secret: Mapping[str, Any]) -> bytes | None:
     kind = secret.get("type")
     if kind == "kubernetes.io/dockerconfigjson":
         return kubernetes_bytes(data.get(".dockerconfigjson"))
-    raw = kubernetes_bytes(data.get(".dockercfg")) if kind == "kubernetes.io/dockercfg" else None
-    return None if raw is None else b'{"auths":' + raw + b"}"  # the old type contains only the entries
+    if kind == "kubernetes.io/dockercfg":  # the old type contains only the value of `auths`
+        auths = kubernetes_bytes(data.get(".dockercfg"))
+        return None if auths is None else b'{"auths":' + auths + b"}"
+    return None
+
+
+def _unusable_secret(note: str) -> PullSecret:
+    return PullSecret(mark="", note=note)
 
 
 def _size(value: _Object) -> int:

@@ -33,13 +33,12 @@ Key = tuple[str, str]
 
 METADATA_MEDIA_TYPE: Final = "application/json;as=PartialObjectMetadata{};g=meta.k8s.io;v=v1"
 """The media type of objects without spec and status. For a list, format it with `List`, otherwise with an empty text."""
-_PAGES: Final = 10_000
+_MAX_PAGES: Final = 10_000
 RETRY: Final = 0.2
 """Seconds before the first retry of a failed request."""
-_DOUBLED: Final = 16
-"""The pause doubles at most so many times."""
+_MAX_DOUBLINGS: Final = 16
 _SHORT_WATCH: Final = 1.0
-"""A watch that ends earlier counts as failed, even if the API server ended it without an error."""
+"""Seconds. After a watch that ends earlier, even without an error, there is a pause before the next watch."""
 _LOG: Final = logging.getLogger("sigward.watch")
 
 
@@ -64,7 +63,7 @@ class RetryPause:
     def next(self) -> float:
         """Return the seconds to wait before the next retry."""
         pause: float = min(RETRY * 2**self._failures, self._longest)
-        self._failures = min(self._failures + 1, _DOUBLED)
+        self._failures = min(self._failures + 1, _MAX_DOUBLINGS)
         return pause * random.uniform(0.5, 1.0)
 
 
@@ -127,7 +126,7 @@ class Read(Protocol[V_co]):
     """A function that returns the part of an object that is kept in the copy."""
 
     def __call__(self, resource: ApiResource, value: Mapping[str, Any], /) -> V_co:
-        """Return the part to keep. An event that leaves it equal is no change."""
+        """Return the part to keep. If an event does not change this part, the reflector reports no change."""
 
 
 class WatchedObjects(Struct, Generic[V], frozen=True):
@@ -149,7 +148,7 @@ class WatchedObjects(Struct, Generic[V], frozen=True):
 
     @property
     def query(self) -> dict[str, str]:
-        """The selector for the name. RBAC compares it with `resourceNames`, so a Secret is never requested without it."""
+        """The field selector for `name`. With it, a role that is limited by `resourceNames` allows the list and watch."""
         return {"fieldSelector": f"metadata.name={self.name}"} if self.name else {}
 
     def accept(self, *, listing: bool) -> str:
@@ -168,7 +167,7 @@ class Reflector(Generic[V]):
         failed: Called after every failure, with the plural of the resource.
 
     Attributes:
-        objects: The copy; None before the first list. It changes only on the event loop, so never between two `await`s.
+        objects: The copy; None before the first list. It changes only on the event loop.
         confirmed: Time (monotonic seconds) at which the API server last confirmed the copy; None before the first list.
         failure: The reason of the last failure; None while connected.
     """
@@ -190,7 +189,7 @@ class Reflector(Generic[V]):
         self._pause = RetryPause(limits.watch_retry_longest)
         self._copy: dict[Key, V] = {}
         self._lengths: Counter[Key] = Counter()  # bytes of each object, for the limit `cluster_list_bytes`
-        self._too_long = False  # whether a list has exceeded that limit since the last complete list
+        self._is_list_too_long = False  # whether a list has exceeded that limit since the last complete list
         self._task: asyncio.Task[None] | None = None
         self.wanted = wanted
         self.objects: Mapping[Key, V] | None = None
@@ -205,7 +204,7 @@ class Reflector(Generic[V]):
     @property
     def share(self) -> float:
         """The part of `cluster_list_bytes` that the copy uses; 1 if the list is longer."""
-        return 1.0 if self._too_long else self._lengths.total() / self._limits.cluster_list_bytes
+        return 1.0 if self._is_list_too_long else self._lengths.total() / self._limits.cluster_list_bytes
 
     def start(self) -> None:
         """Start in the background."""
@@ -224,18 +223,17 @@ class Reflector(Generic[V]):
                     await self._list()
                 started = time.monotonic()
                 await self._watch()
-                # The API server ends every watch after some minutes: watch again at once. After a very short watch, pause
-                # first.
+                # The API server ends every watch after some minutes. That is no failure, so watch again at once.
                 if time.monotonic() - started >= _SHORT_WATCH:
                     self._pause.reset()
                     continue
             except Gone:
                 self._version = ""
             except SigwardError as error:
-                self._disconnected(error.reason)
+                self._note_failure(error.reason)
             except Exception as error:  # noqa: BLE001 - an internal error must not end the watch
                 _LOG.exception("watching %s failed", self.wanted)
-                self._disconnected(Reason(Code.INTERNAL, f"{type(error).__name__} while watching {self.wanted}"))
+                self._note_failure(Reason(Code.INTERNAL, f"{type(error).__name__} while watching {self.wanted}"))
             await asyncio.sleep(self._pause.next())
 
     async def _list(self) -> None:
@@ -243,26 +241,30 @@ class Reflector(Generic[V]):
         wanted, limits = self.wanted, self._limits
         objects: dict[Key, V] = {}
         lengths: Counter[Key] = Counter()
-        token, version, size = "", "", limits.cluster_page
-        for _ in range(_PAGES):
+        token = version = ""  # `continue` and `resourceVersion` of the last page
+        size = limits.cluster_page
+        for _ in range(_MAX_PAGES):
             try:
                 metadata, items, size = await self._read_page(token, size)
             except Undecided as error:
                 if error.reason.code is not Code.LIMIT_EXCEEDED:
                     raise
-                raise self._too_much(lengths) from None
+                raise self._note_list_too_long(lengths) from None
             for item in items:
                 key = self._key(item)
-                objects[key], lengths[key] = wanted.read(wanted.resource, item), self._length(item)
+                objects[key] = wanted.read(wanted.resource, item)
+                lengths[key] = self._length(item)
             if lengths.total() > limits.cluster_list_bytes:
-                raise self._too_much(lengths)
+                raise self._note_list_too_long(lengths)
             token, version = str(metadata.get("continue") or ""), str(metadata.get("resourceVersion") or "")
             if not token:
                 break
         if token or not version:
             raise unexpected_response(f"list {wanted}", "a list without an end or a version")
 
-        self._version, self._lengths, self._too_long = version, lengths, False
+        self._version = version
+        self._lengths = lengths
+        self._is_list_too_long = False
         changed = self.objects is None or self._copy != objects
         if changed:
             self._copy, self.objects = objects, MappingProxyType(objects)
@@ -273,7 +275,8 @@ class Reflector(Generic[V]):
     async def _read_page(self, token: str, size: int) -> tuple[Mapping[str, Any], list[Any], int]:
         """Return the metadata and the items of a page, and the size to ask for next."""
         wanted, limits = self.wanted, self._limits
-        query, accept = {**wanted.query, **({"continue": token} if token else {})}, wanted.accept(listing=True)
+        query = {**wanted.query, "continue": token} if token else wanted.query
+        accept = wanted.accept(listing=True)
         longest = limits.cluster_page_bytes
         answer, size = await read_page(self._client, wanted.path, query, size, limits, longest=longest, accept=accept)
         if answer.status == GONE:
@@ -314,7 +317,8 @@ class Reflector(Generic[V]):
             changed = self._copy.pop(key, None) is not None
             self._lengths.pop(key, None)
         elif event.type != "BOOKMARK":
-            key, stored_part = self._key(event.value), self.wanted.read(self.wanted.resource, event.value)
+            key = self._key(event.value)
+            stored_part = self.wanted.read(self.wanted.resource, event.value)
             changed = key not in self._copy or self._copy[key] != stored_part
             self._copy[key], self._lengths[key] = stored_part, self._length(event.value)
         self._version = event.version
@@ -327,7 +331,7 @@ class Reflector(Generic[V]):
         self.failure = None
         self.confirmed = time.monotonic()
 
-    def _disconnected(self, reason: Reason) -> None:
+    def _note_failure(self, reason: Reason) -> None:
         """Count and store a failure. It is logged only if its code differs from that of the previous failure."""
         self._failed(self.wanted.resource.plural)
         if self.failure is None or self.failure.code is not reason.code:
@@ -336,34 +340,37 @@ class Reflector(Generic[V]):
             _LOG.log(level, "%s: not connected, %s: %s", self.wanted, effect, reason)
         self.failure = reason
 
-    def _too_much(self, lengths: Counter[Key]) -> Undecided:
+    def _note_list_too_long(self, lengths: Counter[Key]) -> Undecided:
         """Note that the list is too long, and return the error. It names the namespaces with the most bytes."""
-        self._too_long = True
+        self._is_list_too_long = True
         namespaces: Counter[str] = Counter()
         for (namespace, _), size in lengths.items():
             namespaces[namespace] += size
-        most = ", ".join(f"{size} bytes in namespace {name}" for name, size in namespaces.most_common(3) if name)
+        largest = ", ".join(f"{size} bytes in namespace {name}" for name, size in namespaces.most_common(3) if name)
         return Undecided(
             Code.LIMIT_EXCEEDED,
             f"the list of {self.wanted.resource.plural} is too long",
             expected=f"at most {self._limits.cluster_list_bytes} bytes (limits.clusterListBytes)",
-            found=f"more, of these {most}" if most else "more",
+            found=f"more, of these {largest}" if largest else "more",
         )
 
     def _length(self, value: Mapping[str, Any]) -> int:
-        """Return the length of the parts of an object that can be kept.
+        """Return the bytes that an object uses of the limit `cluster_list_bytes`.
 
-        Labels and annotations of a policy are not counted. Otherwise, a tenant who may write a single object could use up
-        the limit of the whole list with them.
+        Labels and annotations count only with `metadata_only`, because only then does the copy keep them. If they counted
+        for a policy, a tenant could use up the limit of the whole list with the annotations of a single object.
         """
-        # Objects that are watched for their metadata, such as namespaces, are kept with their labels and annotations.
+        # `whole` keeps labels and annotations, and `trimmed` removes them.
         strip = resources.whole if self.wanted.metadata_only else resources.trimmed
         return length(strip(self.wanted.resource, value))
 
     def _key(self, value: Any) -> Key:
         """Return the namespace and name of an object. Raise `Undecided` if it has no name, or not the requested one."""
         metadata = value.get("metadata") if isinstance(value, dict) else None
-        name = metadata.get("name") if isinstance(metadata, dict) else None
-        if not isinstance(metadata, dict) or not isinstance(name, str) or (self.wanted.name and name != self.wanted.name):
+        if not isinstance(metadata, dict):
+            metadata = {}
+        name = metadata.get("name")
+        is_other_object = bool(self.wanted.name) and name != self.wanted.name
+        if not isinstance(name, str) or is_other_object:
             raise unexpected_response(str(self.wanted), "an object that was not requested")
         return str(metadata.get("namespace") or ""), name

@@ -36,8 +36,10 @@ class ApiResource(Struct, frozen=True):
         if self.namespaced and namespace:
             parts += ["namespaces", checked_name(namespace)]
         parts.append(self.plural)
-        parts += [checked_name(name)] if name else []
-        parts += [quote(subresource, safe="")] if subresource else []
+        if name:
+            parts.append(checked_name(name))
+        if subresource:
+            parts.append(quote(subresource, safe=""))
         return "/".join(parts)
 
     @property
@@ -62,14 +64,14 @@ def checked_name(text: str) -> str:
     return text
 
 
-def _own(plural: str, kind: str, *, namespaced: bool = False) -> ApiResource:
+def _sigward_resource(plural: str, kind: str, *, namespaced: bool = False) -> ApiResource:
     return ApiResource(GROUP, VERSION, plural, kind, namespaced)
 
 
-CLUSTER_TRUST_POLICIES: Final = _own("clustertrustpolicies", "ClusterTrustPolicy")
-TRUST_POLICIES: Final = _own("trustpolicies", "TrustPolicy", namespaced=True)
-TRUST_ROOTS: Final = _own("trustroots", "TrustRoot")
-TRUST_EXCEPTIONS: Final = _own("trustexceptions", "TrustException")
+CLUSTER_TRUST_POLICIES: Final = _sigward_resource("clustertrustpolicies", "ClusterTrustPolicy")
+TRUST_POLICIES: Final = _sigward_resource("trustpolicies", "TrustPolicy", namespaced=True)
+TRUST_ROOTS: Final = _sigward_resource("trustroots", "TrustRoot")
+TRUST_EXCEPTIONS: Final = _sigward_resource("trustexceptions", "TrustException")
 NAMESPACES: Final = ApiResource("", "v1", "namespaces", "Namespace", namespaced=False)
 SECRETS: Final = ApiResource("", "v1", "secrets", "Secret", namespaced=True)
 CONFIG_MAPS: Final = ApiResource("", "v1", "configmaps", "ConfigMap", namespaced=True)

@@ -36,8 +36,8 @@ _CODES: Final = {
 _TOKEN: Final = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+"|[\[\]{}]', re.DOTALL)
 """A JSON string or a bracket."""
 _TOO_DEEP: Final = b'"(nested too deeply)"'
-_MESSAGE: Final = 400
-"""Characters that are kept of the API server's message. It names a missing permission after about 250."""
+_LONGEST_MESSAGE: Final = 400
+"""Characters kept of the API server's message. In a 403, the missing permission comes after about 250 characters."""
 
 
 class ApiResponse(Struct, frozen=True):
@@ -80,7 +80,7 @@ class ApiResponse(Struct, frozen=True):
         except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
             return ""
         text = value.get("message") if isinstance(value, dict) else None
-        return text[:_MESSAGE] if isinstance(text, str) else ""
+        return text[:_LONGEST_MESSAGE] if isinstance(text, str) else ""
 
 
 def read_object(raw: bytes, what: str) -> dict[str, Any]:
@@ -101,8 +101,8 @@ def read_object(raw: bytes, what: str) -> dict[str, Any]:
 def read_shallow(raw: bytes, what: str) -> dict[str, Any]:
     """Decode a JSON object, and replace values that are nested too deeply by a text.
 
-    A single deep object must not prevent us from reading all remaining objects, and it must not seem to be absent. No field
-    that we read expects this text, so the object is reported as invalid.
+    A tenant can write an object that is nested too deeply. An error would make the whole list unreadable, and skipping the
+    object would make it seem absent. With the placeholder, only this object fails validation, and is reported as invalid.
 
     Raises:
         Undecided: For the reasons that `read_object` lists.
@@ -115,7 +115,7 @@ def read_shallow(raw: bytes, what: str) -> dict[str, Any]:
 
 
 def _flatten(raw: bytes) -> bytes:
-    """Replace each array or object below `MAX_DEPTH` levels with `_TOO_DEEP`, without decoding the JSON.
+    """Replace each array or object nested deeper than `MAX_DEPTH` with `_TOO_DEEP`, without decoding the JSON.
 
     Strings are matched as whole tokens, so that brackets inside them are not counted.
     """
@@ -176,10 +176,10 @@ async def read_body(response: ClientResponse, limit: int, what: str) -> bytes:
     Raises:
         Undecided: `LimitExceeded`.
     """
-    pieces, length = [], 0
+    pieces, bytes_read = [], 0
     async for piece in response.content.iter_any():
-        length += len(piece)
-        if length > limit:
+        bytes_read += len(piece)
+        if bytes_read > limit:
             raise _too_long(what, "the answer", limit)
         pieces.append(piece)
     return b"".join(pieces)

@@ -1,7 +1,7 @@
 """The image that a container runs, according to the spec of its Pod and the `imageID` that the kubelet reports. No I/O.
 
 Re-verification must check the image that really runs, and a tag may have moved since the Pod started. For example, the spec
-has `registry.example/shop:1.0`, and `imageID` is `registry.example/shop@sha256:…`. Then `presumed` returns
+has `registry.example/shop:1.0`, and `imageID` is `registry.example/shop@sha256:…`. Then `presumed_name` returns
 `registry.example/shop:1.0@sha256:…`.
 """
 
@@ -35,14 +35,16 @@ class RunningImage(Struct, frozen=True):
         """Return the name in the spec with this digest."""
         return f"{self.written.partition('@')[0]}@{digest}"
 
-    def presumed(self, *, is_mirror: bool) -> str:
+    def presumed_name(self, *, is_mirror: bool) -> str:
         """Return the image that runs, as far as that is known without its registry.
 
         If the spec has a digest, the kubelet pulls that digest. A mirror Pod is the exception: it is only the API's copy of
         a static Pod, which the kubelet starts from a file on the node. Its spec proves nothing, so the reported digest is
         used.
         """
-        if self.reported is None or self.is_config or (self.is_pinned and not is_mirror):
+        if self.reported is None or self.is_config:  # no digest of a manifest is known
+            return self.written
+        if self.is_pinned and not is_mirror:
             return self.written
         return self.with_digest(self.reported)
 
@@ -50,10 +52,11 @@ class RunningImage(Struct, frozen=True):
 def read_image_id(written: str, image_id: str, *, is_mirror: bool) -> RunningImage:
     """Read an `imageID`: `repository@digest` with or without a scheme, or the bare digest of a configuration.
 
-    A node may know an image under several repositories, and reports any of them. So except for mirror Pods, only a
-    digest of the spec's repository counts.
+    `written` is the image in the Pod's spec. A node may know an image under several repositories, and reports any of them.
+    So a reported digest is used only if it belongs to the repository of `written`. For a mirror Pod, any digest is used.
     """
-    name, without_digest = image_id.rpartition("://")[2], RunningImage(written, is_reported=bool(image_id))
+    name = image_id.rpartition("://")[2]
+    without_digest = RunningImage(written, is_reported=bool(image_id))
     try:
         if "@" not in name:  # a bare `sha256:…` is the digest of a configuration, and names no repository
             if not is_mirror:

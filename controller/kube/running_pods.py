@@ -27,10 +27,10 @@ from controller.kube.reflector import METADATA_MEDIA_TYPE, Gone, RetryPause, Wat
 from controller.kube.responses import GONE, NOT_FOUND, read_object
 from controller.kube.running_images import RunningImage, read_image_id
 
-_POD: Final = ("", "Pod")
+_POD_GROUP_AND_KIND: Final = ("", "Pod")
 _FINISHED: Final = ("Succeeded", "Failed")
 NOT_FINISHED: Final = {"fieldSelector": ",".join(f"status.phase!={phase}" for phase in _FINISHED)}
-_PAGES: Final = 100_000
+_MAX_PAGES: Final = 100_000
 """The maximum number of pages of a list. It ends a list whose pages never end."""
 _STATUSES: Final = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 _LOG: Final = logging.getLogger("sigward.reverification")
@@ -54,8 +54,8 @@ class Pod(Struct, frozen=True):
         waiting: Whether this is the template of a Pod that its owner has yet to create.
         refusal: Sigward's last denial of this Pod, if the status of the owner has it.
         is_template: Whether this is a template, waiting or not.
-        images: The names in spec and status for each of `subjects`; None for an image volume. Empty for a template.
-        is_mirror: Whether it has the annotation of a mirror Pod. Any user can set it, so it only makes checks stricter.
+        images: Parallel to `subjects`: the image in spec and status; None for an image volume. Empty for a template.
+        is_mirror: Whether it has the annotation of a mirror Pod. Users can forge that, so it must never relax a check.
     """
 
     namespace: str
@@ -79,8 +79,8 @@ async def running_pods(
     client: ClusterClient,
     table: ImageTable,
     limits: Limits,
-    stands: Callable[[str], None] = lambda _: None,
-    left_out: Callable[[], None] = lambda: None,
+    on_list_version: Callable[[str], None] = lambda _: None,
+    on_truncated: Callable[[], None] = lambda: None,
 ) -> AsyncIterator[Pod]:
     """Yield every Pod that has not finished, at most `scanned_pods`. A Pod whose images cannot be read is left out.
 
@@ -92,16 +92,16 @@ async def running_pods(
         client: Sends the requests.
         table: Finds the images of a Pod.
         limits: Limits.
-        stands: Called once, with the version of the first page.
-        left_out: Called if there are more than `scanned_pods`.
+        on_list_version: Called once with the resourceVersion of the first page, from which a watch can start.
+        on_truncated: Called if there are more than `scanned_pods`.
 
     Raises:
         Undecided: The API server did not respond, or the list has no end.
     """
     count = 0
-    async for item in list_objects(client, resources.PODS, NOT_FINISHED, limits, stands):
+    async for item in list_objects(client, resources.PODS, NOT_FINISHED, limits, on_list_version):
         if count >= limits.scanned_pods:
-            left_out()
+            on_truncated()
             return
         if pod := pod_of(item, table):
             yield pod
@@ -113,27 +113,28 @@ async def list_objects(
     resource: resources.ApiResource,
     selector: Mapping[str, str],
     limits: Limits,
-    stands: Callable[[str], None],
+    on_list_version: Callable[[str], None],
     namespace: str = "",
 ) -> AsyncIterator[Any]:
-    """Yield the objects of one or all namespaces, page by page. Arguments and errors are those of `running_pods`."""
-    # `token` continues the list, and is empty for the first page. `new_token` is the latest replacement for an expired one.
-    token, new_token, size = "", "", limits.cluster_page
-    for _ in range(_PAGES):
-        query = dict(selector) | ({"continue": token} if token else {})
+    """Yield the objects of one or all namespaces, page by page. See `running_pods` for arguments and errors."""
+    token = ""  # continues the list; empty for the first page
+    replacement_token = ""  # the last token that the API server offered in place of an expired token
+    size = limits.cluster_page
+    for _ in range(_MAX_PAGES):
+        query = {**selector, "continue": token} if token else selector
         answer, size = await read_page(client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes)
-        if answer.status == GONE and token != new_token:
-            # The token has expired. The response has a new one, which continues in the present state of the cluster. If
-            # that token is refused as well, `answer.json()` below raises the error.
+        if answer.status == GONE and token != replacement_token:
+            # The token has expired. The response offers a replacement, which continues in the present state of the cluster.
+            # If the replacement has expired as well, this branch is skipped, and `answer.json()` raises the error.
             metadata = read_object(answer.body, answer.what).get("metadata")
-            new_token = _text(metadata, "continue") if isinstance(metadata, dict) else ""
-            if new_token:
-                token = new_token
+            replacement_token = _text(metadata, "continue") if isinstance(metadata, dict) else ""
+            if replacement_token:
+                token = replacement_token
                 continue
         value = answer.json()
         metadata = value.get("metadata")
         if not token and isinstance(metadata, dict):  # the first page
-            stands(str(metadata.get("resourceVersion") or ""))
+            on_list_version(str(metadata.get("resourceVersion") or ""))
         for item in value.get("items") or ():
             yield item
         token = str(metadata.get("continue") or "") if isinstance(metadata, dict) else ""
@@ -164,24 +165,25 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
         return None
     namespace, name = str(metadata.get("namespace") or ""), metadata["name"]
     try:
-        subjects = table.images(_POD, value, namespace)
+        subjects = table.images(_POD_GROUP_AND_KIND, value, namespace)
     except SigwardError:
         return None
     image_ids = _image_ids(value.get("status"))
     is_mirror = mirror_pods.ANNOTATION in (metadata.get("annotations") or ())
     images: list[RunningImage | None] = []
-    running: list[Subject] = []
+    running_subjects: list[Subject] = []
     for subject in subjects:
         if subject.volume is None:
             image = read_image_id(subject.image, image_ids.get(subject.container, ""), is_mirror=is_mirror)
             images.append(image)
-            running.append(replace(subject, image=image.presumed(is_mirror=is_mirror)))
+            running_subjects.append(replace(subject, image=image.presumed_name(is_mirror=is_mirror)))
         else:  # an image volume has no container status
             images.append(None)
-            running.append(subject)
-    owner = controller_of(metadata, Regarding("v1", "Pod", name, namespace, _text(metadata, "uid")), table)
+            running_subjects.append(subject)
+    pod_itself = Regarding("v1", "Pod", name, namespace, _text(metadata, "uid"))
+    owner = controller_of(metadata, otherwise=pod_itself, table=table)
     generation = metadata["generation"] if isinstance(metadata.get("generation"), int) else None
-    return Pod(namespace, name, owner, tuple(running), generation, images=tuple(images), is_mirror=is_mirror)
+    return Pod(namespace, name, owner, tuple(running_subjects), generation, images=tuple(images), is_mirror=is_mirror)
 
 
 def _image_ids(status: Any) -> dict[str, str]:
@@ -203,8 +205,8 @@ def _text(value: Mapping[str, Any], name: str) -> str:
 class PodWatch:
     """Watches Pods from the version of a list on. Only metadata are requested, and nothing is stored.
 
-    A `Reflector` would keep a copy and list again after each failure. Here, the next re-verification of all Pods is the
-    list, and the caller reads the Pods that it needs.
+    Unlike a `Reflector`, this class never lists. The caller lists all Pods for a full re-verification, passes the version of
+    that list to `start`, and reads a changed Pod itself.
 
     Args:
         client: Sends the requests.
@@ -215,6 +217,7 @@ class PodWatch:
         resource: The watched resource.
     """
 
+    # The subclass for workloads overrides these two attributes and `_report`.
     _query: Mapping[str, str] = NOT_FINISHED
     _accept = METADATA_MEDIA_TYPE.format("")
 
@@ -285,4 +288,5 @@ class PodWatch:
         metadata = event.value["metadata"]
         name, namespace, generation = (metadata.get(field) for field in ("name", "namespace", "generation"))
         if isinstance(name, str) and isinstance(namespace, str):
-            self._changed((namespace, name), generation if isinstance(generation, int) else None, event.type == "DELETED")
+            is_gone = event.type == "DELETED"  # also sent for a finished Pod, which stops matching `NOT_FINISHED`
+            self._changed((namespace, name), generation if isinstance(generation, int) else None, is_gone)

@@ -40,11 +40,11 @@ class CertificateSecret:
         telemetry: Telemetry,
         use: Callable[[bytes, bytes, str], None],
     ) -> None:
-        self._secret = f"Secret {namespace}/{name}"
+        self._secret_name = f"Secret {namespace}/{name}"
         self._telemetry = telemetry
         self._use = use
         self._error = ""
-        self._loaded = False
+        self._has_certificate = False
         resources.SECRETS.path(namespace, name)  # called only because it raises `Invalid` for an invalid name
         wanted = WatchedObjects(resources.SECRETS, resources.content, namespace, name)
         self._reflector: Reflector[Mapping[str, Any]] = Reflector(
@@ -61,33 +61,36 @@ class CertificateSecret:
 
     def not_ready(self) -> str:
         """Return why there is no certificate yet, or an empty text."""
-        if self._loaded:
+        if self._has_certificate:
             return ""
         if self._reflector.objects is None:
-            return f"certificate: {self._secret}: {self._reflector.failure or 'not read yet'}"
-        return f"certificate: {self._error or f'{self._secret} does not exist yet'}"
+            return f"certificate: {self._secret_name}: {self._reflector.failure or 'not read yet'}"
+        if self._error:
+            return f"certificate: {self._error}"
+        return f"certificate: {self._secret_name} does not exist yet"
 
     def _changed(self) -> None:
         """Pass the certificate in the changed Secret to `use`, or note why it cannot be used."""
-        value = next(iter((self._reflector.objects or {}).values()), None)  # the copy holds this Secret, or nothing
-        if value is None:
-            if self._loaded:
-                _LOG.warning("%s was deleted; the last certificate stays in use", self._secret)
+        if not self._reflector.objects:
+            if self._has_certificate:
+                _LOG.warning("%s was deleted; the last certificate stays in use", self._secret_name)
             else:
                 self._error = ""
-                _LOG.info("waiting for the serving certificate: %s does not exist yet", self._secret)
+                _LOG.info("waiting for the serving certificate: %s does not exist yet", self._secret_name)
             return
-        data = value["data"] if isinstance(value.get("data"), Mapping) else {}
-        chain, key = (kubernetes_bytes(data.get(name)) or b"" for name in ("tls.crt", "tls.key"))
-        self._error = "" if chain and key else f"{self._secret} has no tls.crt or no tls.key"
+        secret = next(iter(self._reflector.objects.values()))  # the reflector watches only this Secret
+        data = secret["data"] if isinstance(secret.get("data"), Mapping) else {}
+        chain = kubernetes_bytes(data.get("tls.crt")) or b""
+        key = kubernetes_bytes(data.get("tls.key")) or b""
+        self._error = "" if chain and key else f"{self._secret_name} has no tls.crt or no tls.key"
         if not self._error:
             try:
-                self._use(chain, key, self._secret)
+                self._use(chain, key, self._secret_name)
             except Invalid as error:
                 self._error = str(error)
         self._telemetry.count_reload("certificate", failed=bool(self._error))
         if self._error:
-            effect = "the last one stays in use" if self._loaded else "and the process is not ready without one"
+            effect = "the last one stays in use" if self._has_certificate else "and the process is not ready without one"
             _LOG.error("the certificate cannot be used, %s: %s", effect, self._error)
         else:
-            self._loaded = True
+            self._has_certificate = True

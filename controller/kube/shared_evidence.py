@@ -54,16 +54,17 @@ class EvidenceSecrets:
     async def answer(self, key: bytes) -> SharedAnswer | None:
         """Return a stored answer of a registry.
 
-        If the API server does not answer, the last copy is used. That is safe, because every answer has its time, and the
-        caller can tell whether it is too old.
+        If the API server is unavailable, the last copy of the Secret is used. That is safe, because a `SharedAnswer` has
+        a timestamp, and the caller can tell whether it is too old.
         """
         number, loop = secret_of(key), asyncio.get_running_loop()
         async with self._locks[number]:
             if loop.time() - self._read_at[number] >= _READ_AGAIN:
                 try:
-                    has_copy = number in self._copies
-                    read = self.read(number, self._limits.object_timeout) if has_copy else self._read_first(number)
-                    self._copies[number] = await read
+                    if number in self._copies:
+                        self._copies[number] = await self.read(number, seconds=self._limits.object_timeout)
+                    else:
+                        self._copies[number] = await self._read_first(number)
                 except Undecided as error:
                     _LOG.warning("the shared evidence could not be read: %s", error.reason)
                 self._read_at[number] = loop.time()
@@ -72,8 +73,8 @@ class EvidenceSecrets:
     async def _read_first(self, number: int) -> Answers:
         """Read a Secret for the first time, with more time and attempts: there is no copy to fall back on.
 
-        This matters after a restart of the whole cluster: the API server is slow just when the new replicas need the
-        evidence, because registries in the cluster are still starting.
+        This matters after a restart of the whole cluster. Registries in the cluster are still starting, so the new replicas
+        need the shared evidence, and the API server is slow at the same time.
         """
         now = asyncio.get_running_loop().time
         retry_until = now() + self._limits.object_timeout

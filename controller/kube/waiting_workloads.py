@@ -33,6 +33,9 @@ RESOURCES: Final = tuple(
     ApiResource(group, "v1", f"{kind.lower()}s", kind, namespaced=True) for group, kinds in _KINDS.items() for kind in kinds
 )
 _JOB_ENDED: Final = frozenset({"Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"})
+_TEMPLATE_GENERATION: Final = 0
+_REPORTED_GENERATION: Final = None
+"""The receiver of `changed` verifies a Pod again if its generation has changed. These two differ, so that it always does."""
 _WEBHOOK: Final = 'webhook "validate.sigward.dev"'
 _LOG: Final = logging.getLogger("sigward.reverification")
 
@@ -56,52 +59,54 @@ class WaitingWorkloads:
         self._table = table
         self._limits = limits
         self._watches = {
-            resource.plural: _Watch(client, limits, telemetry, changed, missed, resource) for resource in RESOURCES
+            resource.plural: _WorkloadWatch(client, limits, telemetry, changed, missed, resource) for resource in RESOURCES
         }
 
     async def with_pods(
-        self, stands: Callable[[str], None], left_out: Callable[[], None], *, follow: bool
+        self, on_list_version: Callable[[str], None], on_incomplete: Callable[[], None], *, follow: bool
     ) -> AsyncIterator[Pod]:
-        """Yield `running_pods`, and then the templates of active workloads. With `follow`, their later changes are reported.
+        """Yield the running Pods, and then the templates of active workloads.
 
-        `left_out` is called if a list is forbidden, or longer than `scanned_pods`.
-
-        `stands` is called with the resourceVersion of the list of Pods, from which a watch can start.
+        Args:
+            on_list_version: Called with the resourceVersion of the list of Pods, from which a watch can start.
+            on_incomplete: Called if a list is forbidden, or longer than `scanned_pods`.
+            follow: Whether to watch the workloads from these lists on, and to call `changed` for them.
 
         Raises:
             Undecided: The API server did not respond.
         """
-        async for pod in running_pods(self._client, self._table, self._limits, stands, left_out):
+        async for pod in running_pods(self._client, self._table, self._limits, on_list_version, on_incomplete):
             yield pod
         for watch in self._watches.values():
             try:
-                async for value in watch.list_active(left_out, follow=follow):
+                async for value in watch.list_active(on_incomplete, follow=follow):
                     if template := template_of(watch.resource, value, self._table):
                         yield template
             except SigwardError as error:
                 if error.reason.code is not Code.UNAUTHORIZED:
                     raise
-                left_out()
+                on_incomplete()
                 _LOG.warning("%s without Pods are not counted: %s", watch.resource.plural, error.reason)
 
     async def read(self, key: PodKey) -> Pod | None:
         """Read a Pod, or the template of an active workload."""
         namespace, full_name = key
-        plural, _, name = full_name.rpartition("/")
+        plural, _, name = full_name.rpartition("/")  # `cronjobs/backup` for a template; a Pod's name has no slash
         if not plural:
             return await read_pod(self._client, self._table, key)
         resource = self._watches[plural].resource
         answer = await self._client.get(resource.path(namespace, name))
-        if answer.status == NOT_FOUND or not is_active(resource.kind, value := answer.json()):
+        if answer.status == NOT_FOUND:
             return None
-        return template_of(resource, value, self._table)
+        value = answer.json()
+        return template_of(resource, value, self._table) if is_active(resource.kind, value) else None
 
     async def stop(self) -> None:
         """Stop watching."""
         await asyncio.gather(*(watch.stop() for watch in self._watches.values()))
 
 
-class _Watch(PodWatch):
+class _WorkloadWatch(PodWatch):
     """Reports every change of a waiting workload, and changes of the spec of other active workloads.
 
     A workload that is no longer active is reported as deleted.
@@ -109,44 +114,44 @@ class _Watch(PodWatch):
 
     _query: Mapping[str, str] = {}
     _accept = "application/json"
-    _active: dict[PodKey, int | None]  # the result of `_generation` for each active workload
-    # True while `list_active` runs. `_active` is incomplete then, and a page may be older than an event. So every event is
-    # reported, without a comparison with `_active`.
-    _listing: bool
+    _active_generations: dict[PodKey, int | None]  # of all active workloads; None for a waiting workload
+    # While `list_active` runs, `_active_generations` is incomplete, and a page may be older than an event. So every event
+    # is reported then.
+    _is_listing: bool
 
-    async def list_active(self, left_out: Callable[[], None], *, follow: bool) -> AsyncIterator[Mapping[str, Any]]:
+    async def list_active(self, on_incomplete: Callable[[], None], *, follow: bool) -> AsyncIterator[Mapping[str, Any]]:
         """Yield the active workloads, and remember their generations. With `follow`, start the watch at this list."""
-        self._active, self._listing = {}, True
+        self._active_generations, self._is_listing = {}, True
         # `list_objects` calls this with the resourceVersion of the first page. Without `follow`, the call does nothing.
         start_watch = self.start if follow else lambda _: None
         async for value in list_objects(self._client, self.resource, {}, self._limits, start_watch):
             if not is_active(self.resource.kind, value):
                 continue
-            if len(self._active) < self._limits.scanned_pods:
-                self._active[_key(self.resource, value)] = self._generation(value)
+            if len(self._active_generations) < self._limits.scanned_pods:
+                self._active_generations[_key(self.resource, value)] = self._generation_unless_waiting(value)
                 yield value
             else:
-                left_out()
-        self._listing = False
+                on_incomplete()
+        self._is_listing = False
 
     def _report(self, event: WatchEvent) -> None:
-        """Call `changed` if the event concerns a workload that is active, or was active before.
-
-        The arguments are the key, a generation, and whether to forget the workload. The generation is always None. That
-        differs from the 0 that `template_of` gives every template, so the receiver verifies the template again.
-        """
+        """Call `changed` if the event concerns a workload that is active, or was active before."""
         key = _key(self.resource, event.value)
         if event.type != "DELETED" and is_active(self.resource.kind, event.value):
-            generation = self._generation(event.value)
-            # A waiting workload (None) is reported even if its spec is the same, because its status may have a new refusal.
-            if generation is None or self._listing or self._active.get(key) != generation:
-                self._active[key] = generation
-                self._changed(key, None, False)  # noqa: FBT003 - see `PodChanged`
-        elif self._listing or key in self._active:  # it was deleted, or has become inactive
-            self._active.pop(key, None)
-            self._changed(key, None, True)  # noqa: FBT003 - see `PodChanged`
+            generation = self._generation_unless_waiting(event.value)
+            may_have_new_refusal = generation is None  # the status of a waiting workload holds the refusal of its Pods
+            has_new_spec = self._active_generations.get(key) != generation
+            if may_have_new_refusal or has_new_spec or self._is_listing:
+                self._active_generations[key] = generation
+                self._report_change(key, is_gone=False)
+        elif self._is_listing or key in self._active_generations:  # it was deleted, or has become inactive
+            self._active_generations.pop(key, None)
+            self._report_change(key, is_gone=True)
 
-    def _generation(self, value: Mapping[str, Any]) -> int | None:
+    def _report_change(self, key: PodKey, *, is_gone: bool) -> None:
+        self._changed(key, _REPORTED_GENERATION, is_gone)
+
+    def _generation_unless_waiting(self, value: Mapping[str, Any]) -> int | None:
         """Return `metadata.generation`, which counts the changes of the spec; None for a waiting workload."""
         return None if is_waiting(self.resource.kind, value) else int(value["metadata"].get("generation", 0))
 
@@ -200,7 +205,8 @@ def is_active(kind: str, value: Mapping[str, Any]) -> bool:
 
 def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTable) -> Pod | None:
     """Return the template of a workload as a Pod; None if its images cannot be read."""
-    (namespace, name), metadata = _key(resource, value), value["metadata"]
+    namespace, name = _key(resource, value)
+    metadata = value["metadata"]
     try:
         subjects = table.images((resource.group, resource.kind), value, namespace)
     except SigwardError:
@@ -208,18 +214,24 @@ def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTab
     owner = Regarding(resource.api_version, resource.kind, metadata["name"], namespace, metadata.get("uid", ""))
     if resource.kind in {"ReplicaSet", "Job"}:  # users know the Deployment or the CronJob that owns it
         owner = controller_of(metadata, owner, table)
-    # The generation 0 is a placeholder. `_Watch` reports changes with the generation None, so each looks like a new spec.
-    template = Pod(namespace, name, owner, subjects, generation=0, is_template=True)
-    if subjects and not is_waiting(resource.kind, value):
-        # This workload has all its Pods, so the question is whether a replacement for a lost Pod would be admitted. The
-        # expressions of policies would get that Pod as `object`, so it takes the place of the workload in every subject.
-        workload = replace(subjects[0].workload, object=_next_pod(resource, value))
-        return replace(template, subjects=tuple(replace(subject, workload=workload) for subject in subjects))
-    # A waiting workload remains the `object` itself, and may lack its Pods because of Sigward: if the webhook has denied a
-    # Pod, the controller copies the message into a condition of the workload.
-    messages = (str(condition.get("message")) for condition in (value.get("status") or {}).get("conditions") or ())
-    refusal = next((text[text.index(_WEBHOOK) :] for text in messages if _WEBHOOK in text), "")
-    return replace(template, waiting=is_waiting(resource.kind, value), refusal=refusal)
+    template = Pod(namespace, name, owner, subjects, generation=_TEMPLATE_GENERATION, is_template=True)
+    lacks_pods = is_waiting(resource.kind, value)
+    if lacks_pods or not subjects:
+        return replace(template, waiting=lacks_pods, refusal=_refusal_in_status(value))
+    # The workload has all its Pods, so the question is whether a replacement for a lost Pod would be admitted. At that
+    # admission, the CEL variable `object` would be the Pod, and not the workload.
+    pod_workload = replace(subjects[0].workload, object=_next_pod(resource, value))
+    return replace(template, subjects=tuple(replace(subject, workload=pod_workload) for subject in subjects))
+
+
+def _refusal_in_status(value: Mapping[str, Any]) -> str:
+    """Return Sigward's denial of a Pod, which a controller copies into a condition of its workload; empty without one."""
+    status = value.get("status") or {}
+    for condition in status.get("conditions") or ():
+        message = str(condition.get("message"))
+        if _WEBHOOK in message:
+            return message[message.index(_WEBHOOK) :]
+    return ""
 
 
 def _next_pod(resource: ApiResource, value: Mapping[str, Any]) -> dict[str, Any]:

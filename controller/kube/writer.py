@@ -47,8 +47,8 @@ class Writer:
         self._client = client
         self._telemetry = telemetry
         self._may_write = may_write
-        self._manager = {"fieldManager": manager}
-        self._missing_permissions: set[tuple[str, str]] = set()
+        self._manager_query = {"fieldManager": manager}
+        self._missing_permissions: set[tuple[str, str]] = set()  # verbs and resources that were logged
 
     async def create(self, resource: ApiResource, value: Mapping[str, Any], namespace: str = "") -> dict[str, Any]:
         """Create an object, and return it.
@@ -56,7 +56,7 @@ class Writer:
         Raises:
             Undecided: The object exists (`Conflict`), or the request failed as in `ApiResponse.json`.
         """
-        return await self._send("create", "POST", resource, resource.path(namespace), value, query=self._manager)
+        return await self._send("create", "POST", resource, resource.path(namespace), value, query=self._manager_query)
 
     async def replace(self, resource: ApiResource, value: Mapping[str, Any], namespace: str = "") -> dict[str, Any]:
         """Replace the object that has the `resourceVersion` of `value`, and return it.
@@ -65,7 +65,7 @@ class Writer:
             Undecided: The object was changed in the meantime (`Conflict`), or the request failed as in `ApiResponse.json`.
         """
         path = resource.path(namespace, value["metadata"]["name"])
-        return await self._send("update", "PUT", resource, path, value, query=self._manager)
+        return await self._send("update", "PUT", resource, path, value, query=self._manager_query)
 
     async def apply(
         self, resource: ApiResource, value: Mapping[str, Any], namespace: str = "", subresource: str = ""
@@ -76,7 +76,7 @@ class Writer:
             Undecided: For the reasons that `ApiResponse.json` lists.
         """
         path = resource.path(namespace, value["metadata"]["name"], subresource)
-        query, content_type = {**self._manager, "force": "true"}, "application/apply-patch+yaml"
+        query, content_type = {**self._manager_query, "force": "true"}, "application/apply-patch+yaml"
         return await self._send(
             "patch", "PATCH", resource, path, value, query=query, content_type=content_type, subresource=subresource
         )
@@ -88,7 +88,9 @@ class Writer:
             Undecided: For the reasons that `ApiResponse.json` lists.
         """
         path, content_type = resource.path(namespace, name), "application/merge-patch+json"
-        return await self._send("patch", "PATCH", resource, path, value, query=self._manager, content_type=content_type)
+        return await self._send(
+            "patch", "PATCH", resource, path, value, query=self._manager_query, content_type=content_type
+        )
 
     async def delete(self, resource: ApiResource, namespace: str, name: str) -> None:
         """Delete an object if it exists.
@@ -117,20 +119,20 @@ class Writer:
         """Send a write if the Lease is held, and count its failure. `verb` is the RBAC verb, for the log."""
         if not self._may_write():
             raise Undecided(Code.BUSY, "the Lease is not held any more; nothing is written")
-        name = f"{resource.plural}/{subresource}" if subresource else resource.plural
+        rbac_resource = f"{resource.plural}/{subresource}" if subresource else resource.plural
         try:
             answer = await self._client.request(method, path, value, query=query, content_type=content_type)
             if answer.ok:
-                self._missing_permissions.discard((verb, name))
+                self._missing_permissions.discard((verb, rbac_resource))
                 return answer.json()
-            raise self._error(answer, verb, name, resource.group or "core")
+            raise self._error(answer, verb, rbac_resource, resource.group or "core")
         except NamespaceTerminating:
             raise
         except SigwardError as error:
-            self._telemetry.count_write_error(name, error.reason.code)
+            self._telemetry.count_write_error(rbac_resource, error.reason.code)
             raise
 
-    def _error(self, answer: ApiResponse, verb: str, name: str, group: str) -> Undecided:
+    def _error(self, answer: ApiResponse, verb: str, rbac_resource: str, group: str) -> Undecided:
         """Return the error for a failed request, and log a missing permission.
 
         A 403 does not always mean a missing permission. It is also the answer for a namespace that is being deleted, and for
@@ -144,7 +146,7 @@ class Writer:
             return NamespaceTerminating(Code.NOT_FOUND, reason.message, source=error.source, found=reason.found)
         if _BY_ADMISSION.search(answer.body):
             return Undecided(Code.CLUSTER_ERROR, reason.message, source=error.source, found=reason.found)
-        if (verb, name) not in self._missing_permissions:
-            self._missing_permissions.add((verb, name))
-            _LOG.error("missing permission: %s %s (API group %s): %s", verb, name, group, reason.found)
+        if (verb, rbac_resource) not in self._missing_permissions:
+            self._missing_permissions.add((verb, rbac_resource))
+            _LOG.error("missing permission: %s %s (API group %s): %s", verb, rbac_resource, group, reason.found)
         return error

@@ -1,8 +1,8 @@
-"""The next step for a user of the command line, who can correct flags and policy files.
+"""The next step for the command line, where the user can correct flags and policy files.
 
 The webhook's answer says "ask the platform team to add this registry to the settings". For the same reason, a command says
 "add --insecure-registry HOST". Such cases are recognised by the texts `expected` and `found` of the reason. All other
-reasons get the step of `advice.py`.
+reasons get the same step as in the webhook's answer.
 """
 
 import re
@@ -10,12 +10,13 @@ from collections.abc import Mapping
 from typing import Final
 
 from controller.base.errors import Code
-from controller.report.advice import TRY_AGAIN, Step, next_step
+from controller.report.advice import TRY_AGAIN, Step
+from controller.report.requirement_advice import next_step
 
 _REGISTRY_HOST: Final = re.compile(r" for (\S+) in the settings")
 _NAMESPACE_LABELS: Final = re.compile(r"the labels of namespace ([^ ,]+)")
 
-_PERMITTED: Final = re.compile(r"a user who may get \w+ in namespace [-a-z0-9]+")
+_PERMITTED_USER: Final = re.compile(r"a user who may get \w+ in namespace [-a-z0-9]+")
 # The error of policy/cel/evaluation.py for a variable that a command was not given.
 _UNKNOWN_VARIABLE: Final = re.compile(r"(namespace|object|request)[.\w]* is not known here")
 _VARIABLE_STEPS: Final[Mapping[str, Step]] = {
@@ -34,7 +35,7 @@ _REGISTRY_FLAGS: Final[Mapping[str, str]] = {
 def typed_step(
     code: Code, kind: str = "", expected: str = "", found: str = "", authorities: str = "", *, predicate_type: str = ""
 ) -> Step:
-    """Return the next step for a user who has typed a command.
+    """Return the next step for a user of the command line.
 
     Args:
         code: The reason code.
@@ -44,11 +45,8 @@ def typed_step(
         authorities: Descriptions of the trusted signers, one per line.
         predicate_type: The type of statement that the policy requires.
     """
-    # For a registry that needs other settings, `expected` reads like "TLS … for HOST in the settings".
-    host = _REGISTRY_HOST.search(expected)
-    text = next((text for prefix, text in _REGISTRY_FLAGS.items() if expected.startswith(prefix)), "")
-    if host and text and code in {Code.UNREACHABLE, Code.ADDRESS_NOT_ALLOWED}:
-        return Step(text.format(host=host[1]))
+    if code in {Code.UNREACHABLE, Code.ADDRESS_NOT_ALLOWED} and (registry_step := _registry_flag_step(expected)):
+        return registry_step
     if code in {Code.UNMATCHED, Code.NAMESPACE_UNKNOWN}:
         return _unmatched_step(expected)
     if code is Code.EXPRESSION_FAILED and (variable := _UNKNOWN_VARIABLE.fullmatch(found)):
@@ -57,10 +55,23 @@ def typed_step(
     # help.
     if code is Code.UNAUTHORIZED and ".tokenRealms" not in expected:
         return Step("log in to this registry with an account that may pull the image", "docker login")
-    # The user may not read the Secret or ConfigMap with the key. `found` describes who may.
-    if code is Code.KEY_UNAVAILABLE and (permitted := _PERMITTED.search(found)):
-        return Step(f"ask {permitted[0]} to run this command, or pass policies that contain the key itself with --policy")
+    # The user may not read the Secret or ConfigMap with the key. `found` names the permission that is needed.
+    if code is Code.KEY_UNAVAILABLE and (permitted_user := _PERMITTED_USER.search(found)):
+        return Step(
+            f"ask {permitted_user[0]} to run this command, or pass policies that contain the key itself with --policy"
+        )
     return next_step(code, kind, expected, found, authorities, predicate_type=predicate_type)
+
+
+def _registry_flag_step(expected: str) -> Step | None:
+    """Return the step for a registry that needs a setting. `expected` then reads like "TLS … for HOST in the settings"."""
+    host = _REGISTRY_HOST.search(expected)
+    if host is None:
+        return None
+    for prefix, text in _REGISTRY_FLAGS.items():
+        if expected.startswith(prefix):
+            return Step(text.format(host=host[1]))
+    return None
 
 
 def _unmatched_step(expected: str) -> Step:

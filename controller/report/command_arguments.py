@@ -1,7 +1,7 @@
 """The arguments that a printed command takes from the policy, quoted for a shell.
 
-The advice for a refused image contains a command such as `cosign sign --key KEY IMAGE`. The functions here fill in what
-the policy demands. They recognise a kind of signer by the description of its authority: for X.509 certificates that is a
+The advice for a refused image contains a command such as `cosign sign --key KEY IMAGE`. The functions here fill in the
+policy's values. They recognise a kind of signer by the description of its authority: for X.509 certificates that is a
 subject ("C=US, O=Example") or "anybody under" a CA.
 """
 
@@ -38,11 +38,14 @@ def are_certificates(signers: str) -> bool:
 
 
 def signing_profile(signers: str) -> str:
-    """Return a profile of AWS Signer to sign with, if all authorities (a description per line) name such profiles."""
+    """Return a profile of AWS Signer to sign with, or an empty text unless all authorities name such profiles.
+
+    `signers` has the description of one authority per line.
+    """
     lines = signers.split("\n")
     if not all(line.startswith(SIGNING_PROFILE) for line in lines):
         return ""
-    # With several authorities, it is unknown whose signature is missing. So the command gets a placeholder.
+    # With several authorities, the missing signature may be that of any profile. So the command gets a placeholder.
     if len(lines) > 1:
         return "PROFILE_ARN"
     arn = lines[0].removeprefix(SIGNING_PROFILE).split()[0]
@@ -68,4 +71,6 @@ def with_annotations(command: str, annotations: Sequence[tuple[str, str]]) -> st
 
 def _csv_field(text: str) -> str:
     """Quote a value of `-a`, which cosign reads as a line of CSV."""
-    return '"' + text.replace('"', '""') + '"' if "," in text or '"' in text else text
+    if "," not in text and '"' not in text:
+        return text
+    return '"' + text.replace('"', '""') + '"'

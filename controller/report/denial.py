@@ -36,7 +36,7 @@ _LABELS_LENGTH: Final = 400
 _IMAGE_LENGTHS: Final = (110, 60, 30)
 """Characters of an image's name. The shorter lengths are tried in turn if the list of further images does not fit."""
 _POINTER_LENGTH: Final = 80
-"""Characters of a JSON pointer. It is above the 64 that one in a CronJob can have, because a cut pointer is useless."""
+"""Characters of a JSON pointer. A cut pointer is useless, and a pointer into a CronJob can have 64 characters."""
 _NAME_LENGTH: Final = 63
 _PLACE_LENGTH: Final = 130
 _ISSUER: Final = re.compile(r"(?<=\(issuer )[^,()]+(?=[,)])")
@@ -50,14 +50,15 @@ def message(denied: Sequence[Report], general: Help = NO_HELP) -> str:
     """
     described, rest = denied[:_MAX_PARAGRAPHS], denied[_MAX_PARAGRAPHS:]
     helps = help_texts(denied, general)
-    ending = (f". Help: {'; '.join(helps)}" if helps else "") + _details(described)
+    help_part = f". Help: {'; '.join(helps)}" if helps else ""
+    ending = help_part + _details(described)
     room = MAX_MESSAGE - len(ending)
     # Reserve room for the list of further images, and divide the remainder evenly between the paragraphs.
     list_room = _MIN_LIST_LENGTH if rest else 0
     paragraph_room = (room - list_room) // len(described) - len(_SEPARATOR)
     first, *further = described
-    parts = [_paragraph(first, None, paragraph_room)]
-    parts += [_paragraph(report, first, paragraph_room) for report in further]
+    parts = [_paragraph(first, paragraph_room)]
+    parts += [_paragraph(report, paragraph_room, previous=first) for report in further]
     if rest:
         more = f"+{len(rest)} more: "
         used = sum(len(part) + len(_SEPARATOR) for part in parts) + len(more)
@@ -80,7 +81,7 @@ def help_texts(denied: Sequence[Report], general: Help = NO_HELP) -> list[str]:
 def _details(reports: Sequence[Report]) -> str:
     """Return the command that evaluates the images as the webhook did; empty if there is none.
 
-    The namespace is always named: that of the reader's kubeconfig may have other policies, labels and exceptions.
+    The command names the namespace with `-n`. Otherwise the namespace of the user's kubeconfig would select the policies.
 
     An image that is denied because its name lacks a digest is left out, because the command does not check that.
     If the labels are too long, or a denying policy reads the object, the command may give another result, and a remark
@@ -107,23 +108,27 @@ def _details(reports: Sequence[Report]) -> str:
     return f"{remark}; details: {shlex.join(map(clean, words))}"
 
 
-def _paragraph(report: Report, before: Report | None, room: int) -> str:
+def _paragraph(report: Report, room: int, *, previous: Report | None = None) -> str:
     """Describe a denied image: its name, location, reasons and next step.
 
-    `before` is the image of the previous paragraph. Reasons and a step that are the same as there are not repeated.
+    `previous` is the image of the previous paragraph. Reasons and a step that are the same as there are not repeated.
     """
-    causes, earlier_causes = refusals(report), refusals(before) if before else ()
+    causes = refusals(report)
     head = f"{_image_name(report)} ({_location(report.named)}): "
-    step = _step(report)
-    ending = "" if before and _step(before) == step else f". Next: {clean(str(step), _STEP_LENGTH)}"
-    if list(map(_phrase, causes)) == list(map(_phrase, earlier_causes)):
-        return f"{head}the same reason{ending}"
+    step = _next_step(report)
+    ending = f". Next: {clean(str(step), _STEP_LENGTH)}"
+    if previous is not None:
+        if _next_step(previous) == step:
+            ending = ""
+        if list(map(_phrase, causes)) == list(map(_phrase, refusals(previous))):
+            return f"{head}the same reason{ending}"
     reason_room = min(max(room - len(head) - len(ending), _MIN_REASON_LENGTH), _REASON_LENGTH)
     return head + _fit_phrases(causes, reason_room) + ending
 
 
-def _step(report: Report) -> Step:
-    return (leading(report) or refusals(report)[0]).next_step
+def _next_step(report: Report) -> Step:
+    finding = leading(report) or refusals(report)[0]
+    return finding.next_step
 
 
 def _image_name(report: Report) -> str:
@@ -148,7 +153,7 @@ def _phrase(finding: Finding, why: str = "") -> str:
 
 
 def _fit_phrases(causes: Sequence[Finding], room: int) -> str:
-    """Return the first reason and as many others as fit. The rest is only counted."""
+    """Return the first reason and as many further reasons as fit. The rest is only counted."""
     # Reserve room for the longest possible count at the end.
     room -= len(f" (+{len(causes)} more)")
     text = _fit_phrase(causes[0], room)
@@ -160,47 +165,57 @@ def _fit_phrases(causes: Sequence[Finding], room: int) -> str:
     return text
 
 
-def _without_repetition(finding: Finding, before: Finding) -> str:
-    """Return the phrase of a finding, with "the same …" for the parts that it shares with the finding `before` it.
-
-    The signers follow " by " in `expected`, and the problem follows the first ": " in `found`.
-    """
-    if finding.why == before.why:
+def _without_repetition(finding: Finding, previous: Finding) -> str:
+    """Return the phrase of a finding, with "the same …" for the parts that it shares with the previous finding."""
+    if finding.why == previous.why:
         return _phrase(finding, "the same reason")
     why = finding.why
-    signers, problem = finding.reason.expected.partition(" by ")[2], finding.reason.found.partition(": ")[2]
+    signers, problem = _expected_signers(finding), _found_problem(finding)
     # "The same signer" makes sense only if the previous phrase has really printed the signers.
-    if signers and signers == before.reason.expected.partition(" by ")[2] and signers in before.why:
+    if signers and signers == _expected_signers(previous) and signers in previous.why:
         why = why.replace(f" by {signers}", " by the same signer", 1)
-    if problem and problem == before.reason.found.partition(": ")[2]:
+    if problem and problem == _found_problem(previous):
         why = why.replace(f": {problem}", ": the same problem", 1)
     return _phrase(finding, why)
+
+
+def _expected_signers(finding: Finding) -> str:
+    """Return SIGNERS from an `expected` such as "a signature by SIGNERS"; empty without " by "."""
+    return finding.reason.expected.partition(" by ")[2]
+
+
+def _found_problem(finding: Finding) -> str:
+    """Return PROBLEM from a `found` of the form "EVIDENCE: PROBLEM"; empty without a colon."""
+    return finding.reason.found.partition(": ")[2]
 
 
 def _fit_phrase(finding: Finding, room: int) -> str:
     """Return the reason in at most `room` characters.
 
-    The issuers are left out first, unless they are the problem. Then `found` is shortened, down to a quarter of the room.
+    The issuers are left out first, unless they are the problem. Then `found` is shortened, and then `expected`. Both keep
+    at least a quarter of the room.
     """
     reason = finding.reason
 
-    def written(expected: str, found: str) -> str:
+    def phrase_with(expected: str, found: str) -> str:
         return _phrase(replace(finding, reason=replace(reason, expected=expected, found=found)))
 
     expected, found = short_digests(reason.expected), short_digests(reason.found)
-    if len(written(expected, found)) > room and reason.code is not Code.WRONG_ISSUER:
+    if len(phrase_with(expected, found)) > room and reason.code is not Code.WRONG_ISSUER:
         expected = _ISSUER.sub("…", expected)
-    # `len(written(…)) - room` is the excess. First `found` is cut by it, then `expected` by the excess that remains.
-    found = clip(found, max(len(found) + room - len(written(expected, found)), room // 4))
-    expected = clip(expected, max(len(expected) + room - len(written(expected, found)), room // 4))
-    return clip(written(expected, found), room)
+    min_length = room // 4
+    excess = len(phrase_with(expected, found)) - room
+    found = clip(found, max(len(found) - excess, min_length))
+    excess = len(phrase_with(expected, found)) - room
+    expected = clip(expected, max(len(expected) - excess, min_length))
+    return clip(phrase_with(expected, found), room)
 
 
 def _list_images(reports: Sequence[Report], room: int) -> str:
     """List the images with their pointers, or only the pointers if that is too long."""
     names = [(short_digests(clean(report.named.image)), _location(report.named)) for report in reports]
     for limit in _IMAGE_LENGTHS:
-        whole = ", ".join(f"{clip_middle(name, limit)} ({location})" for name, location in names)
-        if len(whole) <= room:
-            return whole
+        listing = ", ".join(f"{clip_middle(name, limit)} ({location})" for name, location in names)
+        if len(listing) <= room:
+            return listing
     return clip(", ".join(clean(report.named.pointer, _POINTER_LENGTH) for report in reports), room)

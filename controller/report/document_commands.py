@@ -1,7 +1,7 @@
 """Extends a suggested `cosign attest` command, so that it first creates the SBOM or scan from the same image (ADR 0047).
 
-Many documents name no digest. A file that is left over from another image or platform would pass for this one. So the
-command writes a new temporary file, and attests it only if the tool succeeded.
+Many documents name no digest. A file that is left over from another image or platform would be accepted for this image.
+So the command writes a new temporary file, and attests it only if the tool succeeded.
 """
 
 import re
@@ -30,9 +30,11 @@ def with_creation(command: str) -> str:
     parts = _ATTEST.fullmatch(command)
     if parts is None:
         return command
-    # `--type` is a short name or a URI; `ALIASES` turns the first into the second.
-    tool, image = _tool(ALIASES.get(parts["type"], parts["type"])), parts["image"]
-    return f'f=$(mktemp) && {tool} {image} && {parts["head"]} "$f" {image}' if tool else command
+    type_uri = ALIASES.get(parts["type"], parts["type"])  # `--type` is a short name or a URI
+    tool = _tool(type_uri)
+    if not tool:
+        return command
+    return f'f=$(mktemp) && {tool} {parts["image"]} && {parts["head"]} "$f" {parts["image"]}'
 
 
 def is_document_type(predicate_type: str) -> bool:
@@ -42,4 +44,7 @@ def is_document_type(predicate_type: str) -> bool:
 
 def _tool(predicate_type: str) -> str:
     """Return the command that creates a document of this type (a URI); empty if there is none."""
-    return next((tool for name, tool in _TOOLS.items() if matches_type(predicate_type, ALIASES[name])), "")
+    for short_name, tool in _TOOLS.items():
+        if matches_type(predicate_type, ALIASES[short_name]):
+            return tool
+    return ""

@@ -1,6 +1,6 @@
 """The effect of enforcement on workloads: why `Enforce` would refuse an image, and warnings at a restart.
 
-A policy in mode Audit or Warn admits a failing image, but its report also says what mode Enforce would do. A finding is
+A policy in mode Audit or Warn admits a failing image, but its report also has the verdict of mode Enforce. A finding is
 "settled" if another attempt would have the same result, unlike an unreachable registry.
 """
 
@@ -18,16 +18,18 @@ _IMAGE_LENGTH: Final = 80
 def enforced_refusal(report: Report) -> Finding | None:
     """Return why an image would be denied if every mode were Enforce; None if it would be admitted.
 
-    Of several findings, a settled one is preferred.
+    The first settled finding is preferred.
     """
     if report.enforced is not Verdict.DENY:
         return None
-    # Collect what denies the image already, and then what only warns or audits, but would deny in mode Enforce.
+    # Collect the findings that deny the image, and then warnings and audit findings that would deny it in mode Enforce.
     causes = list(refusals(report)) if report.verdict is Verdict.DENY else []
     for effect in (Effect.WARN, Effect.AUDIT):
         causes += [finding for finding in findings(report, effect) if finding.denies]
-    settled_causes = [finding for finding in causes if finding.settled]
-    return next(iter(settled_causes or causes), None)
+    for finding in causes:
+        if finding.settled:
+            return finding
+    return causes[0] if causes else None
 
 
 def describe(finding: Finding) -> str:
@@ -50,6 +52,7 @@ def restart_warnings(reports: Sequence[Report]) -> list[str]:
     warnings = []
     for report in reports:
         if report.verdict is Verdict.DENY:
-            finding, name = refusals(report)[0], clip_middle(short_digests(clean(report.named.image)), _IMAGE_LENGTH)
+            finding = refusals(report)[0]
+            name = clip_middle(short_digests(clean(report.named.image)), _IMAGE_LENGTH)
             warnings.append(f"new Pods {'will' if finding.settled else 'may'} be refused: {name}: {describe(finding)}")
     return warnings

@@ -20,9 +20,10 @@ from controller.gate.decision.reasons import NOT_MET, UNDECIDED
 from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
-from controller.report.advice import Step, next_step
+from controller.report.advice import Step
 from controller.report.command_advice import typed_step
 from controller.report.new_image import IMAGE_FAULTS
+from controller.report.requirement_advice import next_step
 from controller.report.situation import Situation
 
 _NO_REASON: Final = Reason(Code.INTERNAL, "denied without a reason")
@@ -43,7 +44,7 @@ _UNDECIDED_CODES: Final = frozenset(
     }
 )
 """Reasons for an unknown result. The next attempt may have another result."""
-_NOT_THE_POLICY: Final = frozenset({Code.NOT_INSTALLED, Code.INTERNAL, Code.REVOKED, Code.EXCEPTED})
+_CODES_WITH_SPECIFIC_ADVICE: Final = frozenset({Code.NOT_INSTALLED, Code.INTERNAL, Code.REVOKED, Code.EXCEPTED})
 """Reasons for which an invalid policy can fail, but for which "correct this policy" would be the wrong advice."""
 
 OBVIOUS: Final = frozenset({"missing", NOT_MET})
@@ -87,8 +88,8 @@ class Finding(Struct, frozen=True):
         """The next step for a user of the command line."""
         return self._step(typed_step)
 
-    def _step(self, by_code: Callable[..., Step]) -> Step:
-        """Return the reason's own advice, or else the step that `by_code` has for its code, adapted to the situation.
+    def _step(self, choose_step: Callable[..., Step]) -> Step:
+        """Return the `advice` of the reason, or else the step that `choose_step` has for its code, adapted to the situation.
 
         If the reason has an underlying `cause`, the step is about that cause.
         """
@@ -96,12 +97,12 @@ class Finding(Struct, frozen=True):
         cause = reason.cause or reason
         if cause.advice:
             return self.situation.adapt(Step(cause.advice))
-        # The step is chosen by words in `expected`. For an unknown result, the useful words, such as the name of a
-        # missing setting, are in the cause. For a settled one, they are the trusted signers in the reason itself.
+        # The step is chosen by words in `expected`. A settled finding needs the trusted signers, which the reason names.
+        # An unknown result needs details such as the name of a missing setting, which only the cause has.
         expected = reason.expected if self.settled else cause.expected
         authorities = "\n".join(self.authorities)
         predicate_type = next(iter(self.situation.demand.predicate_types), "")
-        step = by_code(cause.code, self.kind, expected, reason.found, authorities, predicate_type=predicate_type)
+        step = choose_step(cause.code, self.kind, expected, reason.found, authorities, predicate_type=predicate_type)
         return self.situation.adapt(step)
 
     @property
@@ -124,8 +125,8 @@ class Finding(Struct, frozen=True):
             return ""
         word = "policy" if len(self.policies) == 1 else "policies"
         names = ", ".join(self.policies)
-        on = f" on {', '.join(self.platforms)}" if self.platforms else ""
-        return f"{word} {names}, {self.requirement}{on}" if self.requirement else f"{word} {names}"
+        on_platforms = f" on {', '.join(self.platforms)}" if self.platforms else ""
+        return f"{word} {names}, {self.requirement}{on_platforms}" if self.requirement else f"{word} {names}"
 
 
 def short_digests(text: str) -> str:
@@ -136,21 +137,27 @@ def short_digests(text: str) -> str:
 def shown_outcome(result: RequirementResult) -> Outcome:
     """Return the outcome to display: "failed" instead of "missing" if evidence exists, but its signer is not trusted.
 
-    For the verdict, an attestation by an untrusted signer still counts as missing. If it counted as failed, everybody who
-    may push could block an image by adding one.
+    For the verdict, an attestation by an untrusted signer still counts as missing. If it counted as failed, any user with
+    push access could block an image by adding such an attestation.
     """
-    rejected = result.outcome is Outcome.MISSING and result.reason is not None and result.reason.message == NOT_MET
-    return Outcome.FAILED if rejected and result.checks else result.outcome
+    if result.outcome is not Outcome.MISSING:
+        return result.outcome
+    has_untrusted_evidence = result.reason is not None and result.reason.message == NOT_MET and bool(result.checks)
+    return Outcome.FAILED if has_untrusted_evidence else Outcome.MISSING
 
 
 def findings(report: Report, effect: Effect) -> tuple[Finding, ...]:
-    """Return the findings with exactly this effect: settled findings first, without duplicates."""
+    """Return the findings with exactly this effect, settled findings first.
+
+    Findings with the same reason and requirement are merged into a finding that lists all their policies and platforms.
+    """
     merged: dict[tuple[Code, str, str, bool], Finding] = {}
     for finding in _each_finding(report, effect):
         key = (finding.reason.code, str(finding.reason), finding.requirement, bool(finding.platforms))
-        # Findings with the same key are merged into one that lists all their policies and platforms. The first of them
-        # is merged with itself, which changes nothing.
-        earlier = merged.get(key, finding)
+        if key not in merged:
+            merged[key] = finding
+            continue
+        earlier = merged[key]
         merged[key] = replace(
             earlier,
             policies=tuple(dict.fromkeys((*earlier.policies, *finding.policies))),
@@ -187,8 +194,10 @@ def leading(report: Report) -> Finding | None:
     if report.verdict not in {Verdict.DENY, Verdict.WARN}:
         return None
     causes = refusals(report) if report.verdict is Verdict.DENY else warned(report)
-    # `max` returns the first finding about a fault of the image, or else the first finding.
-    return max(causes, key=lambda finding: finding.reason.code in IMAGE_FAULTS, default=None)
+    for finding in causes:
+        if finding.reason.code in IMAGE_FAULTS:
+            return finding
+    return causes[0] if causes else None
 
 
 def pinned_name(report: Report) -> str:
@@ -204,40 +213,45 @@ def settled(report: Report) -> bool:
 def _each_finding(report: Report, effect: Effect) -> Iterator[Finding]:
     """Yield a finding for each policy that failed as a whole, and for each requirement, if it has this effect."""
     for policy in report.policies:
-        policy_names = (str(policy.policy),)
         if policy.reason and policy.effect is effect:
-            reason = excepted(policy.exception, policy.reason) if policy.exception else policy.reason
-            # An invalid policy gets its own advice. The usual step for its code, such as LimitExceeded, would tell the
-            # user to change the image's evidence, although it is the policy that exceeds a limit.
-            if policy.is_invalid and reason.code not in _NOT_THE_POLICY:
-                namespace = policy.policy.namespace
-                owner = f"an administrator of namespace {namespace}" if namespace else "the platform team"
-                reason = replace(reason, advice=f"ask {owner} to correct this policy")
-            denies = policy.enforced is Effect.DENY
-            yield Finding(reason, policy_names, settled=policy.outcome is not Outcome.UNDECIDED, denies=denies)
+            yield _policy_finding(policy, policy.reason)
         for requirement in policy.requirements:
             if requirement.effect is effect:
-                yield _finding(report, policy, requirement)
+                yield _requirement_finding(report, policy, requirement)
 
 
-def _finding(report: Report, policy: PolicyResult, requirement: RequirementResult) -> Finding:
+def _policy_finding(policy: PolicyResult, reason: Reason) -> Finding:
+    if policy.exception:
+        reason = excepted(policy.exception, reason)
+    # For an invalid policy, the usual step would mislead. That of LimitExceeded, for example, tells the user to change the
+    # image's evidence, although it is the policy that exceeds a limit.
+    if policy.is_invalid and reason.code not in _CODES_WITH_SPECIFIC_ADVICE:
+        namespace = policy.policy.namespace
+        owner = f"an administrator of namespace {namespace}" if namespace else "the platform team"
+        reason = replace(reason, advice=f"ask {owner} to correct this policy")
+    return Finding(
+        reason,
+        policies=(str(policy.policy),),
+        settled=policy.outcome is not Outcome.UNDECIDED,
+        denies=policy.enforced is Effect.DENY,
+    )
+
+
+def _requirement_finding(report: Report, policy: PolicyResult, requirement: RequirementResult) -> Finding:
     reason = requirement.reason or Reason(_NO_REASON.code, requirement.note or _NO_REASON.message)
     if requirement.exception:
         reason = excepted(requirement.exception, reason)
-    settled = requirement.outcome is not Outcome.UNDECIDED
-    platforms = (requirement.platform,) if requirement.platform else ()
     authorities = requirement.demand.signers or tuple(dict.fromkeys(check.expected for check in requirement.checks))
-    denies = requirement.enforced is Effect.DENY
     return Finding(
         reason,
-        (str(policy.policy),),
-        requirement.name,
-        requirement.kind,
-        settled,
-        denies,
-        authorities,
-        platforms,
-        Situation.of(report, requirement),
+        policies=(str(policy.policy),),
+        requirement=requirement.name,
+        kind=requirement.kind,
+        settled=requirement.outcome is not Outcome.UNDECIDED,
+        denies=requirement.enforced is Effect.DENY,
+        authorities=authorities,
+        platforms=(requirement.platform,) if requirement.platform else (),
+        situation=Situation.of(report, requirement),
     )
 
 

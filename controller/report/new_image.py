@@ -1,8 +1,8 @@
 """Decides whether the advice for a refused image must be about the next build, and not about this image (ADR 0047).
 
 An image has a "fault" if its content is rejected, such as a denied package, and not only its evidence. Then no suggested
-command may name its digest. A user would remove the package, build again, and attest the new SBOM for the old digest.
-That would get the refused image admitted.
+command may name its digest. Otherwise a user might remove the package, build again, and paste a command that attests the
+new SBOM for the old digest. That would get the refused image admitted.
 """
 
 from typing import Final
@@ -23,7 +23,7 @@ IMAGE_FAULTS: Final = frozenset(
         Code.WRONG_CONFIG,
     }
 )
-"""The reasons for which a trusted statement or its own configuration rejects the image itself, and not only its evidence."""
+"""The codes of faults. A fault is found in a trusted statement about the image, or in the image's configuration."""
 
 
 def has_image_fault(result: RequirementResult) -> bool:
@@ -43,7 +43,8 @@ def needs_new_image(report: Report, result: RequirementResult) -> bool:
             return True
         for requirement in policy.requirements:
             shares_type = not predicate_types.isdisjoint(requirement.demand.predicate_types)
-            if (shares_type or requirement.effect is Effect.DENY) and has_image_fault(requirement):
+            denies = requirement.effect is Effect.DENY
+            if (shares_type or denies) and has_image_fault(requirement):
                 return True
             # A failed CEL validation is not in `IMAGE_FAULTS`, because it may test the image or only the statement. To
             # be safe, it is treated as a fault that new evidence must not hide.

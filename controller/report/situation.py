@@ -1,6 +1,6 @@
 """Adapts the next step to facts that the reason does not contain: platforms, tools, and the other findings of the image.
 
-`advice.py` chooses a step by the reason code alone. `findings.py` then passes it through `Situation.adapt`. For example,
+`next_step` chooses a step from the reason alone. `findings.py` then passes it through `Situation.adapt`. For example,
 "attest an SBOM of this digest" becomes "build again without the image's fault; then attest an SBOM of the new image" if
 another requirement rejects the image for a vulnerability. A "fault" is such a defect of the image itself (`new_image.py`).
 """
@@ -19,13 +19,13 @@ from controller.report.command_arguments import WITH_CERTIFICATE, are_certificat
 from controller.report.document_commands import with_creation
 from controller.report.new_image import has_image_fault, needs_new_image
 from controller.report.platform_advice import PlatformSituation
-from controller.report.storage_advice import demand_of, for_storage, with_uncounted_document
+from controller.report.storage_advice import demand_of, for_storage, with_stored_as_hint
 
-_COPIED: Final = (
+_MIRROR_HINT: Final = (
     "for a mirrored image, copy its signatures too (referrers: oras cp -r, tags: crane copy), or ask for the setting remap"
 )
-_COPIED_WITH_NAME: Final = "for a mirrored image, ask for the setting remap: its signatures name the original"
-_WITH_NAME: Final = "--new-bundle-format=false --use-signing-config=false"
+_MIRROR_HINT_FOR_SIGNED_NAME: Final = "for a mirrored image, ask for the setting remap: its signatures name the original"
+_SIGN_NAME_FLAGS: Final = "--new-bundle-format=false --use-signing-config=false"
 """The flags with which cosign 3 signs the name of the image, as cosign 2 does by default."""
 _OLD_COSIGN: Final = "cosign before 2.6 signs the name without the flags that are set to false"
 _REMOVE: Final = "with select: All, its signer must then also delete the failing attestation from the registry"
@@ -38,9 +38,9 @@ _TRUST_ISSUER: Final = Step(
     "if this issuer is an intermediate CA of your company, ask the platform team to add it to stores.ca, "
     "because a bundle of cosign may lack it; otherwise get a certificate that the policy trusts"
 )
-_BY_COSIGN: Final = frozenset({Format.BUNDLE, Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION})
-_TIMESTAMP_FLAGS: Final = ("--timestamp-url URL --timestamp-root-cert FILE", "--timestamp-server-url URL")
-"""The flags of notation, and those of cosign."""
+_COSIGN_FORMATS: Final = frozenset({Format.BUNDLE, Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION})
+_NOTATION_TIMESTAMP_FLAGS: Final = "--timestamp-url URL --timestamp-root-cert FILE"
+_COSIGN_TIMESTAMP_FLAGS: Final = "--timestamp-server-url URL"
 
 
 class Situation(Struct, frozen=True):
@@ -50,22 +50,22 @@ class Situation(Struct, frozen=True):
         platform: How the failure relates to the platforms of a multi-platform image.
         may_be_copy: Whether the image has no evidence at all, as after `docker push` of an image that was signed elsewhere.
         needs_removal: Whether a failing statement must be deleted, because with `select: All` a passing one does not help.
-        failing: The full references of the failing statements.
+        failing_statements: The full references of the failing statements.
         needs_new_image: Whether the evidence must be made for the next build.
         has_image_fault: Whether this requirement itself rejects the image, and not only its evidence.
-        by_cosign: Whether there is evidence, and all of it has a format of cosign.
+        is_cosign_evidence: Whether there is evidence, and all of it has a format of cosign.
         lacks_issuer: Whether a bundle has a company's certificate that does not chain to the policy's CAs.
-        demand: The evidence that the requirement asks for.
+        demand: The evidence that the requirement asks for. With `needs_name`, a signature must contain the image's name.
         found: The text `found` of the requirement's reason.
     """
 
     platform: PlatformSituation = PlatformSituation()
     may_be_copy: bool = False
     needs_removal: bool = False
-    failing: tuple[str, ...] = ()
+    failing_statements: tuple[str, ...] = ()
     needs_new_image: bool = False
     has_image_fault: bool = False
-    by_cosign: bool = False
+    is_cosign_evidence: bool = False
     lacks_issuer: bool = False
     demand: Demand = Demand()
     found: str = ""
@@ -84,10 +84,10 @@ class Situation(Struct, frozen=True):
             # `found` mentions storedAs if the image has a document that the policy does not accept in this form.
             may_be_copy=is_missing and not has_evidence and "storedAs" not in found,
             needs_removal=result.needs_removal and not is_in_index,  # a part of a signed index cannot be removed
-            failing=tuple(dict.fromkeys(check.failing for check in result.checks if check.failing)),
+            failing_statements=tuple(dict.fromkeys(check.failing for check in result.checks if check.failing)),
             needs_new_image=needs_new_image(report, result),
             has_image_fault=has_image_fault(result),
-            by_cosign=bool(result.checks) and all(check.format in _BY_COSIGN for check in result.checks),
+            is_cosign_evidence=bool(result.checks) and all(check.format in _COSIGN_FORMATS for check in result.checks),
             lacks_issuer=is_untrusted and any(map(_lacks_issuer, result.checks)),
             demand=demand_of(result),
             found=found,
@@ -99,49 +99,57 @@ class Situation(Struct, frozen=True):
         The step is rewritten for the signing tool, for the way in which documents are stored, and for the platforms. Then
         its command gets the flags that the policy needs, and a sentence about deleting or copying evidence may be added.
         """
-        step = for_storage(self._for_tool(step), self.demand, is_single=self.platform.is_single)
-        step = with_uncounted_document(self.platform.adapt(step), self.demand, self.found)
-        step = replace(step, command=with_creation(with_annotations(step.command, self.demand.annotations)))
+        step = self._for_tool(step)
+        step = for_storage(step, self.demand, is_single=self.platform.is_single_platform)
+        step = self.platform.adapt(step)
+        step = with_stored_as_hint(step, self.demand, self.found)
+        command = with_annotations(step.command, self.demand.annotations)
+        step = replace(step, command=with_creation(command))
         if self.demand.needs_name and step.command.startswith("cosign sign "):
-            command = step.command.replace("cosign sign ", f"cosign sign {_WITH_NAME} ", 1)
+            command = step.command.replace("cosign sign ", f"cosign sign {_SIGN_NAME_FLAGS} ", 1)
             step = replace(step, command=command).adding(_OLD_COSIGN)
-        if removal := self._removal(step):
+        if removal := self._removal_advice(step):
             return step.adding(removal)
-        # The hint about mirrored images is for an image without any evidence. It does not fit if only one platform
-        # fails (`platform.image`), because the index may have evidence, or if a new build is needed anyway.
-        if self.may_be_copy and not self.platform.image and not self.needs_new_image:
-            return step.adding(_COPIED_WITH_NAME if self.demand.needs_name else _COPIED)
+        # Copying signatures from the original does not help if a single platform fails, or a new build is needed anyway.
+        if self.may_be_copy and not self.platform.platform_image and not self.needs_new_image:
+            return step.adding(_MIRROR_HINT_FOR_SIGNED_NAME if self.demand.needs_name else _MIRROR_HINT)
         return step
 
-    def _removal(self, step: Step) -> str:
+    def _removal_advice(self, step: Step) -> str:
         """Return the advice to delete the failing statements from the registry; empty if that is not needed.
 
         It is also empty if a statement reports a fault of the image: without that statement, the image might be admitted.
         """
         if self.has_image_fault:
             return ""
-        # The failing document names no platform, so it counts for all of them, even after each has got its own.
-        # Deleting it is suggested only with a command that creates these documents for the present image.
-        if self.platform.is_shared and self.platform.needs_document:
-            advice = _REMOVE_SHARED if step.command and self.failing and not self.needs_new_image else ""
+        if self.platform.has_shared_document and self.platform.needs_document:
+            # The failing document names no platform, so it applies to all platforms, even after they get new documents.
+            # Deleting it is suggested only together with a command that creates the new documents for the present image.
+            creates_replacements = bool(step.command) and not self.needs_new_image
+            if not creates_replacements or not self.failing_statements:
+                return ""
+            advice = _REMOVE_SHARED
+        elif self.needs_removal:
+            advice = _REMOVE
         else:
-            advice = _REMOVE if self.needs_removal else ""
-        references = list(self.failing[:_SHOWN_REFERENCES])
-        if len(self.failing) > _SHOWN_REFERENCES:
-            references.append(f"{len(self.failing) - _SHOWN_REFERENCES} more")
-        return f"{advice}: {' and '.join(references)}" if advice and references else advice
+            return ""
+        references = list(self.failing_statements[:_SHOWN_REFERENCES])
+        if len(self.failing_statements) > _SHOWN_REFERENCES:
+            references.append(f"{len(self.failing_statements) - _SHOWN_REFERENCES} more")
+        return f"{advice}: {' and '.join(references)}" if references else advice
 
     def _for_tool(self, step: Step) -> Step:
         """Return the step for the tool that made the evidence, and for the image that needs it."""
         if self.lacks_issuer:
             return _TRUST_ISSUER
-        needs_cosign = self.by_cosign or self.demand.needs_name  # notation cannot put the image's name into a signature
+        # notation cannot put the image's name into a signature.
+        needs_cosign = self.is_cosign_evidence or self.demand.needs_name
         if needs_cosign and step.command.startswith("notation sign "):
             command = step.command.replace("notation sign ", f"cosign sign {WITH_CERTIFICATE} ")
-            step = replace(step, command=command.replace(*_TIMESTAMP_FLAGS))
+            step = replace(step, command=command.replace(_NOTATION_TIMESTAMP_FLAGS, _COSIGN_TIMESTAMP_FLAGS))
         command = step.command_for(NEW_IMAGE)
-        # The commands differ only if the step names IMAGE. Any other step needs no rewriting.
-        if self.needs_new_image and command != step.command:
+        names_present_image = command != step.command
+        if self.needs_new_image and names_present_image:
             text = re.sub("this digest|this image|the pushed image", "the new image", step.text)
             return replace(step, text=f"build again without the image's fault; then {text}", command=command)
         return step

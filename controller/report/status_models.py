@@ -1,19 +1,27 @@
-"""The JSON documents about an installation: those of `status` and `history`. `output_models.py` has their rules."""
+"""The JSON documents that `sigward status` and `sigward history` print.
+
+Field names appear in camel case in the JSON, and the docstrings use that spelling. Names are stable: fields may be added,
+but never renamed. The docstrings of the classes are published in the JSON Schema.
+"""
 
 from typing import Literal
 
 from controller.report.output_models import ExitCode, Gap, Shape, Version
 
 WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undecided"]
+"""The states of a failing workload, worst first. `WorkloadCounts` explains them."""
 
 
 class Resource(Shape, frozen=True):
-    """A policy, trusted root or exception. `ready`, `reason` and `message` come from its condition Ready.
+    """The status of a policy, trusted root or exception.
 
-    `passing`, `failing` and `undecided` are numbers of running images; null if unknown. For an exception, `passing` is the
-    number of images that it admits. `ends` (RFC 3339) is the next expiry of a key. `outage` names the
-    unavailable registries of running images, and the consequences. `mistakes` are the findings of lint, if the condition
-    LintPassed is false. `warning` is the message of the condition Warning, for example that a policy matches no image.
+    - `ready`, `reason`, `message`: the condition Ready.
+    - `passing`, `failing`, `undecided`: numbers of running images; null if unknown. For an exception, `passing` is the
+      number of images that the exception admits.
+    - `ends`: the next expiry of a key (RFC 3339); empty if no key expires.
+    - `outage`: a text that names the unavailable registries of running images, and the consequences.
+    - `mistakes`: the findings of lint, if the condition LintPassed is false.
+    - `warning`: the message of the condition Warning, for example that a policy matches no image.
     """
 
     kind: str
@@ -33,9 +41,14 @@ class Resource(Shape, frozen=True):
 
 
 class Running(Shape, frozen=True):
-    """A Pod of Sigward. `policyAge` (seconds) and `snapshot` are null if its metrics could not be read.
+    """A Pod of Sigward.
 
-    `node` is empty until it is scheduled. If it is not ready, `why` has the reason, and `next` the next step, if known.
+    - `policyAge`: seconds since the API server last confirmed the Pod's copy of the policies.
+    - `snapshot`: a hash of the Pod's compiled policies. It is equal on Pods with the same policies.
+    - `node`: empty until the Pod is scheduled.
+    - `why`, `next`: the reason why the Pod is not ready, and the next step if it is known.
+
+    `policyAge` and `snapshot` are null if the Pod's metrics could not be read.
     """
 
     name: str
@@ -49,10 +62,10 @@ class Running(Shape, frozen=True):
 
 
 class LetPast(Shape, frozen=True):
-    """A difference from the chart because of which a webhook configuration omits requests.
+    """A difference between a webhook configuration and the Helm chart that lets requests bypass the webhook.
 
-    `what` is `missing`, or the field of the webhook that differs. `repair` is the `kubectl patch` command that undoes the
-    difference, or another next step.
+    - `what`: the name of the webhook's field that differs, or the word `missing`.
+    - `repair`: the `kubectl patch` command that undoes the difference, or another next step.
     """
 
     webhook: str
@@ -62,9 +75,14 @@ class LetPast(Shape, frozen=True):
 
 
 class FailingImage(Shape, frozen=True):
-    """An image that `Enforce` would refuse. `workload` is `Kind/name`, and `owner` the value of an owner label, if any.
+    """An image of a workload that the mode `Enforce` refuses or would refuse.
 
-    `image` and `code` are empty if only the workload's status shows the refusal, as for an injected container.
+    - `workload`: `Kind/name`.
+    - `owner`: the value of the label that names the workload's owner; empty without such a label.
+    - `code`, `reason`: the reason code of the refusal, and its text.
+
+    `image` and `code` are empty if the refusal is known only from the workload's status. This happens if the refused
+    container is not in the Pod template, but is injected into the Pod.
     """
 
     namespace: str
@@ -77,7 +95,13 @@ class FailingImage(Shape, frozen=True):
 
 
 class WorkloadCounts(Shape, frozen=True):
-    """The number of workloads by their worst state."""
+    """The number of workloads by their worst state.
+
+    - `cannotStart`: the workload lacks Pods or is a CronJob, and its Pods are refused.
+    - `cannotRestart`: its Pods run, but the running digest or the image of new Pods is refused.
+    - `wouldBeRefused`: only the mode `Audit` or `Warn` admits it.
+    - `undecided`: the result is unknown.
+    """
 
     cannot_start: int
     cannot_restart: int
@@ -91,10 +115,10 @@ class WorkloadCounts(Shape, frozen=True):
 
 
 class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloads"):
-    """Written by `status --failing`.
+    """The output of `status --failing`.
 
-    `complete` is false until all workloads were evaluated with the present policies. `omitted` workloads are counted, but
-    not in `images`.
+    - `complete`: false until all workloads were evaluated with the present policies.
+    - `omitted`: the number of workloads that are included in `counts`, but left out of `images` because of a size limit.
     """
 
     version: Version
@@ -106,7 +130,10 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
 
 
 class InstallationCheck(Shape, frozen=True):
-    """Whether the API server reaches the webhook and trusts it. If not: the likely cause, and the API server's answer."""
+    """A test of whether the API server reaches the webhook and trusts it.
+
+    After a failure, `cause` is the likely cause, and `found` is the API server's answer.
+    """
 
     passed: bool
     cause: str
@@ -123,7 +150,12 @@ class SignerState(Shape, frozen=True):
 
 
 class WaitingRequest(Shape, frozen=True):
-    """A SigningRequest that waits. `expires` is in RFC 3339, and `error` is the last error of the registry or the key."""
+    """A SigningRequest that waits for its signature.
+
+    - `expires`: the expiry of the request (RFC 3339).
+    - `missing`: the requirements that do not pass yet.
+    - `error`: the last error of the registry or the signing key.
+    """
 
     namespace: str
     name: str
@@ -135,9 +167,10 @@ class WaitingRequest(Shape, frozen=True):
 
 
 class SigningService(Shape, frozen=True):
-    """The signing service. `letPast` lists the differences of its webhooks from the chart.
+    """The status of the signing service.
 
-    `readyReplicas` is null if its Deployment could not be read.
+    - `readyReplicas`: null if the service's Deployment could not be read.
+    - `letPast`: differences between the service's webhooks and the Helm chart.
     """
 
     ready_replicas: int | None
@@ -147,13 +180,17 @@ class SigningService(Shape, frozen=True):
 
 
 class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
-    """Written by `status`.
+    """The output of `status`.
 
-    `certificate` names the certificate that expires at `certificateEnds` (RFC 3339). `letPast` lists differences from the
-    chart because of which the webhook misses requests. `missing` lists the objects that could not be read.
-    `workloads` is null while the numbers are unknown, and `check` if the installation check could not run.
-    `unknown` says why the exit status cannot be 0 even without a problem. `warnings` do not change the exit status.
-    `signing` is null without the signing service.
+    - `leader`: the operator Pod that holds the Lease.
+    - `certificate`, `certificateEnds`: the certificate that expires next, and its expiry (RFC 3339).
+    - `letPast`: differences from the Helm chart that let requests bypass the webhook.
+    - `missing`: the objects that could not be read.
+    - `workloads`: null while the numbers are unknown.
+    - `check`: null if the installation check could not run.
+    - `unknown`: reasons why the status is incomplete. They prevent the exit status 0, even if no problem was found.
+    - `warnings`: risks that do not change the exit status.
+    - `signing`: null without the signing service.
     """
 
     version: Version
@@ -174,7 +211,13 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
 
 
 class HistoryEntry(Shape, frozen=True):
-    """A signer of a repository in a namespace. `signer` and `issuer` are the values for `knownSigners`."""
+    """A signer of a repository in a namespace.
+
+    - `signer`, `issuer`: the values for `knownSigners` in a policy.
+    - `label`: a short name of the signer, for people.
+    - `builder`: the builder of the signer's last image, if a policy requires provenance.
+    - `firstSeen`, `lastSeen`: the times at which the signer's first and last image ran (RFC 3339).
+    """
 
     repository: str
     namespace: str

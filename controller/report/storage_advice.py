@@ -18,8 +18,8 @@ from controller.base.structs import replace
 from controller.gate.decision.report import Demand, RequirementResult
 from controller.report.advice import NEW_IMAGE, Step
 
-_COUNTS_WITH: Final = re.compile(r"counts only with storedAs: (SignedIndex|SignedManifest)")
-_HOLDERS: Final = {"SignedIndex": "the index", "SignedManifest": "the manifest of this document"}
+_NEEDED_STORED_AS: Final = re.compile(r"counts only with storedAs: (SignedIndex|SignedManifest)")
+_SIGNED_OBJECTS: Final = {"SignedIndex": "the index", "SignedManifest": "the manifest of this document"}
 _IN_INDEX: Final = (
     "build the image again with a correct document in its index (docker buildx build --sbom=true --provenance=true), "
     "and sign the index as a signer that the policy trusts"
@@ -31,9 +31,9 @@ _AS_REFERRER: Final = (
 _FOR_EACH_PLATFORM: Final = "for an index, do this for the digest of each platform, which needs platforms: IndexOrEach"
 _ATTEST: Final = re.compile(r"\battest\b")
 _SIGN_AGAIN: Final = re.compile(r"attest (?:this digest )?again\b")
-_FAULT: Final = re.compile(r"(?:build|correct) .*?(?=, and attest|; then)")
-_ASK: Final = re.compile(r"ask the platform team [^;]*")
-_WAYS: Final[dict[str, StoredAs]] = {
+_IMAGE_CORRECTION: Final = re.compile(r"(?:build|correct) .*?(?=, and attest|; then)")
+_ASK_PLATFORM_TEAM: Final = re.compile(r"ask the platform team [^;]*")
+_STORED_AS_BY_FORMAT: Final[dict[str, StoredAs]] = {
     Format.SIGNED_INDEX: StoredAs.SIGNED_INDEX,
     Format.SIGNED_MANIFEST: StoredAs.SIGNED_MANIFEST,
 }
@@ -44,8 +44,8 @@ def demand_of(result: RequirementResult) -> Demand:
 
     If a document fails, `stored_as` is narrowed to the way in which it is stored, so that the advice replaces it there.
     """
-    ways = {_WAYS.get(check.format, StoredAs.ATTESTATION) for check in result.checks if check.failing}
-    return replace(result.demand, stored_as=frozenset(ways)) if ways else result.demand
+    failing_ways = {_STORED_AS_BY_FORMAT.get(check.format, StoredAs.ATTESTATION) for check in result.checks if check.failing}
+    return replace(result.demand, stored_as=frozenset(failing_ways)) if failing_ways else result.demand
 
 
 def for_storage(step: Step, demand: Demand, *, is_single: bool) -> Step:
@@ -62,36 +62,41 @@ def for_storage(step: Step, demand: Demand, *, is_single: bool) -> Step:
 
     needs_new_image = step.command.endswith(NEW_IMAGE)
     # If both ways are accepted, attaching the document is preferred, because that needs no new build.
-    text, more = _IN_INDEX, ""
     if StoredAs.SIGNED_MANIFEST in demand.stored_as:
         image = "the new image" if needs_new_image else "the image"
         text = _AS_REFERRER.format(image=image, media_type=_media_type(demand))
         more = "" if is_single else _FOR_EACH_PLATFORM
+    else:
+        text, more = _IN_INDEX, ""
     if needs_new_image:
-        fault = _FAULT.match(step.text)
-        text = f"{fault[0] if fault else 'correct the image'}; then {text}"
-    alternative = _ASK.search(step.text)
+        correction = _IMAGE_CORRECTION.match(step.text)
+        text = f"{correction[0] if correction else 'correct the image'}; then {text}"
+    alternative = _ASK_PLATFORM_TEAM.search(step.text)
     return Step(f"{text}, or {alternative[0]}" if alternative else text, more=more)
 
 
 def _media_type(demand: Demand) -> str:
     """Return the media type of a plain document of the first accepted type, or else that of an in-toto statement."""
-    wanted = demand.predicate_types[0]
-    plain = (media_type for media_type, predicate_type in media_types.DOCUMENTS.items() if predicate_type == wanted)
-    return next(plain, media_types.IN_TOTO)
+    first_type = demand.predicate_types[0]
+    for media_type, predicate_type in media_types.DOCUMENTS.items():
+        if predicate_type == first_type:
+            return media_type
+    return media_types.IN_TOTO
 
 
-def with_uncounted_document(step: Step, demand: Demand, found: str) -> Step:
+def with_stored_as_hint(step: Step, demand: Demand, found: str) -> Step:
     """Add the advice to change `storedAs`, if the image has a document that is stored in a way which the policy ignores.
 
     `found` is the reason's text, which then contains for example "counts only with storedAs: SignedIndex".
     """
-    needed_way = _COUNTS_WITH.search(found)
-    if needed_way is None:
+    match = _NEEDED_STORED_AS.search(found)
+    if match is None:
         return step
-    ways = ", ".join(sorted({*demand.stored_as, needed_way[1]}))
-    change = f"if a trusted signer has signed {_HOLDERS[needed_way[1]]}, ask the platform team to set storedAs: [{ways}]"
-    # A step with a command stays first. One without becomes the fallback, after the change of the policy.
+    needed_value = match[1]
+    signed_object = _SIGNED_OBJECTS[needed_value]
+    new_values = ", ".join(sorted({*demand.stored_as, needed_value}))
+    change = f"if a trusted signer has signed {signed_object}, ask the platform team to set storedAs: [{new_values}]"
+    # A step with a command stays first. A step without a command becomes the fallback, after the change of the policy.
     if step.command:
         return step.adding(f"or, {change}")
     return Step(change, more=f"otherwise: {step}")

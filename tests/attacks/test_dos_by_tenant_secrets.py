@@ -18,7 +18,7 @@ from controller.base.concurrency.rate_limit import Backoff
 from controller.base.settings import Limits
 from controller.kube import referenced_objects as following
 from controller.kube.client import ClusterClient
-from controller.kube.object_limits import level
+from controller.kube.object_limits import fair_share
 from controller.kube.policies import PolicyWatch
 from controller.kube.referenced_objects import ReferenceWatch
 from controller.policy.compile.references import Names, ObjectRef, Referenced
@@ -98,9 +98,9 @@ async def test_constant_changes_by_a_tenant_do_not_delay_changes_of_cluster_keys
         await becomes(webhook, signed, (True, []))
         policies = webhook.app.policies
         assert isinstance(policies, PolicyWatch)
-        policies._pace = Backoff(60, 60)  # longer than the pause after many changes
+        policies._settle_time = Backoff(60, 60)  # longer than the pause after many changes
         put(api, keys("shop", "own"))
-        await until(policies._touched.is_set)
+        await until(policies._any_change.is_set)
         put(api, holds("corp", "sec", NEXT.public_pem.encode()))
         await becomes(webhook, signed, (False, ["WrongKey"]), "bank")
 
@@ -188,8 +188,8 @@ async def test_over_the_memory_limit_the_largest_namespaces_lose_secrets_first(a
             str(each.value["data"]["pub"]) for each in objects.documents() if (each.name, each.namespace) == ("b", "greedy")
         )
         assert "namespace greedy" in text
-    assert level([10, 60, 100], 150, 120) == 80
-    assert level([10, 60, 100], 1000, 50) == 50
+    assert fair_share([10, 60, 100], 150, 120) == 80
+    assert fair_share([10, 60, 100], 1000, 50) == 50
 
 
 async def test_a_secret_left_out_is_kept_once_there_is_memory_again(

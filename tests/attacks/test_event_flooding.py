@@ -76,9 +76,9 @@ async def test_denials_in_very_many_namespaces_hide_no_break_glass(api: ApiServe
             recorder.record(NewEvent(about, "ImageRefused", f"no. {number}", "Admission", origin=f"evil-{number}"))
         used = Regarding("sigward.dev/v1alpha1", "TrustException", "night")
         recorder.record(NewEvent(used, "ExceptionUsed", "let it in", "Admission", origin="night", reserved=True))
-        assert recorder._series
-        assert len(recorder._refusals) <= LIMITS.events_per_minute
-        assert len(recorder._refusal_rate._shares) <= LIMITS.namespaces_told_apart
+        assert recorder._series_queue
+        assert len(recorder._ordinary_queue) <= LIMITS.events_per_minute
+        assert len(recorder._ordinary_rate._shares) <= LIMITS.namespaces_told_apart
 
 
 async def test_each_namespace_gets_an_event_for_its_break_glass(
@@ -120,8 +120,8 @@ async def test_events_about_used_exceptions_do_not_hide_events_about_sigward(api
             recorder.record(NewEvent(used, "ExceptionUsed", "let it in", "Admission", origin=place, reserved=True))
         hooks = Regarding("admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "sigward")
         recorder.record(NewEvent(hooks, "WebhookWeakened", "lets more through", "Webhooks", reserved=True))
-        assert len(recorder._series) <= LIMITS.events_per_minute
-        assert [told.reason for told in recorder._own] == ["WebhookWeakened"]
+        assert len(recorder._series_queue) <= LIMITS.events_per_minute
+        assert [told.reason for told in recorder._system_queue] == ["WebhookWeakened"]
 
 
 @pytest.mark.parametrize(

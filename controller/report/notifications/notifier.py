@@ -3,9 +3,8 @@
 No request waits for a notification. If the queue is full, notifications are dropped and counted.
 
 Every notification has the header `Sigward-Signature: t=<POSIX seconds>,v1=<hex>` with the HMAC-SHA256 of `<t>.<body>`. A
-receiver should also reject an old `t`, to prevent replays. The host comes from the settings, so it may have a private
-address (docs/explanation/rules.md, rule 11: only configured hosts may). Redirects are not followed, and the receiver's
-certificate is verified.
+receiver should also reject an old `t`, to prevent replays. The host comes from the settings, which only administrators
+write, so it may have a private address. Redirects are not followed, and the receiver's certificate is verified.
 """
 
 import asyncio
@@ -36,9 +35,9 @@ from controller.base.telemetry import Telemetry
 SIGNATURE: Final = "Sigward-Signature"
 DELIVERY: Final = "Sigward-Delivery"
 """The header with the notification's ID, which is the same in all attempts."""
-_RETRY: Final = 0.5
+_FIRST_RETRY_PAUSE: Final = 0.5
 """Seconds before the second attempt. The time doubles with every attempt."""
-_RETRIED: Final = frozenset({408, 429})
+_RETRIED_STATUSES: Final = frozenset({408, 429})
 _SERVER_ERROR: Final = 500
 _REDIRECT: Final = 300
 _LOG: Final = logging.getLogger("sigward.notifications")
@@ -72,9 +71,10 @@ class Notifier:
         self._telemetry = telemetry
         self._clock = clock
         rates = limits.notifications_per_minute, limits.notifications_per_namespace, limits.namespaces_told_apart
-        # Two rate limits, each with a share for every namespace: one for the kind "Change", one for all others (see
-        # `notify`).
-        self._shares, self._change_shares = FairRateLimit(*rates), FairRateLimit(*rates)
+        self._common_rate = FairRateLimit(*rates)
+        # A notification of the kind "Change" may report a sudden rise of refusals. The notifications about these refusals
+        # use up the common rate limit, so "Change" needs a separate limit.
+        self._change_rate = FairRateLimit(*rates)
         self._queue: asyncio.Queue[bytes] = asyncio.Queue(limits.notifications)
         self._read_key()  # only to fail at startup if the key cannot be read
         self._context = _tls_context(settings)
@@ -96,11 +96,8 @@ class Notifier:
         # A kind without a switch in the settings is always sent.
         if not enabled.get(kind, True):
             return
-        # The kind "Change" has its own rate limit, because it reports, among other things, a sudden rise of refusals.
-        # With a common limit, the notifications about these refusals would use it up, and the one about the rise would
-        # be dropped.
-        shares = self._change_shares if kind == "Change" else self._shares
-        if not shares.take(str(document.get("namespace") or "")):
+        rate_limit = self._change_rate if kind == "Change" else self._common_rate
+        if not rate_limit.take(str(document.get("namespace") or "")):
             self._telemetry.count_notification("dropped")
             return
         body = msgspec.json.encode({"version": 1, "kind": kind, "time": format_time(self._clock()), **document})
@@ -122,13 +119,13 @@ class Notifier:
                 self._telemetry.count_notification(await self._deliver(session, body))
 
     async def _deliver(self, session: ClientSession, body: bytes) -> str:
-        """Send a notification, and retry after errors that may pass. Return "sent" or "failed", the label for the metric."""
-        delivery = str(uuid.uuid4())
+        """Send a notification, and retry after temporary errors. Return "sent" or "failed", the label for the metric."""
+        delivery_id = str(uuid.uuid4())
         for attempt in range(self._limits.notification_attempts):
             if attempt:
-                await asyncio.sleep(_RETRY * 2 ** (attempt - 1))
+                await asyncio.sleep(_FIRST_RETRY_PAUSE * 2 ** (attempt - 1))
             try:
-                status = await self._post(session, body, delivery)
+                status = await self._post(session, body, delivery_id)
             except (ClientError, OSError, TimeoutError, Invalid) as error:
                 # `str()` of a `ClientResponseError` contains a URL, which may contain the proxy's password. So only its
                 # status and message are logged.
@@ -139,12 +136,12 @@ class Notifier:
                 return "sent"
             _LOG.warning("a notification was not accepted: HTTP %d", status)
             # A redirect or a client error would only be repeated, except for 408 (timeout) and 429 (too many requests).
-            if status < _SERVER_ERROR and status not in _RETRIED:
+            if status < _SERVER_ERROR and status not in _RETRIED_STATUSES:
                 break
         return "failed"
 
-    async def _post(self, session: ClientSession, body: bytes, delivery: str) -> int:
-        headers = {SIGNATURE: signature(self._read_key(), int(self._clock()), body), DELIVERY: delivery}
+    async def _post(self, session: ClientSession, body: bytes, delivery_id: str) -> int:
+        headers = {SIGNATURE: signature(self._read_key(), int(self._clock()), body), DELIVERY: delivery_id}
         async with session.post(self._settings.url, data=body, headers=headers, allow_redirects=False) as response:
             return response.status
 

@@ -11,7 +11,7 @@ import pytest
 from controller.base.errors import Code
 from controller.cli import COMMANDS, command_line
 from controller.policy.api.files import read_directory
-from controller.report.advice import next_step
+from controller.report.requirement_advice import next_step
 from tests.support.builders.policies import LIMITS
 from tests.support.drivers.commandline import run
 

@@ -10,8 +10,8 @@ from controller.cli.output.text import explanation, summary
 from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.gate.decision.report import Outcome, Verdict
 from controller.policy.compile.effect import Effect
-from controller.report.advice import next_step
 from controller.report.command_advice import typed_step
+from controller.report.requirement_advice import next_step
 from tests.support.builders import reports
 
 REFUSED = """\

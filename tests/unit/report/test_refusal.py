@@ -11,7 +11,7 @@ from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
 from controller.policy.predicates.markers import ONLY_RECOGNIZED, UNKNOWN, UNPROVEN
-from controller.report.advice import next_step
+from controller.report.requirement_advice import next_step
 from controller.webhook.answer import answer
 from tests.support.builders import reports
 
