@@ -52,7 +52,7 @@ async def test_one_user_does_not_fill_two_roles(release: Release) -> None:
         authority["role"] = role
     release.spec["authorities"].append({"name": "dave", "role": "engineering", "keyless": _keyless("dave@example.com")})
     release.spec["require"][0]["signature"] |= {"of": [*PEOPLE, "dave"], "perRole": {"engineering": 1, "security": 1}}
-    release.cluster.named.append(trust_root("private", PrivateSigstore().document()))
+    release.cluster.referenced_objects.append(trust_root("private", PrivateSigstore().document()))
     users(release, alice=[ALICE], bob=[ALICE], carol=[ALICE])
     await release.request()
     release.approve("alice", "bob", "carol")
@@ -93,7 +93,7 @@ async def test_a_key_and_the_identity_of_its_user_count_once(release: Release, u
     release.spec["authorities"][1:] = [{"name": name, "keyless": _keyless(subject)} for name, subject in others.items()]
     users(release, **{name: [user] for name in ("alice", *others) if name != "team"})
     release.spec["require"][0]["signature"]["of"] = ["alice", "team"]
-    release.cluster.named.append(trust_root("private", sigstore.document()))
+    release.cluster.referenced_objects.append(trust_root("private", sigstore.document()))
     await release.request()
     release.approve("alice")
     _approve_keyless(release, sigstore, ALICE, "bob")
@@ -111,7 +111,7 @@ async def test_a_listed_requester_does_not_approve_as_a_member_of_a_team(
     release.spec["authorities"][2] = {"name": "team", "keyless": _keyless("*@example.com")}
     users(release, alice=[requester, *also_listed], bob=["bob"])
     release.spec["require"][0]["signature"]["of"] = ["alice", "bob", "team"]
-    release.cluster.named.append(trust_root("private", sigstore.document()))
+    release.cluster.referenced_objects.append(trust_root("private", sigstore.document()))
     await release.request(requester)
     release.approve("bob")
     _approve_keyless(release, sigstore, ALICE, "carol")

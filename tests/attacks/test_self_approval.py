@@ -56,7 +56,7 @@ async def test_a_stricter_keyless_authority(release: Release, root: str, stricte
         layer = {"dev.cosignproject.cosign/signature": signature, ENTRY: entry, CERTIFICATE: holder.pem.decode()}
         Signer(release.registry).add_signature(release.image, claim, key, layer)
 
-    release.cluster.named += [
+    release.cluster.referenced_objects += [
         trust_root("private", sigstore.document()),
         trust_root("spare", PrivateSigstore("spare").document()),
     ]
@@ -112,13 +112,13 @@ async def test_an_openpgp_key_that_is_revoked_only_in_the_own_key_ring(release: 
 
 async def test_a_request_is_refused_if_the_api_server_may_not_have_known_the_webhook_yet(release: Release) -> None:
     await release.request("a forged name")
-    release.cluster.installed = ReadRequest.read(release.cluster.requests[PLACE]).created - 30
+    release.cluster.installed_at = ReadRequest.read(release.cluster.requests[PLACE]).created - 30
     release.approve("alice", "bob")
     assert "create a new request" in await release.unsigned("Refused")
 
 
 async def test_the_webhook_accepts_no_request_that_would_be_refused_for_its_age(release: Release) -> None:
-    release.cluster.installed = start = float(int(release.now()))
+    release.cluster.installed_at = start = float(int(release.now()))
     for seconds in (0, 60.9):
         with pytest.raises(Undecided, match="try again"):
             await _request_at(release, start + seconds)

@@ -87,7 +87,7 @@ async def test_a_proven_time_binds_only_keyless_approvals(
     identity = {"issuer": {"exact": ISSUER}, "subject": {"exact": "alice@example.com"}}
     by_identity = {"name": "alice", "keyless": {"trustRoot": "private", "identities": [identity]}}
     release.spec["authorities"][0] = by_identity if keyless else {**release.spec["authorities"][0], "trustRoot": "private"}
-    release.cluster.named.append(Document(trust_root_of(sigstore)))
+    release.cluster.referenced_objects.append(Document(trust_root_of(sigstore)))
     await release.request(user)
     holder = sigstore.ca.certify(key, Identity("alice@example.com", ISSUER, ISSUER), time=time - 1)
     claim = payloads.claim(release.image.digest, str(release.image.repository), annotations)
@@ -120,7 +120,7 @@ async def test_the_requester_cannot_approve_as_a_member_of_a_team(release: Relea
     release.spec["authorities"] = [authority("team", "*@example.com"), authority("alice", "alice@example.com")]
     release.spec["approvers"] = [{"name": "alice", "users": ["u-1042"]}]
     release.spec["require"][0]["signature"] = {"threshold": 1, "of": of}
-    release.cluster.named.append(Document(trust_root_of(sigstore)))
+    release.cluster.referenced_objects.append(Document(trust_root_of(sigstore)))
     await release.request("u-1042")
     approve("alice")
     assert "cannot approve their own request" in await release.unsigned()
@@ -146,9 +146,9 @@ async def test_a_forged_status_decides_nothing(release: Release, claimed: dict[s
 async def test_a_request_that_the_webhook_cannot_have_seen_is_refused(release: Release) -> None:
     await release.request()
     release.approve("alice", "bob")
-    release.cluster.installed = release.now()
+    release.cluster.installed_at = release.now()
     assert "older than the webhook" in await release.unsigned("Refused")
-    release.cluster.installed = 0.0
+    release.cluster.installed_at = 0.0
     await release.request()
     del release.cluster.requests[PLACE]["spec"]["recorded"]
     assert "did not record" in await release.unsigned("Refused")
@@ -175,7 +175,9 @@ async def test_a_signer_that_is_widened_refuses_waiting_requests(release: Releas
 async def test_a_key_that_is_exchanged_in_a_config_map_refuses_waiting_requests(release: Release) -> None:
     place, data = {"namespace": "sigward", "name": "keys"}, {"alice": PEOPLE["alice"].public_pem}
     release.spec["authorities"][0]["keys"] = [{"configMapKeyRef": {**place, "key": "alice"}}]
-    release.cluster.named.append(Document({"apiVersion": "v1", "kind": "ConfigMap", "metadata": place, "data": data}))
+    release.cluster.referenced_objects.append(
+        Document({"apiVersion": "v1", "kind": "ConfigMap", "metadata": place, "data": data})
+    )
     await release.request()
     await release.unsigned()
     data["alice"] = PEOPLE["carol"].public_pem

@@ -1,8 +1,8 @@
 """`sigward check`: prove that the API server reaches the webhook. The chart runs it after an installation or upgrade.
 
-The check is a dry run that creates an invalid TrustPolicy: only a working webhook denies it. A first installation starts
-open, which means that the webhook is not asked about images yet, so that a broken installation cannot block the cluster.
-`OpenStart` runs the check, and ends this state once it passes.
+The check is a dry run that creates an invalid TrustPolicy: only a working webhook denies it. A first installation does not
+send images to the webhook until this check has passed, so that a broken installation cannot block the cluster.
+The class `OpenStart` represents such an installation: it makes the dry run, and turns enforcement on.
 """
 
 import argparse
@@ -51,68 +51,72 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: The kubeconfig or a name cannot be used.
         Undecided: The last check could not run.
     """
-    failure = asyncio.run(_repeat(arguments))
+    failure = asyncio.run(_check_until_deadline(arguments))
     sys.stdout.write(f"{failure or 'The API server reaches the webhook and trusts it.'}\n")
     return exit_codes.REFUSED if failure else exit_codes.PASS
 
 
-async def _repeat(arguments: argparse.Namespace) -> str:
-    """Return an empty text as soon as a check passes, or the last failure."""
+async def _check_until_deadline(arguments: argparse.Namespace) -> str | None:
+    """Return None as soon as a check passes, or the message of the last failure."""
     client = await live_cluster.connect(Limits(), arguments)
     from controller.operator.webhooks.first_install import RETRY, OpenStart  # noqa: PLC0415 - an extra, which `connect` has checked
 
-    # `start` is the object that runs the check. `now` is a function that reads the clock.
-    start, now = OpenStart(client, arguments.namespace, arguments.webhooks), asyncio.get_running_loop().time
-    deadline = now() + arguments.wait
+    installation = OpenStart(client, arguments.namespace, arguments.webhooks)
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + arguments.wait
     async with client:
-        while now() < deadline:
+        while loop.time() < deadline:
             try:
-                if not await _check(start):
-                    return ""
+                if await _check_once(installation) is None:
+                    return None
             except Undecided:
                 pass  # new roles and resource definitions take effect with a delay
             await asyncio.sleep(RETRY)
-        # The last attempt, and the only one without `--wait`. Its failure or error is the one that the user sees.
-        failure = await _check(start)
-        if not failure:
-            return ""
-        return failure + await _replicas(start)
+        # The last attempt, and the only one without `--wait`. The user sees its failure or error.
+        failure = await _check_once(installation)
+        if failure is None:
+            return None
+        return failure + await _describe_unready_replicas(installation)
 
 
-async def _check(start: "OpenStart") -> str:
-    """Run the check once, and return why it failed; empty if it passed. A passed dry run ends an open start."""
-    # Ask before the dry run: a rollout that ends in between does not prove that a new replica has answered.
-    rolling = await _is_rolling(start)
-    if failure := await start.check_and_enforce():
-        # `own_grant` finds the RoleBinding that exists only while a first installation is still open.
-        state = "No image is checked until it passes." if await start.own_grant() else "Enforcement stays as it is."
+async def _check_once(installation: "OpenStart") -> str | None:
+    """Return why the check failed; None if it passed. After a passed dry run, a first installation begins to enforce."""
+    # During a rollout, an old replica may answer the dry run and hide a broken new replica. Read the state of the rollout
+    # first, because it may finish just after an old replica has answered.
+    was_rolling_out = await _is_rolling_out(installation)
+    if failure := await installation.check_and_enforce():
+        # `own_grant` finds a RoleBinding that exists only until a first installation begins to enforce.
+        is_first_installation = await installation.own_grant()
+        state = "No image is checked until it passes." if is_first_installation else "Enforcement stays as it is."
         return f"The installation check failed. {state}\nLikely cause: {failure.cause}.\nFound: {failure.found}"
-    if rolling:
-        command = f"kubectl -n {start.namespace} rollout status deployment/{start.name}"
+    if was_rolling_out:
+        command = f"kubectl -n {installation.namespace} rollout status deployment/{installation.name}"
         return f"The installation check failed: replicas of the earlier version still answer. Run: {command}"
-    return ""
+    return None
 
 
-async def _replicas(start: "OpenStart") -> str:
+async def _is_rolling_out(installation: "OpenStart") -> bool:
+    """Whether a rollout of the webhook's Deployment is unfinished."""
+    from controller.kube.resources import ApiResource  # noqa: PLC0415 - an extra
+
+    deployments = ApiResource("apps", "v1", "deployments", "Deployment", namespaced=True)
+    deployment = (await installation.client.get(deployments.path(installation.namespace, installation.name))).json()
+    status = deployment.get("status") or {}
+    generation = deployment["metadata"].get("generation")
+    if generation == 1:  # the Deployment was never changed, so it has no earlier replicas
+        return False
+    return bool(status.get("observedGeneration") != generation or status.get("replicas") != status.get("updatedReplicas"))
+
+
+async def _describe_unready_replicas(installation: "OpenStart") -> str:
     """Return lines about the replicas that are not ready; none without the right to list Pods."""
     from controller.cli.cluster.overview import unready_replicas  # noqa: PLC0415 - an extra
 
     try:
-        problems = await unready_replicas(start.client, start.namespace, Limits())
+        problems = await unready_replicas(installation.client, installation.namespace, Limits())
     except Undecided:
         return ""
     lines = [f"Replica {name} is not ready: {problem.why}" for name, problem in problems.items()]
-    lines += [f"Next: {step}" for step in dict.fromkeys(problem.next for problem in problems.values()) if step]
+    distinct_next_steps = dict.fromkeys(problem.next for problem in problems.values())
+    lines += [f"Next: {step}" for step in distinct_next_steps if step]
     return "".join(f"\n{clean(line)}" for line in lines)
-
-
-async def _is_rolling(start: "OpenStart") -> bool:
-    """Whether a rollout of the webhook is unfinished. An earlier replica may answer the check, and hide a broken new one."""
-    from controller.kube.resources import ApiResource  # noqa: PLC0415 - an extra
-
-    path = ApiResource("apps", "v1", "deployments", "Deployment", namespaced=True).path(start.namespace, start.name)
-    deployment = (await start.client.get(path)).json()
-    status, generation = deployment.get("status") or {}, deployment["metadata"].get("generation")
-    if generation == 1:  # the Deployment was never changed, so it has no earlier replicas
-        return False
-    return bool(status.get("observedGeneration") != generation or status.get("replicas") != status.get("updatedReplicas"))

@@ -3,7 +3,7 @@
 import argparse
 import shlex
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 from controller.cli import COMMANDS, exit_codes, load_command
 from controller.cli.inputs import options
@@ -35,6 +35,13 @@ _sigward() {{
 if [[ $funcstack[1] == _sigward ]]; then _sigward; else compdef _sigward sigward; fi"""
 
 
+class _CommandArgument(NamedTuple):
+    """An argument of a command, with its possible values. A positional argument has no flags."""
+
+    flags: list[str]
+    values: list[str]
+
+
 def configure(parser: argparse.ArgumentParser) -> None:
     """Add the arguments."""
     options.describe(parser, "Print a script that completes commands, flags and their values in your shell.", _EXAMPLES)
@@ -44,48 +51,59 @@ def configure(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     """Print the script."""
     if arguments.shell == "fish":
-        print("\n".join(_fish()))
+        print("\n".join(_fish_lines()))
     else:
-        cases = "\n".join(f"    {pattern}) offered={shlex.quote(' '.join(words))} ;;" for pattern, words in _cases())
-        print((_BASH if arguments.shell == "bash" else _ZSH).format(cases=cases))
+        template = _BASH if arguments.shell == "bash" else _ZSH
+        print(template.format(cases="\n".join(_case_branches())))
     return exit_codes.PASS
 
 
-def _arguments(command: str) -> list[tuple[list[str], list[str]]]:
-    """Return the flags and the possible values of each argument. A positional argument has no flags."""
-    parser = argparse.ArgumentParser()
-    load_command(command).configure(parser)
-    actions = [action for action in parser._actions if action.help != argparse.SUPPRESS]  # noqa: SLF001 - there is no public list
-    return [(list(action.option_strings), [str(value) for value in action.choices or ()]) for action in actions]
+def _case_branches() -> Iterator[str]:
+    """Yield the branches of the `case` statement in the scripts for bash and zsh.
 
-
-def _cases() -> Iterator[tuple[str, list[str]]]:
-    """Yield shell patterns for `POSITION COMMAND PREVIOUS CURRENT`, each with the words to offer.
-
-    The scripts for bash and zsh join these four words, and compare them with the patterns in a `case`. For example, Tab
-    after `sigward verify --output ` gives `3 verify --output `, and offers the values of this flag.
+    The statement examines the text `POSITION COMMAND PREVIOUS_WORD CURRENT_WORD`. For example, Tab after
+    `sigward verify --output j` gives `3 verify --output j`. The pattern `*[0-9]' verify --output '*` matches this text.
     """
     # The first word is a command, and so is the word after `help`.
-    yield "'1 '*", [*COMMANDS, "help", "version", "--help", "--version"]
-    yield "'2 help '*", list(COMMANDS)
+    yield _case_branch("'1 '*", offered=[*COMMANDS, "help", "version", "--help", "--version"])
+    yield _case_branch("'2 help '*", offered=list(COMMANDS))
+    any_position = "*[0-9]"
     for command in COMMANDS:
-        arguments = _arguments(command)
+        arguments = _arguments_of(command)
         # The current word starts with a dash: offer the flags.
-        yield f"*[0-9]' {command} '*' -'*", [flag for flags, _ in arguments for flag in flags]
-        for flags, values in arguments:
-            # Offer the values if the previous word is one of the argument's flags. A positional argument has no flags, so
-            # its values are offered directly after the command.
-            if values:
-                yield "|".join(f"*[0-9]' {command} {previous} '*" for previous in flags or [command]), values
+        all_flags = [flag for argument in arguments for flag in argument.flags]
+        yield _case_branch(f"{any_position}' {command} '*' -'*", offered=all_flags)
+        for argument in arguments:
+            if argument.values:
+                # Offer the values of a flag after this flag, and the values of a positional argument after the command.
+                previous_words = argument.flags or [command]
+                patterns = [f"{any_position}' {command} {previous} '*" for previous in previous_words]
+                yield _case_branch("|".join(patterns), offered=argument.values)
 
 
-def _fish() -> Iterator[str]:
-    """Yield a `complete` line for each command and argument. In fish, `-l` is a long flag, `-s` a short one, `-a` values."""
+def _case_branch(pattern: str, *, offered: list[str]) -> str:
+    return f"    {pattern}) offered={shlex.quote(' '.join(offered))} ;;"
+
+
+def _fish_lines() -> Iterator[str]:
+    """Yield a `complete` line per command and argument. In fish, `-l` is a long flag, `-s` a short one, `-a` values."""
     for command, summary in COMMANDS.items():
         yield f"complete -c sigward -n __fish_use_subcommand -f -a {command} -d {shlex.quote(summary)}"
-        for flags, values in _arguments(command):
+        for flags, values in _arguments_of(command):
             words = [f"-l {flag[2:]}" if flag.startswith("--") else f"-s {flag[1:]}" for flag in flags]
             if values:
                 words.append(f"-x -a {shlex.quote(' '.join(values))}")
             if words:
                 yield f"complete -c sigward -n '__fish_seen_subcommand_from {command}' {' '.join(words)}"
+
+
+def _arguments_of(command: str) -> list[_CommandArgument]:
+    """Return the arguments that the help of a command shows."""
+    parser = argparse.ArgumentParser()
+    load_command(command).configure(parser)
+    arguments = []
+    for action in parser._actions:  # noqa: SLF001 - there is no public list
+        if action.help != argparse.SUPPRESS:
+            values = [str(value) for value in action.choices or ()]
+            arguments.append(_CommandArgument(flags=list(action.option_strings), values=values))
+    return arguments

@@ -45,11 +45,7 @@ def run(arguments: argparse.Namespace) -> int:
         sys.stdout.write("---\n".join(definition.text() for definition in definitions))
         return exit_codes.PASS
     with file_errors(folder, "cannot be used"):
-        # Find the obsolete files: those that Sigward has generated for a definition that this version does not have. The
-        # folder's other files are left alone.
-        current_names = {definition.file_name for definition in (*DEFINITIONS, HISTORY, *SIGNING_DEFINITIONS)}
-        other_files = [path for path in sorted(folder.glob("*.yaml")) if path.name not in current_names]
-        obsolete = [path for path in other_files if is_generated(path.read_text(encoding="utf-8"))]
+        obsolete = _find_obsolete_files(folder)
         if arguments.check:
             return _check(folder, obsolete, definitions)
         folder.mkdir(parents=True, exist_ok=True)
@@ -60,9 +56,16 @@ def run(arguments: argparse.Namespace) -> int:
     return exit_codes.PASS
 
 
-def _check(folder: Path, old: list[Path], definitions: tuple[Definition, ...]) -> int:
-    """Print each difference between the folder and the definitions, and return the exit status. `old` are obsolete files."""
-    differences = [f"{path}: this version has no such definition" for path in old]
+def _find_obsolete_files(folder: Path) -> list[Path]:
+    """Return the files that Sigward has generated for definitions that this version does not have."""
+    current_names = {definition.file_name for definition in (*DEFINITIONS, HISTORY, *SIGNING_DEFINITIONS)}
+    other_files = [path for path in sorted(folder.glob("*.yaml")) if path.name not in current_names]
+    return [path for path in other_files if is_generated(path.read_text(encoding="utf-8"))]
+
+
+def _check(folder: Path, obsolete: list[Path], definitions: tuple[Definition, ...]) -> int:
+    """Print the differences between the folder and the definitions, and return the exit status."""
+    differences = [f"{path}: this version has no such definition" for path in obsolete]
     for definition in definitions:
         path = folder / definition.file_name
         if not path.exists():

@@ -17,6 +17,7 @@ from controller.cli.output.messages import print_result, style
 from controller.cli.output.tree import Branch, Field, draw
 from controller.cli.output.waiting import sign_of_life
 from controller.policy.api.history import HistorySpec
+from controller.report.output_models import VERSION
 from controller.report.status_models import History, HistoryEntry
 
 _EXAMPLES: Final = """\
@@ -27,6 +28,10 @@ _EXAMPLES: Final = """\
 
 exit status: 0 signers were found, 1 none were found, 2 wrong usage, 3 a history could not be read
 """
+_EXPECTED_BY_ERROR: Final = {
+    Code.UNAUTHORIZED: "the right to list signerhistories in all namespaces, or in that of --namespace",
+    Code.NOT_FOUND: "the CustomResourceDefinition signerhistories.sigward.dev",
+}
 
 
 def configure(parser: argparse.ArgumentParser) -> None:
@@ -48,27 +53,24 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: The repository or the kubeconfig cannot be used.
         Undecided: The histories could not be read.
     """
-    wanted = "" if arguments.repository is None else str(Reference.parse(arguments.repository).repository)
-    histories = asyncio.run(_read(arguments))
-    entries = sorted(_entries(histories, wanted), key=lambda entry: (entry.repository, entry.namespace, entry.first_seen))
-    invalid = sorted(namespace for namespace, spec in histories.items() if spec is None)
+    repository = None if arguments.repository is None else str(Reference.parse(arguments.repository).repository)
+    histories = asyncio.run(_read_histories(arguments))
+    entries = sorted(
+        _entries(histories, repository), key=lambda entry: (entry.repository, entry.namespace, entry.first_seen)
+    )
+    invalid_namespaces = sorted(namespace for namespace, spec in histories.items() if spec is None)
     exit_code: Literal[0, 1, 3] = exit_codes.PASS
-    if invalid:
+    if invalid_namespaces:
         exit_code = exit_codes.UNDECIDED
     elif not entries:
         exit_code = exit_codes.REFUSED
-    # 1 is the version of the JSON format.
-    document = History(1, exit_code, entries, invalid)
-    groups = groupby(entries, lambda entry: f"{entry.repository} in namespace {entry.namespace}")
-    lines = [draw(Branch(title, children=tuple(map(_branch, group))), style()) for title, group in groups]
-    lines += [f"the history of namespace {namespace} is invalid" for namespace in invalid]
-    nothing = f"no signer of {wanted or 'any repository'} is recorded: its images must run and pass a cluster policy"
-    print_result(document, "\n".join(lines) or nothing, arguments)
+    document = History(version=VERSION, exit_code=exit_code, signers=entries, invalid=invalid_namespaces)
+    print_result(document, _as_text(document, repository), arguments)
     return document.exit_code
 
 
-async def _read(arguments: argparse.Namespace) -> Mapping[str, HistorySpec | None]:
-    """Return the SignerHistory of each namespace; None for an invalid one."""
+async def _read_histories(arguments: argparse.Namespace) -> Mapping[str, HistorySpec | None]:
+    """Return the SignerHistory by namespace; None for an invalid history."""
     limits = load(arguments.config).limits
     async with await live_cluster.connect(limits, arguments) as client:
         from controller.kube.histories import read_histories  # noqa: PLC0415 - an extra, which `connect` has checked
@@ -77,31 +79,46 @@ async def _read(arguments: argparse.Namespace) -> Mapping[str, HistorySpec | Non
             with sign_of_life(client.server):
                 return await read_histories(client, limits, arguments.namespace)
         except Undecided as error:
-            expected = {
-                Code.UNAUTHORIZED: "the right to list signerhistories in all namespaces, or in that of --namespace",
-                Code.NOT_FOUND: "the CustomResourceDefinition signerhistories.sigward.dev",
-            }.get(error.reason.code, "")
+            expected = _EXPECTED_BY_ERROR.get(error.reason.code, "")
             raise Undecided(
                 error.reason.code, "the history could not be read", expected=expected, found=str(error)
             ) from None
 
 
-def _entries(histories: Mapping[str, HistorySpec | None], wanted: str) -> Iterator[HistoryEntry]:
-    """Yield an entry for each signer of the repository `wanted`, or of all repositories if it is empty."""
+def _entries(histories: Mapping[str, HistorySpec | None], repository: str | None) -> Iterator[HistoryEntry]:
+    """Yield an entry per signer of the repository; without a repository, of all repositories."""
     for namespace, spec in histories.items():
         if spec is None:
             continue
         for recorded in spec.repositories:
-            if wanted and recorded.repository != wanted:
+            if repository and recorded.repository != repository:
                 continue
             for signer in recorded.signers:
-                first, last = format_time(signer.first_seen.timestamp()), format_time(signer.last_seen.timestamp())
                 yield HistoryEntry(
-                    recorded.repository, namespace, signer.signer, signer.issuer, signer.label, signer.builder, first, last
+                    repository=recorded.repository,
+                    namespace=namespace,
+                    signer=signer.signer,
+                    issuer=signer.issuer,
+                    label=signer.label,
+                    builder=signer.builder,
+                    first_seen=format_time(signer.first_seen.timestamp()),
+                    last_seen=format_time(signer.last_seen.timestamp()),
                 )
 
 
-def _branch(entry: HistoryEntry) -> Branch:
+def _as_text(history: History, repository: str | None) -> str:
+    """Return a tree of signers per repository and namespace."""
+    parts = []
+    for title, entries in groupby(history.signers, lambda entry: f"{entry.repository} in namespace {entry.namespace}"):
+        signers = tuple(_signer_branch(entry) for entry in entries)
+        parts.append(draw(Branch(title, children=signers), style()))
+    parts += [f"the history of namespace {namespace} is invalid" for namespace in history.invalid]
+    if not parts:
+        return f"no signer of {repository or 'any repository'} is recorded: its images must run and pass a cluster policy"
+    return "\n".join(parts)
+
+
+def _signer_branch(entry: HistoryEntry) -> Branch:
     values = {"signer": entry.signer, "issuer": entry.issuer, "builder": entry.builder}
     # Show only the dates: `2025-03-01T12:00:00Z` becomes `2025-03-01`.
     first, last = (time.partition("T")[0] for time in (entry.first_seen, entry.last_seen))

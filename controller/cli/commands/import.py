@@ -76,7 +76,7 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: A file cannot be read, or is no valid policy of a known tool.
     """
     limits = load(arguments.config).limits
-    translation = Translation(limits, arguments.without, arguments.root, arguments.trust_store)
+    translation = Translation(limits, without=arguments.without, file_root=arguments.root, trust_store=arguments.trust_store)
     if arguments.namespace_selector is not None:
         translation.namespaces = selectors.parse(arguments.namespace_selector, "--namespace-selector")
     results = tools.translate(translation, [node for path in arguments.files for node in _read(path, limits)])
@@ -94,21 +94,25 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _read(path: Path, limits: Limits) -> Iterator[Node]:
-    """Yield the documents of standard input, of a file, or of all YAML and JSON files below a folder that are not hidden."""
+    """Yield the documents of standard input, of a file, or of the files below a folder."""
     if str(path) == STANDARD_INPUT:
         yield from read_documents(sys.stdin.buffer.read(limits.policy_file_bytes + 1), "standard input", limits)
         return
-    files = [path]
-    if path.is_dir():
-        files = []
-        for entry in sorted(path.rglob("*")):
-            is_hidden = any(part.startswith(".") for part in entry.relative_to(path).parts)
-            if entry.suffix.lower() in SUFFIXES and not entry.is_dir() and not is_hidden:
-                files.append(entry)
+    files = _find_policy_files(path) if path.is_dir() else [path]
     if not files:
         raise Invalid(Code.INVALID_FILE, f"{path} has no YAML or JSON file")
     for file in files:
         yield from read_documents(read_file(file, limit=limits.policy_file_bytes), str(file), limits)
+
+
+def _find_policy_files(folder: Path) -> list[Path]:
+    """Return the YAML and JSON files below a folder, except hidden files."""
+    files = []
+    for entry in sorted(folder.rglob("*")):
+        is_hidden = any(part.startswith(".") for part in entry.relative_to(folder).parts)
+        if entry.suffix.lower() in SUFFIXES and not entry.is_dir() and not is_hidden:
+            files.append(entry)
+    return files
 
 
 class _Dumper(yaml.SafeDumper):
@@ -121,12 +125,13 @@ class _Dumper(yaml.SafeDumper):
         return True
 
     def represent_str(self, data: str) -> yaml.ScalarNode:
-        # Examples: `1.10`, `y`, and `e5`, which looks like an exponent.
-        is_doubtful = not data[:1].isalpha() or data.lower() in {"y", "n"} or data[1:].lstrip("+-").isdigit()
+        may_be_number = not data[:1].isalpha()  # `1.10`
+        may_be_boolean = data.lower() in {"y", "n"}
+        may_be_exponent = data[1:].lstrip("+-").isdigit()  # `e5`
         style = None
         if "\n" in data:
             style = "|"
-        elif is_doubtful:
+        elif may_be_number or may_be_boolean or may_be_exponent:
             style = "'"
         return self.represent_scalar("tag:yaml.org,2002:str", data, style)
 

@@ -68,39 +68,26 @@ def configure(parser: argparse.ArgumentParser) -> None:
 def run(arguments: argparse.Namespace) -> int:
     """Check the policies and return the exit status.
 
-    Each folder is checked as a set of its own, because folders may be for different clusters. A set borrows from the other
-    sets what it may refer to, such as trusted roots and keys.
-
     Raises:
         Invalid: A file cannot be read, or `--ignore` names an unknown rule.
     """
-    unknown = next((name for name in arguments.ignore if name not in RULES), None)
-    if unknown is not None:
-        problem = f"there is no such rule{did_you_mean(unknown, RULES)}"
-        raise Invalid(Code.INVALID_USAGE, problem, field="--ignore", expected=", ".join(RULES), found=unknown)
-    limits = load(arguments.config).limits
-    sets = policy_folders.read_sets(arguments.policy, limits)
-    findings: list[LintFinding] = []
-    lender = policy_folders.Lender(sets)
-    for documents in sets:
-        files = {document.origin.rpartition(":")[0] for document in documents}  # an origin is FILE:LINE
-        for finding in lint.lint([*documents, *lender.lend_to(documents)], limits, time.time(), arguments.within):
-            # A finding in a document of another set is reported when that set is checked.
-            file, _, _ = finding.origin.rpartition(":")
-            if file in files and finding.rule not in arguments.ignore:
-                findings.append(finding)
+    for name in arguments.ignore:
+        if name not in RULES:
+            problem = f"there is no such rule{did_you_mean(name, RULES)}"
+            raise Invalid(Code.INVALID_USAGE, problem, field="--ignore", expected=", ".join(RULES), found=name)
+    findings = _lint_folders(arguments)
 
-    failing = {LintSeverity.ERROR, LintSeverity.WARNING} if arguments.strict else {LintSeverity.ERROR}
+    failing_severities = {LintSeverity.ERROR, LintSeverity.WARNING} if arguments.strict else {LintSeverity.ERROR}
     code: output_models.ExitCode = exit_codes.PASS
     # An invalid policy is wrong input (status 2), as in the other commands, and not only a finding (status 1).
     if any(finding.rule == INVALID for finding in findings):
         code = exit_codes.USAGE
-    elif any(finding.severity in failing for finding in findings):
+    elif any(finding.severity in failing_severities for finding in findings):
         code = exit_codes.REFUSED
     if arguments.junit:
-        failures = [_junit_failure(finding) for finding in findings if finding.severity in failing]
+        failures = [_junit_failure(finding) for finding in findings if finding.severity in failing_severities]
         # Without a failure, write one passing case: CI systems fail a job whose report has no test.
-        junit.write(arguments.junit, "lint", failures or [junit.JunitCase("lint", "policies")])
+        junit.write(arguments.junit, "lint", failures or [junit.JunitCase(group="lint", name="policies")])
     if arguments.output in options.CI_FORMATS:
         ci_output.print_annotations(map(_annotation, findings), _summary(findings), arguments.output)
         return code
@@ -119,6 +106,30 @@ def run(arguments: argparse.Namespace) -> int:
     ]
     print_result(output_models.Lint(version=1, exit_code=code, findings=linted), _text(findings), arguments)
     return code
+
+
+def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
+    """Return the findings in all folders, except for the ignored rules.
+
+    Folders may be for different clusters, so they are checked separately. But a policy may refer to a trusted root or key
+    in a different folder: `Lender` supplies these documents.
+    """
+    limits = load(arguments.config).limits
+    documents_by_folder = policy_folders.read_sets(arguments.policy, limits)
+    lender = policy_folders.Lender(documents_by_folder)
+    findings = []
+    for documents in documents_by_folder:
+        files_of_folder = {_file_of(document.origin) for document in documents}
+        from_other_folders = lender.lend_to(documents)
+        all_findings = lint.lint([*documents, *from_other_folders], limits, time.time(), arguments.within)
+        # A finding in a document of a different folder is reported when that folder is checked.
+        findings += [finding for finding in all_findings if _file_of(finding.origin) in files_of_folder]
+    return [finding for finding in findings if finding.rule not in arguments.ignore]
+
+
+def _file_of(origin: str) -> str:
+    """Return the file of an origin, which has the form `FILE:LINE`."""
+    return origin.rpartition(":")[0]
 
 
 def _junit_failure(finding: LintFinding) -> junit.JunitCase:
@@ -148,7 +159,8 @@ def _text(findings: Sequence[LintFinding]) -> str:
 def _summary(findings: Sequence[LintFinding]) -> str:
     counts = []
     for severity in LintSeverity:
-        count, word = sum(finding.severity is severity for finding in findings), severity.lower()
+        count = sum(finding.severity is severity for finding in findings)
         if count:
-            counts.append(f"{count} {word if count == 1 or word == 'info' else word + 's'}")
+            plural = "s" if count > 1 and severity is not LintSeverity.INFO else ""
+            counts.append(f"{count} {severity.lower()}{plural}")
     return ", ".join(counts) or "nothing to correct"

@@ -96,15 +96,16 @@ def run(arguments: argparse.Namespace) -> int:
     # The operator needs the optional extra `cluster`. It is imported here, so that `--help` works without it.
     try:
         from controller.operator import process  # noqa: PLC0415 - an extra
-        from controller.operator.options import OperatorOptions  # noqa: PLC0415 - the same
+        from controller.operator.options import OperatorOptions  # noqa: PLC0415 - an extra
         from controller.operator.webhooks import drift  # noqa: PLC0415 - an extra
     except ImportError:
-        problem, expected = "the extra `cluster` (kopf, kubernetes) is not installed", INSTALL_CLUSTER
-        raise Invalid(Code.NOT_INSTALLED, problem, expected=expected) from None
-    settings, file = load(arguments.config), arguments.expected_webhooks
+        problem = "the extra `cluster` (kopf, kubernetes) is not installed"
+        raise Invalid(Code.NOT_INSTALLED, problem, expected=INSTALL_CLUSTER) from None
+    settings = load(arguments.config)
     # The flag only changes the default. `model_fields_set` has the keys that the settings file sets explicitly.
     if arguments.report_second_opinion and "second_opinion" not in settings.model_fields_set:
         settings = settings.model_copy(update={"second_opinion": SecondOpinion.REPORT})
+    expected_webhooks = drift.read_rendered(arguments.expected_webhooks) if arguments.expected_webhooks else drift.MINIMUM
     operator_options = OperatorOptions(
         within=ClusterOptions(arguments.kubeconfig, arguments.namespace, arguments.tls_secret, arguments.context),
         lease=arguments.lease,
@@ -113,7 +114,7 @@ def run(arguments: argparse.Namespace) -> int:
         webhooks=arguments.webhooks,
         metrics_host=arguments.metrics_host,
         metrics_port=arguments.metrics_port,
-        expected=drift.read_rendered(file) if file else drift.MINIMUM,
+        expected=expected_webhooks,
         deployment=arguments.deployment,
         uninstall_role=arguments.uninstall_role,
         removes_webhooks=arguments.remove_webhooks_with_namespace,

@@ -55,26 +55,26 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: A name is not in the list, or the settings cannot be read.
     """
     known = read_publishers()
-    unmatched = load(arguments.config).unmatched_images if arguments.config else None
+    unmatched_setting = load(arguments.config).unmatched_images if arguments.config else None
     if not arguments.name:
         write(_listing(known))
         return exit_codes.PASS
 
     mode = Mode(arguments.mode)
-    publishers = _named(arguments.name, known)
-    # The setting `unmatchedImages: Deny` denies images that no policy matches. Once a policy in a weaker mode matches them,
-    # they are admitted even if they fail it. The warning says so.
-    warning = "" if mode is Mode.ENFORCE else unmatched_warning.for_printed_policies(unmatched)
-    policies = [as_comment(_remarks(publisher)) + as_yaml(policy_of(publisher, mode)) for publisher in publishers]
+    publishers = _select_publishers(arguments.name, known)
+    # The setting `unmatchedImages: Deny` denies images that no policy matches. Once a policy in mode Audit or Warn
+    # matches these images, they are admitted even if they fail it. The warning says so.
+    warning = "" if mode is Mode.ENFORCE else unmatched_warning.for_printed_policies(unmatched_setting)
+    policies = [as_comment(_comment_lines(publisher)) + as_yaml(policy_of(publisher, mode)) for publisher in publishers]
     heading = as_comment([_NOT_VERIFIED, "Try them with `sigward verify --running --policy FILE`.", warning])
     write(f"{heading}\n" + "---\n".join(policies).rstrip("\n"))
-    if warning and unmatched is Unmatched.DENY:
+    if warning and unmatched_setting is Unmatched.DENY:
         # Repeat the warning on standard error: nobody sees the comment if standard output goes straight to kubectl.
         note(warning)
     return exit_codes.PASS
 
 
-def _named(names: Sequence[str], known: Mapping[str, Publisher]) -> list[Publisher]:
+def _select_publishers(names: Sequence[str], known: Mapping[str, Publisher]) -> list[Publisher]:
     for name in names:
         if name not in known:
             expected = "a name that `sigward publishers` lists"
@@ -94,7 +94,7 @@ def _listing(known: Mapping[str, Publisher]) -> str:
     return f"{table.text()}\n\n{_NOT_VERIFIED}\nnext: `sigward publishers NAME` prints a policy, with its source"
 
 
-def _remarks(publisher: Publisher) -> Iterator[str]:
+def _comment_lines(publisher: Publisher) -> Iterator[str]:
     yield f"{publisher.name}, read on {publisher.read} in {publisher.source}"
     yield publisher.note
     if publisher.unsigned:

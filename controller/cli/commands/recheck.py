@@ -29,7 +29,7 @@ You need the rights to get and patch the operator's Lease. The caches of the web
 
 exit status: 0 done, or requested with --wait 0; 2 wrong usage or input; 3 not done in time, or the cluster refused
 """
-_WAIT: Final = 300.0
+_DEFAULT_WAIT: Final = 300.0
 POLL: Final = 0.5
 """Seconds between two looks at the request."""
 
@@ -43,7 +43,11 @@ def configure(parser: argparse.ArgumentParser) -> None:
     options.add_kubeconfig(parser)
     parser.add_argument("-n", "--namespace", default="", metavar="NAME", help="namespace of Sigward (default: search it)")
     parser.add_argument(
-        "--wait", type=options.seconds, default=_WAIT, metavar="DURATION", help="how long to wait for the end (default: 5m)"
+        "--wait",
+        type=options.seconds,
+        default=_DEFAULT_WAIT,
+        metavar="DURATION",
+        help="how long to wait for the end (default: 5m)",
     )
 
 
@@ -71,28 +75,33 @@ async def _recheck(repository: Repository | None, arguments: argparse.Namespace)
         installation = await find_installation(client, Limits(), arguments.namespace)
         if installation is None:
             raise Invalid(Code.INVALID_USAGE, "Sigward was not found", expected="its namespace in --namespace, or none")
-        lease = LEASES.path(installation.namespace, f"{installation.name}-operator")
+        lease_path = LEASES.path(installation.namespace, f"{installation.name}-operator")
         name, value = annotation(repository)
-        await _annotate(client, lease, name, value)
+        await _annotate(client, lease_path, name, value)
         if arguments.wait:
-            await _wait_until_removed(client, lease, name, arguments.wait)
+            await _wait_until_removed(client, lease_path, name, arguments.wait)
 
 
-async def _annotate(client: "ClusterClient", lease: str, name: str, value: str) -> None:
+async def _annotate(client: "ClusterClient", lease_path: str, name: str, value: str) -> None:
     change = {"metadata": {"annotations": {name: value}}}
     try:
         # `json()` is called only because it raises `Undecided` if the API server has answered with an error.
-        (await client.request("PATCH", lease, change, content_type="application/merge-patch+json")).json()
+        (await client.request("PATCH", lease_path, change, content_type="application/merge-patch+json")).json()
     except Undecided as error:
-        reason, expected = error.reason, "a running operator, and the right to patch its Lease"
+        reason = error.reason
+        expected = "a running operator, and the right to patch its Lease"
         raise Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found) from None
 
 
-async def _wait_until_removed(client: "ClusterClient", lease: str, name: str, seconds: float) -> None:
-    now = asyncio.get_running_loop().time
-    deadline = now() + seconds
-    while name in ((await client.get(lease)).json()["metadata"].get("annotations") or {}):
-        if now() >= deadline:
+async def _wait_until_removed(client: "ClusterClient", lease_path: str, name: str, seconds: float) -> None:
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + seconds
+    while True:
+        lease = (await client.get(lease_path)).json()
+        annotations = lease["metadata"].get("annotations") or {}
+        if name not in annotations:
+            return
+        if loop.time() >= deadline:
             advice = "run `kubectl sigward status`: the operator must run, in this version and with reverification.enabled"
             raise Undecided(Code.DEADLINE, "the operator has not finished; the request remains").advising(advice)
         await asyncio.sleep(POLL)

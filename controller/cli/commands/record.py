@@ -1,6 +1,6 @@
 """`sigward record`: store everything that an evaluation reads, so that `sigward test` needs no registry.
 
-A `Recorder` wraps the registry client and keeps every answer. This command first reads all evidence of each image through
+A `Recorder` wraps the registry client and keeps every answer. This command first reads all evidence of the images through
 it. With `--policy` it then evaluates the images, which adds the lookups that only these policies cause. The folder is
 written at the end, and only if the registries have answered every lookup.
 """
@@ -44,7 +44,7 @@ from controller.registry.transport import RegistryTransport
 from controller.verify import roots
 from controller.verify.formats import buildkit
 
-_FORMATS: Final = frozenset({"json", "text", "html"})
+_OUTPUT_FORMATS: Final = frozenset({"json", "text", "html"})
 """Values of `-o` in other commands. A folder with such a name is a mistake."""
 _EXAMPLES: Final = """\
   sigward record registry.example.com/shop/web:1.4 -o tests/records/signed
@@ -102,7 +102,7 @@ def run(arguments: argparse.Namespace) -> int:
         SigwardError: An image cannot be resolved, a registry does not answer, or the folder cannot be written.
     """
     folder: Path = arguments.into
-    if str(folder) in _FORMATS:
+    if str(folder) in _OUTPUT_FORMATS:
         found = f"{folder}, an output format of other commands"
         raise Invalid(Code.INVALID_USAGE, "is the folder for the record", field="-o", expected="a folder", found=found)
     settings = options.settings(arguments)
@@ -122,13 +122,10 @@ def run(arguments: argparse.Namespace) -> int:
     # A signature store is a web server with OpenPGP signatures. Only some policies need it, so its failure is only a note.
     for problem in dict.fromkeys(recorder.unanswered_stores):
         note(f"policies that require OpenPGP signatures will have an unknown result: {problem}")
-    for uri, answer in command_roots.kms_keys.answers.items():
-        if isinstance(answer, Reason):
-            note(f"key {uri} is not recorded, so its authority will have an unknown result: {answer}")
-        else:
-            recorder.kms_keys[uri] = answer if isinstance(answer, str) else None  # the PEM, or None for a disabled key
+    _record_kms_keys(recorder, command_roots)
     trusted_roots = _trusted_roots(documents, policies, command_roots)
-    write(_summary(recorder.write(folder, images, time.time(), trusted_roots), folder))
+    record = recorder.write(folder, images, time.time(), trusted_roots)
+    write(_summary(record, folder))
     if arguments.test:
         new_file.write(arguments.test, reports, folder, arguments.policy, arguments.config)
         write(f"wrote {arguments.test}: check its verdicts, and run it with `sigward test`")
@@ -136,7 +133,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _images(arguments: argparse.Namespace, settings: Settings) -> list[str]:
-    """Return the images of the command line and of `-f`, each once."""
+    """Return the images of the command line and of `-f`, without duplicates."""
     images = list(arguments.image)
     if arguments.filename:
         for workload in workloads.read_files(arguments.filename, arguments.namespace, settings).items:
@@ -152,8 +149,8 @@ async def _record(
     """Return the recorder, and the reports if there are policies."""
     reports: Sequence[Report] = ()
     # Only a registry that the user has typed, or that a policy names, may have a private address.
-    named = session.registries_of(arguments.image) | (policies.named_registries if policies else frozenset())
-    async with RegistryTransport(settings, private_allowed=named.__contains__) as transport:
+    named_registries = session.registries_of(arguments.image) | (policies.named_registries if policies else frozenset())
+    async with RegistryTransport(settings, private_allowed=lambda registry: registry in named_registries) as transport:
         recorder = Recorder(RegistryClient(transport, session.credentials(settings)))
         try:
             async with asyncio.timeout(arguments.timeout):
@@ -174,30 +171,33 @@ async def record_evidence(recorder: Recorder, reference: Reference, settings: Se
         Undecided: The image could not be resolved.
     """
     image = await recorder.resolve(reference)
-    origin = settings.origin(reference).repository
+    # The settings may remap a mirror to its original repository. The evidence is stored in the original repository.
+    evidence_repository = settings.origin(reference).repository
     nested = await nested_indexes(recorder, reference.repository, image, settings.limits)
     entries = [entry for index in (image, *nested) for entry in index.manifests]
-    platforms = [digest for _, digest in buildkit.platforms(entries)][: settings.limits.platforms_per_index]
-    # The recorder keeps each error, so it need not stop the recording here.
-    for digest in platforms:
+    platform_digests = [digest for _, digest in buildkit.platforms(entries)][: settings.limits.platforms_per_index]
+    # Errors are suppressed below, because the recorder stores them like any answer.
+    for digest in platform_digests:
         with suppress(Refused, Undecided):
-            manifest = await recorder.resolve(Reference(reference.repository, None, digest))
-            # The gate may read the configuration of an artifact, to decide whether a runtime would start this entry.
-            if (config := runnable.artifact_config(manifest)) and not runnable.is_empty(config):
+            manifest = await recorder.resolve(Reference(reference.repository, tag=None, digest=digest))
+            # An entry of an index may be an artifact and no image. An evaluation may read its config blob, to decide whether
+            # a container runtime would start it.
+            config = runnable.artifact_config(manifest)
+            if config and not runnable.is_empty(config):
                 await recorder.blob(reference.repository, config, limit=settings.limits.manifest_bytes)
-    for digest in (image.digest, *platforms):
-        await discover_all(recorder, [origin], digest, settings.limits)
-        # Also record the manifest under the name after remapping, because some signatures cover its bytes, and the SBOMs and
-        # other documents that are stored without a signature of their own.
+    for digest in (image.digest, *platform_digests):
+        await discover_all(recorder, [evidence_repository], digest, settings.limits)
         with suppress(Refused, Undecided):
-            manifest = await recorder.resolve(Reference(origin, None, digest))
-            await discover_all_documents(recorder, origin, manifest, settings.limits)
+            # Some signatures cover the bytes of the manifest, so record it in the repository of the evidence, too.
+            manifest = await recorder.resolve(Reference(evidence_repository, tag=None, digest=digest))
+            # Record the SBOMs and further documents that are stored without a signature.
+            await discover_all_documents(recorder, evidence_repository, manifest, settings.limits)
 
 
 async def _evaluate(
     recorder: Recorder, images: Sequence[str], arguments: argparse.Namespace, settings: Settings, policies: Snapshot
 ) -> Sequence[Report]:
-    """Evaluate the images through the recorder, so that it keeps what the policies read. Print each verdict."""
+    """Evaluate the images through the recorder, so that it stores the lookups of the policies. Print the verdicts."""
     gate = Gate(settings, statuses=StatusRecorder(recorder, StatusClient(settings)))
     try:
         subjects = session.subjects_of(images, arguments.namespace)
@@ -210,25 +210,37 @@ async def _evaluate(
         await gate.close()
 
 
+def _record_kms_keys(recorder: Recorder, command_roots: CommandRoots) -> None:
+    """Add the public keys that were fetched from key management services when the policies were compiled."""
+    for uri, answer in command_roots.kms_keys.answers.items():
+        if isinstance(answer, Reason):
+            note(f"key {uri} is not recorded, so its authority will have an unknown result: {answer}")
+        elif isinstance(answer, str):
+            recorder.kms_keys[uri] = answer  # the key as PEM
+        else:
+            recorder.kms_keys[uri] = None  # the key is disabled
+
+
 def _trusted_roots(
-    documents: Sequence[Document], policies: Snapshot | None, fetched: CommandRoots
+    documents: Sequence[Document], policies: Snapshot | None, command_roots: CommandRoots
 ) -> Mapping[str, Mapping[str, Any]]:
     """Return the trusted roots that the policies name, as Sigstore's JSON; without policies, all built-in trusted roots."""
     # There are three sources: built-in roots, roots from TUF repositories, and TrustRoots with their text inline or in a
     # ConfigMap.
     names = roots.BUILT_IN if policies is None else tuple(policies.built_in_roots)
-    roots_by_name: dict[str, Mapping[str, Any]] = {name: json.loads(fetched.require(name).document) for name in names}
+    roots_by_name: dict[str, Mapping[str, Any]] = {name: json.loads(command_roots.require(name).document) for name in names}
     tuf_repositories = policies.tuf_repositories if policies else {}
     for name, repository in tuf_repositories.items():
-        if isinstance(root := fetched.mirrored(name, repository), roots.TrustedRoot):
+        if isinstance(root := command_roots.mirrored(name, repository), roots.TrustedRoot):
             roots_by_name[name] = json.loads(root.document)
     referenced_objects = ReferencedObjects(tuple(documents))
     for document in documents:
         if document.kind == TRUST_ROOT:
-            spec = check_root(document, fetched.limits).spec
+            spec = check_root(document, command_roots.limits).spec
             text = spec.inline
             if text is None and spec.config_map_key_ref:
-                content = referenced_objects.find(CONFIG_MAP, spec.config_map_key_ref, "")
+                no_namespace = ""  # a TrustRoot is cluster-scoped
+                content = referenced_objects.find(CONFIG_MAP, spec.config_map_key_ref, no_namespace)
                 text = content.decode() if isinstance(content, bytes) else ""  # the ConfigMap may not be in the files
             if text:
                 roots_by_name[document.name] = json.loads(text)
@@ -236,11 +248,11 @@ def _trusted_roots(
 
 
 def _summary(record: RecordFile, folder: Path) -> str:
-    listings = sum(answer.ask == "referrers" for answer in record.answers)
-    absent = sum(not answer.digest and not answer.refused for answer in record.answers)
+    referrer_lookups = sum(answer.ask == "referrers" for answer in record.answers)
+    empty_lookups = sum(not answer.digest and not answer.refused for answer in record.answers)
     parts = [
-        f"{len(record.answers)} lookups ({absent} found nothing)",
-        f"{listings} of them for referrers",
+        f"{len(record.answers)} lookups ({empty_lookups} found nothing)",
+        f"{referrer_lookups} of them for referrers",
     ]
     if record.stores:
         parts.append(f"{len(record.stores)} in signature stores")

@@ -10,6 +10,7 @@ from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.logs import log_to
+from controller.base.settings import Settings
 from controller.cli import exit_codes
 from controller.cli.inputs import options
 from controller.cli.inputs.settings_file import load
@@ -71,22 +72,13 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: The settings, the certificate, the address or the policies cannot be used.
     """
     settings = load(arguments.config)
-    cluster = _cluster(arguments)
-
-    # The serving certificate comes either from a Secret, or from two files: the certificate and its key.
-    files = [name for name in ("tls_cert", "tls_key") if getattr(arguments, name)]
-    has_one_source = bool(arguments.tls_secret) != bool(files)
-    lacks_second_file = len(files) == 1
-    if not has_one_source or lacks_second_file:
-        expected = "--tls-cert with --tls-key" + ("" if arguments.policies else ", or --tls-secret")
-        problem = "the flags do not name exactly one serving certificate"
-        raise Invalid(Code.INVALID_USAGE, problem, field="--tls-cert", expected=expected)
-    certificate = CertificateFiles(arguments.tls_cert, arguments.tls_key, settings.client_ca_file) if files else None
+    cluster = _cluster_options(arguments)
+    certificate = _certificate_files(arguments, settings)
 
     log_to(sys.stderr)
     if arguments.policies and (unread := find_unread([arguments.policies])):
         logging.getLogger("sigward").warning(describe_unread(unread))
-    served = ServeOptions(
+    serve_options = ServeOptions(
         policies=arguments.policies,
         certificate=certificate,
         host=arguments.host,
@@ -95,11 +87,11 @@ def run(arguments: argparse.Namespace) -> int:
         metrics_port=arguments.metrics_port,
         within=cluster,
     )
-    asyncio.run(run_app(settings, served))
+    asyncio.run(run_app(settings, serve_options))
     return exit_codes.PASS
 
 
-def _cluster(arguments: argparse.Namespace) -> ClusterOptions | None:
+def _cluster_options(arguments: argparse.Namespace) -> ClusterOptions | None:
     """Return the cluster of the policies; None if `--policies` names a folder."""
     if arguments.policies is None:
         if arguments.kubeconfig is None and not os.environ.get("KUBERNETES_SERVICE_HOST"):
@@ -113,3 +105,14 @@ def _cluster(arguments: argparse.Namespace) -> ClusterOptions | None:
             problem = "needs a cluster, and --policies uses none"
             raise Invalid(Code.INVALID_USAGE, problem, field=f"--{flag.replace('_', '-')}")
     return None
+
+
+def _certificate_files(arguments: argparse.Namespace, settings: Settings) -> CertificateFiles | None:
+    """Return the files of the serving certificate; None if it comes from the Secret of `--tls-secret`."""
+    if arguments.tls_secret and not arguments.tls_cert and not arguments.tls_key:
+        return None
+    if arguments.tls_cert and arguments.tls_key and not arguments.tls_secret:
+        return CertificateFiles(arguments.tls_cert, arguments.tls_key, settings.client_ca_file)
+    expected = "--tls-cert with --tls-key" + ("" if arguments.policies else ", or --tls-secret")
+    problem = "the flags do not name exactly one serving certificate"
+    raise Invalid(Code.INVALID_USAGE, problem, field="--tls-cert", expected=expected)

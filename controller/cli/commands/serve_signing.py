@@ -71,13 +71,13 @@ def run(arguments: argparse.Namespace) -> int:
     try:
         from controller.tools.signing import process  # noqa: PLC0415 - an extra
     except ImportError:
-        what, expected = "the extra `cluster` (kopf, kubernetes) is not installed", "pip install '.[cluster,signing]'"
-        raise Invalid(Code.NOT_INSTALLED, what, expected=expected) from None
+        problem = "the extra `cluster` (kopf, kubernetes) is not installed"
+        raise Invalid(Code.NOT_INSTALLED, problem, expected="pip install '.[cluster,signing]'") from None
     settings = load(arguments.config)
     # Each field of `SigningOptions` has a flag of the same name.
-    flags = process.SigningOptions(
+    signing_options = process.SigningOptions(
         **{field.name: getattr(arguments, field.name) for field in fields(process.SigningOptions)}
     )
     log_to(sys.stderr)
-    asyncio.run(process.run(settings, flags, AuditLog(sys.stdout)))
+    asyncio.run(process.run(settings, signing_options, AuditLog(sys.stdout)))
     return exit_codes.PASS

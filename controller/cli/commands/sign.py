@@ -24,9 +24,9 @@ from controller.tools.signing.request import Object, ReadRequest, read_spec
 if TYPE_CHECKING:
     from controller.kube.client import ClusterClient
 
-_POLL: Final = 2.0
+_POLL_SECONDS: Final = 2.0
 _CREATE_SECONDS: Final = 35.0
-_GRACE: Final = 600.0
+_GRACE_SECONDS: Final = 600.0
 """Seconds to keep waiting after a request has expired. Only the signing service marks it as expired, and it may be down."""
 _EXAMPLES: Final = """\
   kubectl sigward sign registry.example.com/shop/web:1.4 --signer release
@@ -58,21 +58,21 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: An argument is wrong, or the cluster does not accept the request.
         Undecided: The cluster or the signing service does not answer.
     """
-    # Both calls only validate, so that wrong input is reported before the cluster is contacted.
+    # `Reference.parse` and `read_spec` only validate, so that wrong input is reported before the cluster is contacted.
     Reference.parse(arguments.image)
     spec = {"image": arguments.image, "signer": arguments.signer, "expiresAfter": arguments.expires_after}
     read_spec(SigningRequestSpec, {"spec": spec})
-    return asyncio.run(_run(arguments, spec))
+    return asyncio.run(_create_request(arguments, spec))
 
 
-async def _run(arguments: argparse.Namespace, spec: Object) -> int:
+async def _create_request(arguments: argparse.Namespace, spec: Object) -> int:
     async with await live_cluster.connect(Limits(), arguments) as client:
         from controller.tools.signing.cluster import REQUESTS  # noqa: PLC0415 - an extra
 
         metadata = {"name": arguments.name} if arguments.name else {"generateName": f"{arguments.signer}-"}
-        value = {"apiVersion": REQUESTS.api_version, "kind": REQUESTS.kind, "metadata": metadata, "spec": spec}
+        resource = {"apiVersion": REQUESTS.api_version, "kind": REQUESTS.kind, "metadata": metadata, "spec": spec}
         path = REQUESTS.path(arguments.namespace or client.namespace)
-        answer = await client.request("POST", path, value, seconds=_CREATE_SECONDS)
+        answer = await client.request("POST", path, resource, seconds=_CREATE_SECONDS)
         if answer.status == HTTPStatus.NOT_FOUND:
             expected = "an existing namespace, and the chart value signing.enabled"
             raise Invalid(Code.INVALID_USAGE, "the request was not created", expected=expected, found=answer.message())
@@ -81,18 +81,22 @@ async def _run(arguments: argparse.Namespace, spec: Object) -> int:
         request = ReadRequest.read(answer.json())
         note(f"created SigningRequest {request.namespace}/{request.name}")
         note(f"to approve (add --key for a key): {request.command}")
-        if arguments.wait and not await _wait(client, REQUESTS.path(request.namespace, request.name), request):
-            return exit_codes.REFUSED
+        if arguments.wait:
+            is_signed = await _wait_for_signature(client, REQUESTS.path(request.namespace, request.name), request)
+            if not is_signed:
+                return exit_codes.REFUSED
     print(request.image)
     return exit_codes.PASS
 
 
-async def _wait(client: "ClusterClient", path: str, request: ReadRequest) -> bool:
+async def _wait_for_signature(client: "ClusterClient", path: str, request: ReadRequest) -> bool:
     """Show the progress until the phase is final. Return whether the image was signed."""
-    now, printed_lines = asyncio.get_running_loop().time, list[str]()
-    # Add the request's lifetime to our own clock, so that a difference from the cluster's clock does not matter.
-    deadline = now() + request.expires - request.created + _GRACE
-    while now() < deadline:
+    loop = asyncio.get_running_loop()
+    # Add the request's lifetime to the local clock, so that a difference from the cluster's clock does not matter.
+    lifetime = request.expires - request.created
+    deadline = loop.time() + lifetime + _GRACE_SECONDS
+    printed_lines: list[str] = []
+    while loop.time() < deadline:
         try:
             answer = await client.get(path)
             # Another UID means that the request was deleted, and a new one was created under the same name.
@@ -104,19 +108,20 @@ async def _wait(client: "ClusterClient", path: str, request: ReadRequest) -> boo
             if error.reason.code is Code.UNAUTHORIZED:
                 raise
             status = {"message": str(error)}  # it may be temporary: show it, and keep waiting
-        lines = list(_progress(status))
+        lines = list(_progress_lines(status))
         for line in lines:
             if line not in printed_lines:
                 note(clean(line))
         printed_lines = lines
         # A new request has no phase yet, and neither has the status made from an error above. Both mean: keep waiting.
-        if (phase := Phase(status.get("phase", Phase.WAITING))) is not Phase.WAITING:
+        phase = Phase(status.get("phase", Phase.WAITING))
+        if phase is not Phase.WAITING:
             return phase is Phase.SIGNED
-        await asyncio.sleep(_POLL)
+        await asyncio.sleep(_POLL_SECONDS)
     raise Undecided(Code.DEADLINE, "the request has no result after its expiry", expected="a running signing service")
 
 
-def _progress(status: Object) -> Iterator[str]:
+def _progress_lines(status: Object) -> Iterator[str]:
     yield from (f"approved by {approval['authority']} ({approval['signer']})" for approval in status.get("approvals", ()))
     yield from (f"waiting: {missing}" for missing in status.get("missing", ()))
     if "message" in status:

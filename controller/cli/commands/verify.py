@@ -91,32 +91,34 @@ def run(arguments: argparse.Namespace) -> int:
             *ci_output.of_images(evaluation.groups, arguments.chart),
         ]
         ci_output.print_annotations(annotations, summary(evaluation.reports), arguments.output)
-    # A tree for each of many images would scroll out of a terminal, so show a table there.
-    elif sys.stdout.isatty() and len(evaluation.reports) > many_images.MANY:
-        print_result(document, evaluation.overview(style()) + _enforcement(evaluation), arguments)
     else:
-        print_result(document, evaluation.text(style(), brief=True) + _enforcement(evaluation), arguments)
+        # With a tree per image, many images would scroll out of a terminal. The overview is a table.
+        is_too_long = sys.stdout.isatty() and len(evaluation.reports) > many_images.MANY
+        text = evaluation.overview(style()) if is_too_long else evaluation.text(style(), brief=True)
+        print_result(document, text + _enforce_summary(evaluation), arguments)
     evaluation.print_notes()
     return document.exit_code
 
 
-def _enforcement(evaluation: evaluate.EvaluatedRequest) -> str:
+def _enforce_summary(evaluation: evaluate.EvaluatedRequest) -> str:
     """Return a line such as "Enforce would refuse 2 workloads", with the same count as `sigward status --failing`.
 
-    It is empty unless a policy in a weaker mode admits an image that it would deny in mode Enforce. `report.verdict` is the
-    verdict in the present modes, and `report.enforced` is the verdict if all modes were Enforce.
+    It is empty unless a policy in mode Audit or Warn admits an image that it would deny in mode Enforce. `report.verdict` is
+    the verdict in the present modes, and `report.enforced` is the verdict if all modes were Enforce.
     """
     reports = evaluation.reports
     if not any(report.enforced is Verdict.DENY and report.verdict is not Verdict.DENY for report in reports):
         return ""
-    # Manifests are counted by workload. Without any workload, each image counts by itself.
-    by_workload = [workload_reports for workload, workload_reports in evaluation.groups if workload]
-    groups = by_workload or [(report,) for report in reports]
-    noun = "workload" if by_workload else "image"
+    # Images from manifests are counted by workload. Images from the command line or a list have no workload.
+    groups = [workload_reports for workload, workload_reports in evaluation.groups if workload]
+    noun = "workload"
+    if not groups:
+        groups = [(report,) for report in reports]
+        noun = "image"
+    # Enforce denies images that fail a policy, and images with an unknown result. `count_refused` counts only the failures.
+    refused_or_undecided = sum(any(report.enforced is Verdict.DENY for report in group) for group in groups)
     refused = count_refused(groups)
-    # Enforce also denies an image whose result is unknown, which `count_refused` leaves out.
-    denied = sum(any(report.enforced is Verdict.DENY for report in group) for group in groups)
-    undecided = denied - refused
+    undecided = refused_or_undecided - refused
     total = f"\nEnforce would refuse {refused} {noun}{'' if refused == 1 else 's'}"
     return f"{total}; {undecided} undecided" if undecided else total
 

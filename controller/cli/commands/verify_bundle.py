@@ -56,8 +56,8 @@ Of several bundles, as `gh attestation download` writes them, one must verify. T
 
 exit status: 0 verified, 1 not verified, 2 wrong usage or input
 """
-_ORIGIN: Final = Origin(Repository("localhost", "bundle"), Digest.of(b""), "file")
-"""A placeholder. The parser of bundles expects the place in a registry from which a bundle was fetched."""
+_PLACEHOLDER_ORIGIN: Final = Origin(Repository("localhost", "bundle"), Digest.of(b""), "file")
+"""The parser of bundles expects the place in a registry from which a bundle was fetched."""
 
 
 def configure(parser: argparse.ArgumentParser) -> None:
@@ -94,7 +94,8 @@ def run(arguments: argparse.Namespace) -> int:
     """
     limits = Limits()
     settings = options.with_verification_flags(Settings(), arguments)
-    authorities = [_authority(arguments, root, limits) for root in _trusted_roots(arguments, settings)]
+    # The same trusted signer, once per trusted root.
+    authorities = [_build_authority(arguments, root, limits) for root in _read_trusted_roots(arguments, settings)]
 
     # A file whose name looks like a digest can be written as ./sha256:….
     content: bytes | None = None
@@ -102,107 +103,38 @@ def run(arguments: argparse.Namespace) -> int:
         digests = [Digest.parse(arguments.artifact)]
     else:
         content, digests = _read_artifact(Path(arguments.artifact))
-    raw = _read(arguments.bundle, "--bundle", limits.attestation_bytes)
+    raw = _read_limited(arguments.bundle, "--bundle", limits.attestation_bytes)
 
-    refusals: dict[int, Reason] = {}
+    refusals_by_line: dict[int, Reason] = {}
     for line, text in split_bundles(text_files.as_utf8(raw)).items():
         try:
-            # A bundle from a file has none of the metadata of an attachment in a registry, so these fields are empty.
-            evidence = bundle.parse(Attachment(_ORIGIN, "", "", {}, text), limits)
-            # Some keys, such as Ed25519, sign the content itself and not its digest. So pass it on if it was read.
-            evidence = evidence if content is None else with_artifact(evidence, content)
-            verified = _verify(authorities, evidence, digests)
+            attachment = Attachment(_PLACEHOLDER_ORIGIN, media_type="", artifact_type="", annotations={}, payload=text)
+            evidence = bundle.parse(attachment, limits)
+            if content is not None:  # some keys, such as Ed25519, sign the content itself and not its digest
+                evidence = with_artifact(evidence, content)
+            verified = _verify_under_any_root(authorities, evidence, digests)
             if arguments.second_opinion:
-                _confirm(evidence, verified)
+                _require_second_opinion(evidence, verified)
         except Refused as error:
             # The verifiers were written for images, so their messages say "image". Here the artifact is a file.
-            refusals[line] = replace(error.reason, message=error.reason.message.replace("another image", "another file"))
+            message = error.reason.message.replace("another image", "another file")
+            refusals_by_line[line] = replace(error.reason, message=message)
         else:
             return _print_verified(verified, line, arguments)
-    return _print_refusals(refusals, digests[0], authorities[0], arguments)
+    return _print_refusals(refusals_by_line, digests[0], authorities[0], arguments)
 
 
-def _read_artifact(path: Path) -> tuple[bytes | None, list[Digest]]:
-    """Return the content and the digests of a file. A file that may not fit into memory is only hashed."""
-    with file_errors(path, field="FILE_OR_DIGEST"):
-        if path.stat().st_size > WHOLE_FILE_BYTES:
-            digests = []
-            for algorithm in ("sha256", "sha512"):
-                with path.open("rb") as stream:
-                    digests.append(Digest.parse(f"{algorithm}:{hashlib.file_digest(stream, algorithm).hexdigest()}"))
-            return None, digests
-    content = read_whole(path, WHOLE_FILE_BYTES, field="FILE_OR_DIGEST")
-    return content, [Digest.of(content), Digest.of(content, "sha512")]
+def _read_trusted_roots(arguments: argparse.Namespace, settings: Settings) -> list[TrustedRoot]:
+    limits = settings.limits
+    if arguments.staging:
+        return [roots.builtin(STAGING, limits)]
+    if arguments.trusted_root is None:
+        return [CommandRoots(settings).require(arguments.root)]
+    documents = read_root_documents(arguments.trusted_root, limits, "--trusted-root")
+    return [roots.parse(raw, arguments.trusted_root.name, limits) for raw in documents]
 
 
-def _print_refusals(
-    refusals: dict[int, Reason], digest: Digest, authority: EvidenceVerifier, arguments: argparse.Namespace
-) -> int:
-    """Print why no bundle verified, and return the exit status. `refusals` are by line; the JSON has only the first."""
-    first_line, reason = next(iter(refusals.items()))
-    json_reason = output_models.Reason(reason.code, reason.message, reason.expected, reason.found)
-    # 1 is the version of the JSON format. The empty texts are the signer, the claim and the predicate type.
-    document = output_models.Bundle(1, "Refused", exit_codes.REFUSED, str(digest), "", "", "", json_reason, first_line)
-    print_result(
-        document, "\n".join(clean(f"not verified{_place(line)}: {refusal}") for line, refusal in refusals.items()), arguments
-    )
-    if arguments.output == "text":
-        note(f"the trusted signer is {authority.description}")
-        if advice := next((refusal.advice for refusal in refusals.values() if refusal.advice), ""):
-            note(f"next: {advice}")
-        trust_flags.print_regexp_rule(arguments, {refusal.code for refusal in refusals.values()})
-    return exit_codes.REFUSED
-
-
-def _place(line: int) -> str:
-    """Name the line of a bundle. Line 0 stands for a file with a single bundle."""
-    return f" (bundle in line {line})" if line else ""
-
-
-def _print_verified(verified: Verified, line: int, arguments: argparse.Namespace) -> int:
-    digest, signer, predicate_type = str(verified.digest), verified.signer.name, verified.predicate_type
-    document = output_models.Bundle(1, "Pass", exit_codes.PASS, digest, signer, verified.claim, predicate_type, None, line)
-    what = f"attestation of type {predicate_type}" if predicate_type else "signature"
-    print_result(document, clean(f"verified{_place(line)}: {what} over {digest} by {signer}"), arguments)
-    return exit_codes.PASS
-
-
-def _verify(authorities: list[EvidenceVerifier], evidence: Evidence, digests: list[Digest]) -> Verified:
-    """Verify the evidence under the first trusted root that accepts it."""
-    refusals: list[Refused] = []
-    for authority in authorities:
-        try:
-            return _verify_digests(authority, evidence, digests)
-        except Refused as error:
-            refusals.append(error)
-    # There is an authority for each trusted root, and all have refused. Prefer an error about the signer or the file: it
-    # comes from the root that the bundle belongs to. Without one, `max` returns the first error.
-    raise max(refusals, key=lambda error: error.reason.code in {Code.WRONG_SUBJECT, Code.WRONG_ISSUER, Code.WRONG_DIGEST})
-
-
-def _verify_digests(authority: EvidenceVerifier, evidence: Evidence, digests: list[Digest]) -> Verified:
-    """Verify the evidence for the first digest that it names: a statement may name its subject by either algorithm."""
-    refusal: Refused | None = None
-    for digest in digests:
-        try:
-            (verified, *_) = authority.verify(evidence, digest, time.time())
-        except Refused as error:
-            refusal = refusal or error
-            if error.reason.code is not Code.WRONG_DIGEST:
-                break
-        else:
-            return verified
-    raise refusal or Refused(Code.WRONG_DIGEST, "there is no digest to verify")
-
-
-def _confirm(evidence: Evidence, verified: Verified) -> None:
-    """Raise `Refused` if the fact is keyless, and sigstore-python does not confirm it."""
-    (confirmed,) = second_opinion.add(evidence, (verified,), required=True)
-    if problem := confirmed.problem:
-        raise Refused(problem.code, problem.message, expected=problem.expected, found=problem.found)
-
-
-def _authority(arguments: argparse.Namespace, root: TrustedRoot, limits: Limits) -> EvidenceVerifier:
+def _build_authority(arguments: argparse.Namespace, root: TrustedRoot, limits: Limits) -> EvidenceVerifier:
     """Return the verifier for the signer that the flags name: a key, or an identity with its issuer."""
     subject, issuer = trust_flags.identity_patterns(arguments)
     if arguments.key is not None:
@@ -214,26 +146,118 @@ def _authority(arguments: argparse.Namespace, root: TrustedRoot, limits: Limits)
         missing = trust_flags.ISSUER if subject else trust_flags.IDENTITY
         expected = f"{trust_flags.IDENTITY} and {trust_flags.ISSUER}, or --key"
         raise Invalid(Code.INVALID_POLICY, "is missing", field=missing, expected=expected)
-    identity = TrustedIdentity(_pattern(issuer), _pattern(subject))
+    identity = TrustedIdentity(_identity_pattern(issuer), _identity_pattern(subject))
     return KeylessAuthority("command-line", root, [identity], log_required=bool(root.logs), limits=limits)
 
 
-def _pattern(given: dict[str, str]) -> IdentityPattern:
+def _identity_pattern(given: dict[str, str]) -> IdentityPattern:
     return IdentityPattern("exact", given["exact"]) if "exact" in given else IdentityPattern("regex", given["regex"])
 
 
-def _trusted_roots(arguments: argparse.Namespace, settings: Settings) -> list[TrustedRoot]:
-    limits = settings.limits
-    if arguments.staging:
-        return [roots.builtin(STAGING, limits)]
-    if arguments.trusted_root is None:
-        return [CommandRoots(settings).require(arguments.root)]
-    documents = read_root_documents(arguments.trusted_root, limits, "--trusted-root")
-    return [roots.parse(raw, arguments.trusted_root.name, limits) for raw in documents]
+def _read_artifact(path: Path) -> tuple[bytes | None, list[Digest]]:
+    """Return the content and the digests of a file. The content is None if it may not fit into memory."""
+    with file_errors(path, field="FILE_OR_DIGEST"):
+        if path.stat().st_size > WHOLE_FILE_BYTES:
+            digests = []
+            for algorithm in ("sha256", "sha512"):
+                with path.open("rb") as stream:
+                    digests.append(Digest.parse(f"{algorithm}:{hashlib.file_digest(stream, algorithm).hexdigest()}"))
+            return None, digests
+    content = read_whole(path, WHOLE_FILE_BYTES, field="FILE_OR_DIGEST")
+    return content, [Digest.of(content), Digest.of(content, "sha512")]
 
 
-def _read(path: Path, flag: str, limit: int) -> bytes:
+def _read_limited(path: Path, flag: str, limit: int) -> bytes:
     raw = read_file(path, limit=limit, field=flag)
     if len(raw) > limit:
         raise Invalid(Code.INVALID_FILE, f"{path} is too long", field=flag, expected=f"at most {limit} bytes")
     return raw
+
+
+def _verify_under_any_root(authorities: list[EvidenceVerifier], evidence: Evidence, digests: list[Digest]) -> Verified:
+    """Verify the evidence under the first trusted root that accepts it."""
+    refusals: list[Refused] = []
+    for authority in authorities:
+        try:
+            return _verify_for_any_digest(authority, evidence, digests)
+        except Refused as error:
+            refusals.append(error)
+    # An error about the signer or the file comes from the trusted root that the bundle belongs to, so it helps most.
+    for refusal in refusals:
+        if refusal.reason.code in {Code.WRONG_SUBJECT, Code.WRONG_ISSUER, Code.WRONG_DIGEST}:
+            raise refusal
+    raise refusals[0]
+
+
+def _verify_for_any_digest(authority: EvidenceVerifier, evidence: Evidence, digests: list[Digest]) -> Verified:
+    """Verify the evidence for the first digest that it names: a statement may use SHA-256 or SHA-512."""
+    first_refusal: Refused | None = None
+    for digest in digests:
+        try:
+            (verified, *_) = authority.verify(evidence, digest, time.time())
+        except Refused as error:
+            if first_refusal is None:
+                first_refusal = error
+            if error.reason.code is not Code.WRONG_DIGEST:
+                break
+        else:
+            return verified
+    raise first_refusal or Refused(Code.WRONG_DIGEST, "there is no digest to verify")
+
+
+def _require_second_opinion(evidence: Evidence, verified: Verified) -> None:
+    """Raise `Refused` if the signature is keyless, and sigstore-python does not confirm it."""
+    (confirmed,) = second_opinion.add(evidence, (verified,), required=True)
+    if problem := confirmed.problem:
+        raise Refused(problem.code, problem.message, expected=problem.expected, found=problem.found)
+
+
+def _print_verified(verified: Verified, line: int, arguments: argparse.Namespace) -> int:
+    digest, signer, predicate_type = str(verified.digest), verified.signer.name, verified.predicate_type
+    document = output_models.Bundle(
+        version=output_models.VERSION,
+        result="Pass",
+        exit_code=exit_codes.PASS,
+        digest=digest,
+        signer=signer,
+        claim=verified.claim,
+        predicate_type=predicate_type,
+        reason=None,
+        line=line,
+    )
+    kind = f"attestation of type {predicate_type}" if predicate_type else "signature"
+    print_result(document, clean(f"verified{_line_suffix(line)}: {kind} over {digest} by {signer}"), arguments)
+    return exit_codes.PASS
+
+
+def _print_refusals(
+    refusals_by_line: dict[int, Reason], digest: Digest, authority: EvidenceVerifier, arguments: argparse.Namespace
+) -> int:
+    """Print why no bundle verified, and return the exit status. The JSON output has only the first refusal."""
+    first_line, reason = next(iter(refusals_by_line.items()))
+    document = output_models.Bundle(
+        version=output_models.VERSION,
+        result="Refused",
+        exit_code=exit_codes.REFUSED,
+        digest=str(digest),
+        signer="",
+        claim="",
+        predicate_type="",
+        reason=output_models.Reason(reason.code, reason.message, reason.expected, reason.found),
+        line=first_line,
+    )
+    lines = [clean(f"not verified{_line_suffix(line)}: {refusal}") for line, refusal in refusals_by_line.items()]
+    print_result(document, "\n".join(lines), arguments)
+    if arguments.output == "text":
+        note(f"the trusted signer is {authority.description}")
+        for refusal in refusals_by_line.values():
+            if refusal.advice:
+                note(f"next: {refusal.advice}")
+                break
+        trust_flags.print_regexp_rule(arguments, {refusal.code for refusal in refusals_by_line.values()})
+    return exit_codes.REFUSED
+
+
+def _line_suffix(line: int) -> str:
+    """Name the line of a bundle. Line 0 stands for a file with a single bundle."""
+    return f" (bundle in line {line})" if line else ""

@@ -1,4 +1,4 @@
-"""`sigward verify-file`: verify one artifact. The flags are the fields of an entry of `sigward batch`."""
+"""`sigward verify-file`: verify a single artifact. The flags are the fields of an entry of `sigward batch`."""
 
 import argparse
 from pathlib import Path

@@ -17,7 +17,7 @@ from aiohttp import ClientSession, TCPConnector
 
 from controller.base.structs import replace
 from controller.cli.commands.demo import command as demo
-from controller.cli.commands.demo.command import ScenarioOutcome
+from controller.cli.commands.demo.environment import ScenarioOutcome, start
 from controller.gate.decision.report import Verdict
 from controller.tools.demo.scenarios import SCENARIOS
 from tests.support.drivers.commandline import run, sigward
@@ -81,7 +81,7 @@ SAYS: Mapping[str, str] = MappingProxyType(
 @pytest.fixture(scope="module")
 def outcomes() -> dict[str, ScenarioOutcome]:
     async def run_all() -> dict[str, ScenarioOutcome]:
-        async with demo.start() as environment:
+        async with start() as environment:
             return {scenario.name: await environment.run(scenario) for scenario in SCENARIOS}
 
     return asyncio.run(run_all())
@@ -94,7 +94,7 @@ def test_the_expected_scenarios_are_all_scenarios() -> None:
 @pytest.mark.parametrize("name", EXPECTED)
 def test_a_scenario_has_the_expected_verdict_and_reason(outcomes: dict[str, ScenarioOutcome], name: str) -> None:
     outcome = outcomes[name]
-    assert outcome.found == EXPECTED[name]
+    assert outcome.actual == EXPECTED[name]
     assert outcome.allowed is not EXPECTED[name].startswith("Deny")
     assert outcome.as_expected
 

@@ -1,6 +1,6 @@
 """The part of `sigward demo` that verifies a release manifest with `sigward batch`.
 
-The demo writes the files of a release and a JSON manifest that lists them. One file was replaced after it was signed, so
+The demo writes the files of a release and a JSON manifest that lists them. A file was replaced after it was signed, so
 exactly this entry must fail.
 """
 
@@ -26,11 +26,9 @@ class ReleaseOutcome(Struct, frozen=True):
 
     @property
     def as_expected(self) -> bool:
-        """Whether exactly the replaced file failed. `release.EXPECTED` has each entry's error code, or None for a pass."""
-        return (
-            tuple(artifact.reason.code if artifact.reason else None for artifact in self.document.artifacts)
-            == release.EXPECTED
-        )
+        """Whether exactly the replaced file failed."""
+        error_codes = tuple(artifact.reason.code if artifact.reason else None for artifact in self.document.artifacts)
+        return error_codes == release.EXPECTED
 
     def verdict_line(self, style: TerminalStyle) -> str:
         """Return the entry in the list of all verdicts."""
@@ -40,13 +38,14 @@ class ReleaseOutcome(Struct, frozen=True):
 
     def text(self, style: TerminalStyle) -> str:
         """Return the story, the manifest and the results."""
-        # Everything is two columns narrower, because the last line indents it by two.
-        narrow = TerminalStyle(style.colour, style.ascii, WIDTH - 2)
-        manifest = "\n".join(textwrap.fill(line, WIDTH - 2, subsequent_indent=" ") for line in self.manifest.splitlines())
-        parts = [textwrap.fill(release.STORY, WIDTH - 2), manifest, batch.as_text(self.document, narrow)]
+        indent = "  "
+        width = WIDTH - len(indent)
+        narrow = TerminalStyle(style.colour, style.ascii, width)
+        manifest = "\n".join(textwrap.fill(line, width, subsequent_indent=" ") for line in self.manifest.splitlines())
+        parts = [textwrap.fill(release.STORY, width), manifest, batch.as_text(self.document, narrow)]
         if not self.as_expected:
             parts.append("NOT AS EXPECTED: only sensor.bin should fail")
-        return style.bold(release.NAME.capitalize()) + "\n" + textwrap.indent("\n\n".join(parts), "  ")
+        return style.bold(release.NAME.capitalize()) + "\n" + textwrap.indent("\n\n".join(parts), indent)
 
 
 async def run(stage: Stage, folder: Path, time_limit: float) -> ReleaseOutcome:
@@ -55,6 +54,7 @@ async def run(stage: Stage, folder: Path, time_limit: float) -> ReleaseOutcome:
     release.write(stage, manifest)
     settings = Settings(registries={stage.registry.host: RegistrySettings(insecure=True)})
     entries = batch_manifest.read(manifest)
-    # The images have no namespace, and all entries are verified at the same time.
-    document = await batch.verify(entries, manifest.parent, settings, "", len(entries), time_limit)
+    document = await batch.verify(
+        entries, manifest.parent, settings, namespace="", parallel=len(entries), time_limit=time_limit
+    )
     return ReleaseOutcome(manifest.read_text(encoding="utf-8"), document)

@@ -1,4 +1,4 @@
-"""`sigward demo --report`: the page of `sigward report`, with a workload for each scenario."""
+"""`sigward demo --report`: the page of `sigward report`, with a workload per scenario."""
 
 import re
 import time
@@ -15,38 +15,44 @@ from controller.policy.api.files import Document
 from controller.report import output_models
 from controller.tools.demo.setup import Stage, policies
 
-_EXEMPT: Final = "shop/legacy-billing:0.9"
-_FURTHER_IMAGES: Final = (_EXEMPT, "monitoring/dashboards:11.2", "monitoring/metrics:3.1", "monitoring/log-shipper:2.4")
+_EXEMPT_IMAGE: Final = "shop/legacy-billing:0.9"
+_FURTHER_IMAGES: Final = (
+    _EXEMPT_IMAGE,
+    "monitoring/dashboards:11.2",
+    "monitoring/metrics:3.1",
+    "monitoring/log-shipper:2.4",
+)
 """Images added to the page so that it looks like a real cluster: one with an exception, and three without a policy."""
 _EXCEPTION_SECONDS: Final = 5.5 * 86400
 """How long the exception lasts. The page rounds down, and shows 5 days."""
 
 
-async def demo_page(stage: Stage, scenarios: Mapping[str, Sequence[Report]], time_limit: float) -> str:
-    """Return the page for the reports of these scenarios, which are given by name, and for a few further workloads."""
+async def demo_page(stage: Stage, reports_by_scenario: Mapping[str, Sequence[Report]], time_limit: float) -> str:
+    """Return the page for the reports of the scenarios, and for a few further workloads."""
     now = time.time()
     settings = Settings(registries={stage.registry.host: RegistrySettings(insecure=True)})
     documents = [Document(resource, "demo") for resource in (*policies(stage).values(), _exception(stage, now))]
     snapshot = session.compile_all(documents, settings.limits)
 
-    workloads = [_workload(name, reports) for name, reports in scenarios.items()]
-    async with session.open_session(settings, time_limit, snapshot.named_registries) as opened:
+    workloads = [_workload(name, reports) for name, reports in reports_by_scenario.items()]
+    async with session.open_session(settings, time_limit, snapshot.named_registries) as registry_session:
         for image in _FURTHER_IMAGES:
             stage.image(image)  # pushes it to the demo's registry, unsigned
             # `monitoring/metrics:3.1` becomes the workload `metrics` in the namespace `monitoring`.
             namespace, name, _ = re.split("[/:]", image)
-            reports = await opened.evaluate(session.subjects_of([stage.name(image)], namespace), snapshot)
+            reports = await registry_session.evaluate(session.subjects_of([stage.name(image)], namespace), snapshot)
             workloads.append(_workload(name, reports))
-    scope = document.ReportScope("the scenarios of sigward demo", "the demo's company")
+    scope = document.ReportScope(workloads_from="the scenarios of sigward demo", policies_from="the demo's company")
     return formats.page(document.cluster_report(workloads, snapshot, scope, now))
 
 
 def _workload(name: str, reports: Sequence[Report]) -> Evaluated:
-    """Return a Deployment in the namespace of the team, which is the first part of the image's path."""
+    """Return a Deployment in the namespace of the team: `shop` for the image `HOST/shop/web:1.4`."""
     team = reports[0].named.image.split("/")[1]
     # Turn the name of a scenario into that of a Deployment: "the wrong key" gives `the-wrong-key`.
     slug = "-".join(re.findall("[a-z0-9]+", name.lower().replace("'", "")))
-    return Evaluated(output_models.Object("", "Deployment", team, slug), f"team-{team}", tuple(reports))
+    deployment = output_models.Object(file="", kind="Deployment", namespace=team, name=slug)
+    return Evaluated(deployment, owner=f"team-{team}", reports=tuple(reports))
 
 
 def _exception(stage: Stage, now: float) -> dict[str, object]:
@@ -55,7 +61,7 @@ def _exception(stage: Stage, now: float) -> dict[str, object]:
         "kind": "TrustException",
         "metadata": {"name": "legacy-billing", "creationTimestamp": format_time(now - 1)},
         "spec": {
-            "match": {"images": [stage.name(_EXEMPT.partition(":")[0])], "namespaces": ["shop"]},
+            "match": {"images": [stage.name(_EXEMPT_IMAGE.partition(":")[0])], "namespaces": ["shop"]},
             "policies": ["corp"],
             "requirements": ["*"],
             "expiresAt": format_time(now + _EXCEPTION_SECONDS),

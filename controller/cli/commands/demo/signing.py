@@ -1,4 +1,4 @@
-"""The scenario of `sigward demo` with a signing request. The workflow is the real one; its objects are in memory.
+"""The scenario of `sigward demo` with a signing request. It runs the real workflow on objects in memory.
 
 A Signer is the resource that names a signing key and the approvals that it needs. A SigningRequest asks it to sign an
 image. `Workflow` is the signing service's logic, and `MemoryCluster` stands in for the API server that it reads.
@@ -35,31 +35,32 @@ from controller.tools.signing.workflow import Workflow
 
 @dataclass
 class MemoryCluster:
-    """A `Cluster` in memory, with one Signer and one Secret.
+    """The objects that the signing service reads, in memory, with a single Signer and a single Secret.
 
     Attributes:
         spec: The spec of the Signer.
         data: The data of the Secret.
         requests: The SigningRequests, by namespace and name.
-        named: The further objects that the Signer refers to by name.
+        referenced_objects: The objects that the Signer refers to, such as TrustRoots and ConfigMaps.
         policies: The policies of the cluster.
-        installed: Since when the webhook records who creates a request (POSIX seconds).
+        installed_at: When the service's webhook began to record the creators of requests (POSIX seconds).
     """
 
     spec: dict[str, Any]
     data: dict[str, bytes]
     requests: dict[tuple[str, str], Object] = field(default_factory=dict)
-    named: list[Document] = field(default_factory=list)
+    referenced_objects: list[Document] = field(default_factory=list)
     policies: list[Object] = field(default_factory=list)
-    installed: float = 0.0
+    installed_at: float = 0.0
 
-    async def create(self, workflow: Workflow, place: tuple[str, str], image: str, user: str, now: float) -> str:
+    async def create(self, workflow: Workflow, request_key: tuple[str, str], image: str, user: str, now: float) -> str:
         """Store a request under a namespace and name, as the API server and the webhook do. Return its UID."""
         spec, uid = {"image": image, "signer": "release"}, str(uuid.uuid4())
-        # The service's webhook adds `spec.recorded`, which says who created the request. `place` is (namespace, name).
-        recorded = await workflow.record({"spec": spec}, place[0], user)
-        metadata = {"namespace": place[0], "name": place[1], "uid": uid, "creationTimestamp": format_time(now)}
-        self.requests[place] = {"metadata": metadata, "spec": {**spec, "recorded": recorded}}
+        namespace, name = request_key
+        # The service's webhook adds `spec.recorded`, which names the creator of the request.
+        recorded = await workflow.record({"spec": spec}, namespace, user)
+        metadata = {"namespace": namespace, "name": name, "uid": uid, "creationTimestamp": format_time(now)}
+        self.requests[request_key] = {"metadata": metadata, "spec": {**spec, "recorded": recorded}}
         return uid
 
     async def request(self, namespace: str, name: str) -> Object | None:
@@ -68,20 +69,23 @@ class MemoryCluster:
 
     async def write_status(self, value: Object, status: Object) -> Object:
         """Store the status of a request."""
-        place = (value["metadata"]["namespace"], value["metadata"]["name"])
-        # Every write stores a new object. So this test of identity does the work of Kubernetes' `resourceVersion`.
-        if self.requests.get(place) is not value:
+        request_key = (value["metadata"]["namespace"], value["metadata"]["name"])
+        # Every write stores a new object, so `value` is outdated unless it is the stored object. Kubernetes detects such a
+        # conflict by `resourceVersion`.
+        if self.requests.get(request_key) is not value:
             raise Undecided(Code.CONFLICT, "the request was changed in the meantime")
-        self.requests[place] = {**value, "status": status}
-        return self.requests[place]
+        self.requests[request_key] = {**value, "status": status}
+        return self.requests[request_key]
 
     async def signer(self, name: str) -> ValidSigner:
         """Read a Signer."""
-        return compile_signer({"metadata": {"name": name}, "spec": self.spec}, self.named, self.policies, self.compile)
+        return compile_signer(
+            {"metadata": {"name": name}, "spec": self.spec}, self.referenced_objects, self.policies, self.compile
+        )
 
     async def recording_since(self) -> float:
-        """Return since when the webhook records who creates a request."""
-        return self.installed
+        """Return when the service's webhook began to record the creators of requests."""
+        return self.installed_at
 
     def compile(self, documents: Sequence[Document]) -> Snapshot:
         """Compile the policy of a Signer."""
@@ -111,7 +115,7 @@ def key_secret(key: SigningKey) -> dict[str, bytes]:
 
 
 def two_approvals(host: str, people: dict[str, str]) -> dict[str, Any]:
-    """Return the spec of a Signer for the shop that needs two of `people`, who are given with their public keys."""
+    """Return the spec of a Signer for the shop that needs two approvals. `people` maps names to public keys."""
     return {
         "match": {"images": [f"{host}/shop/**"], "namespaces": ["shop"]},
         "authorities": [{"name": name, "keys": [{"pem": pem}]} for name, pem in people.items()],
@@ -126,18 +130,19 @@ async def _approved_release(stage: Stage) -> dict[str, Any]:
 
     An approval is the approver's own signature of the image, with the UID of the request in an annotation.
     """
-    host, name, place = stage.registry.host, "shop/checkout:1.4", ("shop", "checkout-1-4")
+    host = stage.registry.host
+    image_name = "shop/checkout:1.4"
+    namespace, request_name = "shop", "checkout-1-4"
     people = {"alice": stage.alice.public_pem, "bob": stage.bob.public_pem, "carol": stage.carol.public_pem}
     cluster = MemoryCluster(two_approvals(host, people), key_secret(stage.release))
     settings = Settings(registries={host: RegistrySettings(insecure=True)})
-    # The last argument is called to announce what happens to a request. The demo does not need that.
-    workflow = Workflow(cluster, KeyAccess(cluster.secret), settings, lambda *_: None)
-    image = stage.image(name, "checkout")
-    uid = await cluster.create(workflow, place, stage.name(name), "ci", time.time())
+    workflow = Workflow(cluster, KeyAccess(cluster.secret), settings, announce=lambda *_: None)
+    image = stage.image(image_name, "checkout")
+    uid = await cluster.create(workflow, (namespace, request_name), stage.name(image_name), user="ci", now=time.time())
     for approver in (stage.alice, stage.bob):
         stage.signer.sign(image, approver, annotations={APPROVES: uid})
-        await workflow.advance(*place)
-    return pod(stage.name(name))
+        await workflow.advance(namespace, request_name)
+    return pod(stage.name(image_name))
 
 
 SIGNING_REQUEST: Final = Scenario(

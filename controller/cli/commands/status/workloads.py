@@ -22,55 +22,71 @@ _HEADINGS: Final = ("NAMESPACE", "WORKLOAD", "STATE", "OWNER", "IMAGE", "REASON"
 
 
 def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | None:
-    """Return the failing workloads of a namespace, or of all. None if the operator's list could not be read."""
-    listed = overview.workloads
-    if listed is None:
-        return None
-    # Each namespace has a row with its number of workloads in each state. Add up the rows of the selected namespaces.
-    # Without any row, `count(())` gives zeros.
-    rows = [astuple(counts) for name, counts in listed.counts.items() if namespace in {"", name}]
-    column_sums = [sum(column) for column in zip(*rows, strict=True)]
-    counts = WorkloadCounts(*column_sums) if rows else count(())
-    images = sorted((image for image in listed.images if namespace in {"", image.namespace}), key=astuple)
-    # Do not rely on `listed.complete` alone: an operator that is down cannot reset it after a policy has changed. That
-    # policy then has no current status, which `evaluated` detects.
-    complete = listed.complete and all(resource.evaluated for resource in overview.resources)
+    """Return the failing workloads of a namespace; without a namespace, of all.
 
-    code: ExitCode = exit_codes.PASS
-    if not complete or (counts.undecided and not counts.failing):
-        code = exit_codes.UNDECIDED
-    elif counts.failing:
-        code = exit_codes.REFUSED
-    # The operator counts all workloads, but its list of their images has a maximum size. `omitted` is the number of all
-    # counted workloads minus the number of those in the list.
-    omitted = sum(astuple(counts)) - sum(astuple(count(images)))
-    return FailingWorkloads(VERSION, code, complete, counts, omitted, images)
+    The result is None if the operator's list could not be read.
+    """
+    published = overview.workloads
+    if published is None:
+        return None
+    counts = _add_up([counts for name, counts in published.counts.items() if not namespace or name == namespace])
+    images = [image for image in published.images if not namespace or image.namespace == namespace]
+    images.sort(key=astuple)
+    # If a policy changes while the operator is down, `published.complete` stays true. But that policy is not `evaluated`.
+    is_complete = published.complete and all(resource.evaluated for resource in overview.resources)
+
+    exit_code: ExitCode = exit_codes.PASS
+    if is_complete and counts.failing:
+        exit_code = exit_codes.REFUSED
+    elif not is_complete or counts.undecided:
+        exit_code = exit_codes.UNDECIDED
+    # The operator counts all workloads, but its list of their images has a maximum size.
+    counts_in_list = count(images)
+    omitted = (counts.failing + counts.undecided) - (counts_in_list.failing + counts_in_list.undecided)
+    return FailingWorkloads(VERSION, exit_code, is_complete, counts, omitted, images)
+
+
+def _add_up(namespace_counts: list[WorkloadCounts]) -> WorkloadCounts:
+    return WorkloadCounts(
+        cannot_start=sum(counts.cannot_start for counts in namespace_counts),
+        cannot_restart=sum(counts.cannot_restart for counts in namespace_counts),
+        would_be_refused=sum(counts.would_be_refused for counts in namespace_counts),
+        undecided=sum(counts.undecided for counts in namespace_counts),
+    )
 
 
 def summary(workloads: FailingWorkloads) -> str:
-    """Return the totals in one line."""
+    """Return the totals as a line."""
     if not workloads.complete:
         return UNFINISHED
     counts = workloads.counts
-    others = {"cannot start": counts.cannot_start, "undecided": counts.undecided, "not listed": workloads.omitted}
+    details = {"cannot start": counts.cannot_start, "undecided": counts.undecided, "not listed": workloads.omitted}
     total = f"Enforce would refuse {counts.failing} workload{'' if counts.failing == 1 else 's'}"
-    return "; ".join([total, *(f"{number} {words}" for words, number in others.items() if number)])
+    return "; ".join([total, *(f"{number} {words}" for words, number in details.items() if number)])
 
 
 def table(workloads: FailingWorkloads) -> str:
-    """Return a line for each failing image, and the totals. Digests beside tags are left to the JSON output."""
+    """Return a line per failing image, and the totals."""
     if not workloads.images:
         return summary(workloads)
     rows: list[tuple[str, ...]] = [_HEADINGS]
     for entry in workloads.images:
-        cells = (entry.namespace, entry.workload, entry.state, entry.owner or "-", _short(entry.image) or "-", entry.reason)
+        cells = (
+            entry.namespace,
+            entry.workload,
+            entry.state,
+            entry.owner or "-",
+            _short_name(entry.image) or "-",
+            entry.reason,
+        )
         rows.append(tuple(map(clean, cells)))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
     return "\n".join([*lines, "", summary(workloads)])
 
 
-def _short(image: str) -> str:
+def _short_name(image: str) -> str:
     """Remove the digest from a name that also has a tag: `shop/web:1.4@sha256:…` becomes `shop/web:1.4`."""
     name = image.partition("@")[0]
-    return name if ":" in name.rpartition("/")[2] else image
+    has_tag = ":" in name.rpartition("/")[2]
+    return name if has_tag else image

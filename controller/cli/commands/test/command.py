@@ -2,7 +2,7 @@
 
 A test names an image and the verdict that the policies must give it. The image comes from a record, a folder that `sigward
 record` has written. `file.py` reads the test files, `run.py` runs them, and this module prints the results. A requirement
-is covered if it fails in at least one test, which shows that it can deny an image.
+is covered if it fails in any test, which shows that it can deny an image.
 """
 
 import argparse
@@ -71,40 +71,46 @@ def run(arguments: argparse.Namespace) -> int:
         Invalid: A test file, or a file that it names, cannot be used.
     """
     files = [policy_test_file.read(path, Limits()) for path in policy_test_file.find(arguments.path)]
-    tests = policy_test_run.run(files, lambda name: arguments.filter in name)
-    if not tests.results and not tests.unusable:
+    test_run = policy_test_run.run(files, name_filter=arguments.filter)
+    if not test_run.results and not test_run.unusable:
         raise Invalid(Code.INVALID_USAGE, "matches no test", field="--filter", found=arguments.filter)
-    document = _document(tests, require_coverage=arguments.require_coverage)
+    document = _document(test_run, require_coverage=arguments.require_coverage)
     if arguments.junit:
         with file_errors(arguments.junit, "cannot be written", field="--junit"):
-            arguments.junit.write_text(junit.text(tests, require_coverage=arguments.require_coverage), encoding="utf-8")
-    print_result(document, _text(tests, explain=arguments.explain), arguments)
+            arguments.junit.write_text(junit.text(test_run, require_coverage=arguments.require_coverage), encoding="utf-8")
+    print_result(document, _text(test_run, explain=arguments.explain), arguments)
     return document.exit_code
 
 
-def _text(tests: Run, *, explain: bool) -> str:
+def _text(test_run: Run, *, explain: bool) -> str:
     """Return a tree per test file, the uncovered requirements, and a summary."""
     parts = []
-    for file, unusable, results in tests.by_file():
-        # Each line of `replaced_roots` starts with its test file. Show the rest of the line under that file.
+    for file, unusable, results in test_run.by_file():
+        # A line of `replaced_roots` reads `TEST_FILE: trusted root NAME is PATH`. Show the second part under its test file.
         prefix = f"{file}: "
-        roots = [text.removeprefix(prefix) for text in tests.replaced_roots if text.startswith(prefix)]
-        children = (*map(_unusable_branch, unusable), *(_result_branch(result, explain=explain) for result in results))
-        parts.append(draw(Branch(str(file), Mark.NONE, tuple(Field("with", text) for text in roots), children), style()))
-    if tests.uncovered:
-        fields = [Field("", f"policy {gap.policy}, {gap.requirement} ({gap.origin})") for gap in tests.uncovered]
+        root_fields = tuple(
+            Field("with", line.removeprefix(prefix)) for line in test_run.replaced_roots if line.startswith(prefix)
+        )
+        children = [_unusable_branch(unusable_input) for unusable_input in unusable]
+        children += [_result_branch(result, explain=explain) for result in results]
+        parts.append(draw(Branch(str(file), fields=root_fields, children=tuple(children)), style()))
+    if test_run.uncovered:
+        lines = [
+            f"policy {uncovered.policy}, {uncovered.requirement} ({uncovered.origin})" for uncovered in test_run.uncovered
+        ]
+        fields = [Field(label="", text=line) for line in lines]
         parts.append(draw(Branch("these requirements failed in no test", Mark.WARN, tuple(fields)), style()))
 
-    statuses = tests.statuses
+    statuses = test_run.statuses
     total = "1 test" if len(statuses) == 1 else f"{len(statuses)} tests"
     counts = ", ".join(f"{statuses.count(status)} {word}" for status, word in _WORDS.items() if status in statuses)
-    covered = f"{len(tests.requirements & tests.failed)} of {len(tests.requirements)} requirements covered"
+    covered = f"{len(test_run.requirements & test_run.covered)} of {len(test_run.requirements)} requirements covered"
     return "\n\n".join([*parts, f"{total}: {counts}; {covered}"])
 
 
 def _unusable_branch(unusable: UnusableInput) -> Branch:
-    expected, found, *more = map(_field, unusable.problems)
-    # Keep the file and its line number together on one line: editors and terminals link them.
+    expected, found, *more = map(_problem_field, unusable.problems)
+    # `found` contains FILE:LINE, which editors and terminals turn into a link. `whole` keeps it from being wrapped.
     return Branch(unusable.name, Mark.BAD, (expected, replace(found, whole=True), *more))
 
 
@@ -112,27 +118,27 @@ def _result_branch(result: CaseResult, *, explain: bool) -> Branch:
     if result.status == "Passed":
         return Branch(f"{result.case.name}: {result.found}", Mark.GOOD)
     checks = tuple(map(branch, result.reports)) if explain else ()
-    return Branch(result.case.name, _MARKS[result.status], tuple(map(_field, result.problems)), checks)
+    return Branch(result.case.name, _MARKS[result.status], tuple(map(_problem_field, result.problems)), checks)
 
 
-def _field(problem: str) -> Field:
+def _problem_field(problem: str) -> Field:
     """Split a line such as `expected Deny` into its label, which is the first word, and its text."""
     label, _, text = problem.partition(" ")
     return Field(label, text)
 
 
-def _document(tests: Run, *, require_coverage: bool) -> output_models.Tests:
-    statuses = tests.statuses
+def _document(test_run: Run, *, require_coverage: bool) -> output_models.Tests:
+    statuses = test_run.statuses
     code: output_models.ExitCode = exit_codes.PASS
-    if "Failed" in statuses or (require_coverage and tests.uncovered):
+    if "Failed" in statuses or (require_coverage and test_run.uncovered):
         code = exit_codes.REFUSED
     elif "Undecided" in statuses:
         code = exit_codes.UNDECIDED
     tested = [
-        output_models.Tested(str(unusable.file), unusable.name, "Failed", unusable.expected, unusable.found, [])
-        for unusable in tests.unusable
+        output_models.Tested(str(unusable.file), unusable.name, "Failed", unusable.expected, unusable.found, images=[])
+        for unusable in test_run.unusable
     ]
-    for result in tests.results:
+    for result in test_run.results:
         images = [json.image(report) for report in result.reports]
         expected = str(result.case.expect)
         tested.append(
@@ -146,6 +152,9 @@ def _document(tests: Run, *, require_coverage: bool) -> output_models.Tests:
         failed=statuses.count("Failed"),
         undecided=statuses.count("Undecided"),
         tests=tested,
-        uncovered=[output_models.Uncovered(gap.origin, gap.policy, gap.requirement) for gap in tests.uncovered],
-        substituted=list(tests.replaced_roots),
+        uncovered=[
+            output_models.Uncovered(uncovered.origin, uncovered.policy, uncovered.requirement)
+            for uncovered in test_run.uncovered
+        ],
+        substituted=list(test_run.replaced_roots),
     )

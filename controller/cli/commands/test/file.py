@@ -31,19 +31,24 @@ from controller.policy.api.files import Document
 
 NAMES: Final = ("sigward-test.yaml", "sigward-test.yml")
 SUFFIXES: Final = (".test.yaml", ".test.yml")
-_SUBJECTS: Final = ("image", "review", "manifest")
+_IMAGE_FIELDS: Final = ("image", "review", "manifest")
 """The fields by which a test can name its images. It has exactly one of them."""
 
 
-def _code(value: Any) -> Any:
+def _parse_code(value: Any) -> Any:
     try:
         return Code(value)
     except ValueError:
         raise ValueError("expected the code of a reason, as `explain` shows it (NoEvidence, WrongKey, …)") from None
 
 
-# A path from the test file's folder. Only a text that is not empty is converted, so validation rejects anything else.
-RelativePath = Annotated[Path, BeforeValidator(lambda value: Path(value) if isinstance(value, str) and value else value)]
+def _parse_path(value: Any) -> Any:
+    """Convert a text that is not empty to a path. Any other value stays as it is, so that validation rejects it."""
+    return Path(value) if isinstance(value, str) and value else value
+
+
+# A path from the folder of the test file.
+RelativePath = Annotated[Path, BeforeValidator(_parse_path)]
 
 
 class Because(Part):
@@ -52,11 +57,15 @@ class Because(Part):
     # 317 characters hold `namespace/name`: 63, the slash, and 253.
     policy: Annotated[str, Field(max_length=317)] = ""
     requirement: Annotated[str, Field(max_length=63)] = ""
-    code: Annotated[Code, BeforeValidator(_code)]
+    code: Annotated[Code, BeforeValidator(_parse_code)]
 
     def __str__(self) -> str:
-        place = ", ".join(filter(None, (self.policy and f"policy {self.policy}", self.requirement)))
-        return f"{place}: {self.code}" if place else str(self.code)
+        parts = []
+        if self.policy:
+            parts.append(f"policy {self.policy}")
+        if self.requirement:
+            parts.append(self.requirement)
+        return f"{', '.join(parts)}: {self.code}" if parts else str(self.code)
 
 
 class Expect(Part):
@@ -92,9 +101,11 @@ class Case(Part):
 
     @model_validator(mode="after")
     def _check_subject(self) -> Self:
-        given = [name for name in _SUBJECTS if getattr(self, name) is not None]
+        given = [name for name in _IMAGE_FIELDS if getattr(self, name) is not None]
         if len(given) != 1:
-            raise ValueError(f"expected exactly one of {', '.join(_SUBJECTS)}, found {', '.join(given) or 'none of them'}")
+            raise ValueError(
+                f"expected exactly one of {', '.join(_IMAGE_FIELDS)}, found {', '.join(given) or 'none of them'}"
+            )
         if self.labels and self.image is None:
             raise ValueError("labels: expected only with image (a review or manifest has its own), found labels")
         return self
@@ -120,12 +131,12 @@ class FileContent(Part):
     @model_validator(mode="after")
     def _check_tests(self) -> Self:
         names = [case.name for case in self.tests]
-        duplicate = next((name for name in names if names.count(name) > 1), None)
-        if duplicate is not None:
-            raise ValueError(f"tests: expected different names, found {duplicate!r} twice")
-        without_record = next((case.name for case in self.tests if case.record is None and self.record is None), None)
-        if without_record is not None:
-            raise ValueError(f"tests: {without_record!r} has no record, and the file has no default")
+        for name in names:
+            if names.count(name) > 1:
+                raise ValueError(f"tests: expected different names, found {name!r} twice")
+        for case in self.tests:
+            if case.record is None and self.record is None:
+                raise ValueError(f"tests: {case.name!r} has no record, and the file has no default")
         return self
 
 
@@ -139,7 +150,7 @@ class TestFile(Struct, frozen=True):
     document: Document
 
     def resolve(self, path: Path) -> Path:
-        """Convert a path that the test file names, which is relative to that file, into one from the current folder."""
+        """Convert a path from the test file's folder into a path from the current folder."""
         return Path(os.path.normpath(self.path.parent / path))
 
     def check_image(self, case: Case) -> None:
@@ -172,25 +183,25 @@ def find(paths: Sequence[Path]) -> tuple[Path, ...]:
     """Return the given test files, and the test files in folders and all folders below them, without duplicates.
 
     Raises:
-        Invalid: `InvalidFile`: a path does not exist, or there is no test file. Without a test nothing passes.
+        Invalid: `InvalidFile`: a path does not exist, or there is no test file.
     """
-    test_files = dict.fromkeys(file for path in paths for file in _below(path))
+    test_files = dict.fromkeys(file for path in paths for file in _test_files_at(path))
     if not test_files:
         folders, expected = ", ".join(map(str, paths)), f"{NAMES[0]} or *{SUFFIXES[0]}"
         raise Invalid(Code.INVALID_FILE, f"found no test file in {folders}", expected=expected)
     return tuple(test_files)
 
 
-def _below(path: Path) -> Iterator[Path]:
+def _test_files_at(path: Path) -> Iterator[Path]:
     """Yield a file itself, or the test files in a folder and below it. Hidden folders are skipped."""
     if not path.exists():
         raise Invalid(Code.INVALID_FILE, f"{path} does not exist")
     if not path.is_dir():
         yield path
         return
-    for folder, names, files in os.walk(path):
+    for folder, subfolders, files in os.walk(path):
         # `os.walk` enters only the subfolders that remain in this list, in its order.
-        names[:] = sorted(name for name in names if not name.startswith("."))
+        subfolders[:] = sorted(name for name in subfolders if not name.startswith("."))
         yield from (Path(folder, file) for file in sorted(files) if file.lower() in NAMES or file.lower().endswith(SUFFIXES))
 
 

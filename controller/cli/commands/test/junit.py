@@ -10,17 +10,18 @@ from controller.report import output_models
 
 def text(run: Run, *, require_coverage: bool) -> str:
     """Return a document with a suite per test file, and a suite for the coverage if it is required."""
-    suites = [_suite(file, unusable, results) for file, unusable, results in run.by_file()]
+    suites = [_file_suite(file, unusable, results) for file, unusable, results in run.by_file()]
     if require_coverage:
-        suites.append(_coverage(run))
+        suites.append(_coverage_suite(run))
     return document(suites)
 
 
 def of_batch(batch: output_models.Batch) -> str:
-    """Return a document with a test case for each artifact."""
+    """Return a document with a test case per artifact."""
     cases = []
     for artifact in batch.artifacts:
-        message, details = "", []
+        message = ""
+        details = []
         if reason := artifact.reason:
             message = f"{reason.message} ({reason.code})"
             values = {"expected": reason.expected, "found": reason.found}
@@ -29,7 +30,7 @@ def of_batch(batch: output_models.Batch) -> str:
     return document([suite("batch", cases)])
 
 
-def _suite(file: Path, unusable: Sequence[UnusableInput], results: Sequence[CaseResult]) -> str:
+def _file_suite(file: Path, unusable: Sequence[UnusableInput], results: Sequence[CaseResult]) -> str:
     cases = [
         JunitCase(str(unusable_input.file), unusable_input.name, FAILED, unusable_input.found, unusable_input.problems)
         for unusable_input in unusable
@@ -40,13 +41,15 @@ def _suite(file: Path, unusable: Sequence[UnusableInput], results: Sequence[Case
     return suite(str(file), cases)
 
 
-def _coverage(run: Run) -> str:
-    """Return a suite with a test case for each requirement. It fails if no test has made the requirement fail."""
+def _coverage_suite(run: Run) -> str:
+    """Return a suite with a test case per requirement. The case fails if the requirement is not covered by a test."""
     uncovered = set(run.uncovered)
     lines = [f'  <testsuite name="coverage" tests="{len(run.requirements)}" failures="{len(uncovered)}" errors="0">\n']
     for requirement in sorted(run.requirements):
         name = quote(f"policy {requirement.policy}, {requirement.requirement}")
-        case = f"    <testcase classname={quote(requirement.origin)} name={name}"
-        failure = '<failure type="Uncovered" message="it failed in no test"/></testcase>\n'
-        lines.append(f"{case}>{failure}" if requirement in uncovered else f"{case}/>\n")
+        start_tag = f"    <testcase classname={quote(requirement.origin)} name={name}"
+        if requirement in uncovered:
+            lines.append(f'{start_tag}><failure type="Uncovered" message="it failed in no test"/></testcase>\n')
+        else:
+            lines.append(f"{start_tag}/>\n")
     return "".join([*lines, "  </testsuite>\n"])

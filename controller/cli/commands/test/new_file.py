@@ -6,15 +6,15 @@ from pathlib import Path
 from typing import Any, Final
 
 from controller.base.errors import Code, Invalid
+from controller.cli.commands.test.comparison import verdict_with_reasons
 from controller.cli.commands.test.file import NAMES, SUFFIXES
-from controller.cli.commands.test.run import verdict_with_reasons
 from controller.cli.inputs.files import STANDARD_INPUT, file_errors
 from controller.cli.output.yaml import as_yaml
 from controller.gate.decision.report import Report
 
 _HEADER: Final = "# These are the verdicts at the time of the recording. Check that they are the ones that you want.\n"
-_NAME_LENGTH: Final = 190
-"""The longest image name that also serves as the name of its test, which may have 200 characters."""
+_MAX_NAME_LENGTH: Final = 190
+"""A test is named after its image, up to this length. The format of test files allows 200 characters."""
 
 
 def check(path: Path, policies: Sequence[Path]) -> None:
@@ -36,7 +36,7 @@ def check(path: Path, policies: Sequence[Path]) -> None:
 
 
 def write(path: Path, reports: Sequence[Report], record: Path, policies: Sequence[Path], settings: Path | None) -> None:
-    """Write a test for each report.
+    """Write a test per report.
 
     Raises:
         Invalid: The file cannot be written.
@@ -58,7 +58,7 @@ def write(path: Path, reports: Sequence[Report], record: Path, policies: Sequenc
 def _case(number: int, report: Report) -> dict[str, Any]:
     """Return a test that expects the verdict of the report, and its reasons."""
     image = report.named.image
-    case: dict[str, Any] = {"name": image if len(image) <= _NAME_LENGTH else f"image {number}", "image": image}
+    case: dict[str, Any] = {"name": image if len(image) <= _MAX_NAME_LENGTH else f"image {number}", "image": image}
     if report.named.namespace:
         case["namespace"] = report.named.namespace
 

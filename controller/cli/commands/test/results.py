@@ -29,7 +29,7 @@ class CaseResult(Struct, frozen=True):
         case: The test.
         status: Whether the verdict and its reasons were as expected.
         found: The actual verdict with its reasons, as text.
-        reports: The evaluation of each image of the test.
+        reports: The evaluation of the images of the test.
         problems: Lines with the expected and the found verdict; empty if the test passed.
         time: The time that the evaluation took as the present.
     """
@@ -62,7 +62,7 @@ class UnusableInput(Struct, frozen=True):
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """Lines as in a failed test."""
+        """Lines with the expected and the found value, like `CaseResult.problems`."""
         skipped = ("so no test of this file was run",) if self.skips_tests else ()
         return (f"expected {self.expected}", f"found {self.found}", *skipped)
 
@@ -73,14 +73,14 @@ class Run(Struct, frozen=True):
     Attributes:
         results: The tests.
         requirements: All requirements that can fail.
-        failed: The requirements that failed in a test.
-        replaced_roots: A line for each trusted root that a test file replaces with a file of its own.
+        covered: The requirements that failed in a test, which shows that they can deny an image.
+        replaced_roots: A line per trusted root that a test file replaces with a file of its own.
         unusable: Invalid policies, trusted roots and policy files.
     """
 
     results: tuple[CaseResult, ...]
     requirements: frozenset[RequirementId]
-    failed: frozenset[RequirementId]
+    covered: frozenset[RequirementId]
     replaced_roots: tuple[str, ...] = ()
     unusable: tuple[UnusableInput, ...] = ()
 
@@ -93,11 +93,11 @@ class Run(Struct, frozen=True):
 
     @property
     def uncovered(self) -> tuple[RequirementId, ...]:
-        """The requirements that failed in no test. So no test shows that they can deny an image."""
-        return tuple(sorted(self.requirements - self.failed))
+        """The requirements that failed in no test."""
+        return tuple(sorted(self.requirements - self.covered))
 
     @property
     def statuses(self) -> list[Status]:
-        """The status of every test, and "Failed" for each unusable input."""
+        """The status of every test, and "Failed" for every unusable input."""
         failed: Status = "Failed"
         return [*(failed for _ in self.unusable), *(result.status for result in self.results)]

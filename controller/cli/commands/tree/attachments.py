@@ -1,10 +1,9 @@
 """List everything that a registry stores for an image, and verify it under the authorities of the policies.
 
-Type and format of an attachment are claims of its author until an authority verifies it.
-
 An attachment is a signature, attestation or other artifact that is stored for the image: as an OCI referrer, under one of
 cosign's tags, or as an entry of the index. An authority is a trusted signer in a policy. Unlike an admission, `sigward
 tree` evaluates no requirements: it shows the result of every authority for every attachment.
+The type and format of an attachment are only claims until an authority verifies it.
 """
 
 import asyncio
@@ -23,13 +22,14 @@ from controller.gate.admission.subject import Workload
 from controller.gate.decision.findings import Findings, VerificationResult, VerifiedPiece, authority_results
 from controller.gate.decision.matching import match_policies
 from controller.policy.compile.compiled import CompiledPolicy, Snapshot
+from controller.policy.compile.requirements import CompiledAuthority
 from controller.registry.cosign_tags import cosign_tag
 from controller.registry.nested_indexes import nested_indexes
 from controller.registry.rounds import discover_all
 from controller.verify import formats, second_opinion
 from controller.verify.formats import buildkit, statement
 
-What = Literal["Signature", "Attestation", "UnsignedAttestation", "Other", "Unreadable"]
+AttachmentKind = Literal["Signature", "Attestation", "UnsignedAttestation", "Other", "Unreadable"]
 
 
 class AttachmentResult(Struct, frozen=True):
@@ -45,24 +45,24 @@ class AttachedArtifact(Struct, frozen=True):
     """An artifact attached to an image.
 
     Attributes:
-        what: Kind of the artifact.
-        place: Where it is stored.
+        kind: Kind of the artifact.
+        location: Where it is stored.
         manifest: Digest of its manifest.
         type: Its media type or artifact type, not verified.
         format: Its signature format.
         predicate_type: Predicate type of an attestation, not verified.
-        about: Digest of the platform that an unsigned attestation of BuildKit describes.
+        platform_digest: Digest of the platform that an unsigned attestation of BuildKit describes.
         results: The results of the authorities.
         reason: Why it cannot be read.
     """
 
-    what: What
-    place: str
+    kind: AttachmentKind
+    location: str
     manifest: str
     type: str
     format: str = ""
     predicate_type: str = ""
-    about: str = ""
+    platform_digest: str = ""
     results: tuple[AttachmentResult, ...] = ()
     reason: Reason | None = None
 
@@ -73,7 +73,10 @@ class AttachedArtifact(Struct, frozen=True):
 
 
 class Inventory(Struct, frozen=True):
-    """An image and its attachments. `has_policies` says whether a policy matches it."""
+    """An image and its attachments.
+
+    `gaps` are the parts that could not be read. `has_policies` says whether a policy matches the image.
+    """
 
     reference: Reference
     digest: Digest
@@ -96,13 +99,14 @@ async def list_attachments(
 ) -> Inventory:
     """List the attachments of an image, and verify them under every authority of the matching policies.
 
-    The list includes the further repositories of these policies. As in admission, only policies that name a further
-    repository use its evidence.
+    The list includes the `signatureRepositories` of these policies. As in admission, the evidence in such a repository is
+    used only by the policies that name it.
 
     Args:
         source: The registries.
         reference: The image.
-        origin: Its name after remapping. Evidence is stored under this name, and OpenPGP signatures contain it.
+        origin: Its original name, if the settings remap a mirror; otherwise `reference`. Evidence is stored under this
+            name, and OpenPGP signatures contain it.
         snapshot: The policies; None to verify nothing.
         limits: Counts and sizes.
         now: Time of verification, POSIX seconds.
@@ -115,11 +119,11 @@ async def list_attachments(
     image = await source.resolve(reference)
     # The empty `Workload` has no namespace and no labels: the command is given only an image.
     policies = match_policies(snapshot, Workload(), reference, now).evaluated if snapshot else ()
-    further_repositories = dict.fromkeys(
+    signature_repositories = dict.fromkeys(
         repository for policy in policies for repository in policy.repositories if repository != origin.repository
     )
     discovered, referrers, sbom, unsigned = await asyncio.gather(
-        discover_all(source, [origin.repository, *further_repositories], image.digest, limits),
+        discover_all(source, [origin.repository, *signature_repositories], image.digest, limits),
         _referrers(source, reference, image),
         _attached_sbom(source, reference, image),
         _unsigned_attestations(source, reference, image),
@@ -128,31 +132,20 @@ async def list_attachments(
     entries = [entry for index in (image, *nested) for entry in index.manifests]
     verifier = _Verifier(image, origin, policies, now, limits, needs_second_opinion)
     evidence = await asyncio.to_thread(verifier.read_all, discovered.attachments)
-    # A referrer is listed as "Other", unless it is already listed as evidence, or as a part that could not be read.
-    evidence_manifests = {attachment.origin.manifest for attachment in discovered.attachments}
-    evidence_manifests |= {entry.origin.manifest for gap in discovered.gaps for entry in gap.unread}
-    # A gap names its source only as text, which contains the short digest. So these texts are searched for it.
-    unread_sources = " ".join(gap.source for gap in discovered.gaps)
-    other_referrers = [
-        AttachedArtifact(
-            "Other", f"referrer {referrer.digest.short}", str(referrer.digest), referrer.artifact_type or referrer.media_type
-        )
-        for referrer in referrers
-        if referrer.digest not in evidence_manifests and referrer.digest.short not in unread_sources
-    ]
+    other_referrers = _other_referrers(referrers, discovered.attachments, discovered.gaps)
     return Inventory(
         reference,
         image.digest,
         image.media_type,
-        tuple(name for name, _ in buildkit.platforms(entries)),
-        (*evidence, *sbom, *other_referrers, *unsigned),
-        discovered.gaps,
+        platforms=tuple(name for name, _ in buildkit.platforms(entries)),
+        attachments=(*evidence, *sbom, *other_referrers, *unsigned),
+        gaps=discovered.gaps,
         has_policies=bool(policies),
     )
 
 
 class _Verifier(Struct, frozen=True):
-    """Verifies the attachments of one image. `origin` is the image's name after remapping."""
+    """Verifies the attachments of an image. `origin` is the name under which its evidence is stored."""
 
     image: Manifest
     origin: Reference
@@ -165,65 +158,99 @@ class _Verifier(Struct, frozen=True):
         """Parse and verify all attachments."""
         return [artifact for attachment in attachments for artifact in self.read(attachment)]
 
-    def read(self, found: Attachment) -> Iterator[AttachedArtifact]:
+    def read(self, attachment: Attachment) -> Iterator[AttachedArtifact]:
         """Parse an attachment, and verify the signatures and attestations in it."""
-        is_in_image_repository = found.origin.repository == self.origin.repository
-        place, manifest = str(found.origin.place if is_in_image_repository else found.origin), str(found.origin.manifest)
+        # Name the repository only if it is not the repository of the image.
+        is_in_image_repository = attachment.origin.repository == self.origin.repository
+        location = str(attachment.origin.place if is_in_image_repository else attachment.origin)
+        manifest = str(attachment.origin.manifest)
         try:
-            pieces = formats.read(found, self.limits)
+            pieces = formats.read(attachment, self.limits)
         except Refused as error:
-            yield AttachedArtifact("Unreadable", place, manifest, found.media_type, reason=error.reason)
+            yield AttachedArtifact("Unreadable", location, manifest, attachment.media_type, reason=error.reason)
             return
         if not pieces:
-            yield AttachedArtifact("Other", place, manifest, found.media_type)
+            yield AttachedArtifact("Other", location, manifest, attachment.media_type)
         for evidence in pieces:
-            what: What = "Signature"
-            predicate_type = ""
-            if isinstance(evidence.content, Envelope):
-                what = "Attestation"
-                try:
-                    predicate_type = statement.parse(evidence.content.payload, self.limits).predicate_type
-                except Refused:
-                    predicate_type = ""
-                if predicate_type == COSIGN_SIGN_PREDICATE:  # cosign 3 stores a signature as a statement of this type
-                    what, predicate_type = "Signature", ""
+            kind, predicate_type = self._classify(evidence)
             # Some signatures cover the bytes of the image's manifest, and not its digest. Their verifier needs these bytes.
             with_manifest = formats.with_artifact(evidence, self.image.raw, self.image.media_type)
             results = tuple(self._verify(with_manifest))
-            format_ = evidence.format.value
-            yield AttachedArtifact(what, place, manifest, found.media_type, format_, predicate_type, results=results)
+            yield AttachedArtifact(
+                kind, location, manifest, attachment.media_type, evidence.format.value, predicate_type, results=results
+            )
+
+    def _classify(self, evidence: Evidence) -> tuple[AttachmentKind, str]:
+        """Return the kind of the evidence, and its predicate type if it is a readable attestation."""
+        if not isinstance(evidence.content, Envelope):
+            return "Signature", ""
+        try:
+            predicate_type = statement.parse(evidence.content.payload, self.limits).predicate_type
+        except Refused:
+            return "Attestation", ""
+        if predicate_type == COSIGN_SIGN_PREDICATE:  # cosign 3 stores a signature as a statement of this type
+            return "Signature", ""
+        return "Attestation", predicate_type
 
     def _verify(self, evidence: Evidence) -> Iterator[AttachmentResult]:
-        """Yield the result of each authority. Evidence from a further repository goes only to the policies that name it."""
-        digest, repository = self.image.digest, evidence.origin.repository
-        revoked = frozenset(signer for policy in self.policies for signer in policy.revoked.signers)
+        """Yield the result of every authority of the policies that use the repository of the evidence."""
+        repository = evidence.origin.repository
+        revoked_signers = frozenset(signer for policy in self.policies for signer in policy.revoked.signers)
         for policy in self.policies:
             if repository != self.origin.repository and repository not in policy.repositories:
                 continue
             for authority in policy.authorities:
-                answer: VerificationResult
-                try:
-                    answer = authority.verifier.verify(evidence, digest, self.now)
-                    if self.needs_second_opinion:
-                        answer = second_opinion.add(evidence, answer, required=True)
-                except (Refused, Undecided) as error:
-                    answer = error
-                # `authority_results` applies the checks that follow the cryptography in an admission, such as revocation.
-                # Its `result` is a tuple of verified facts, or the error.
-                piece = VerifiedPiece(evidence, {authority.verifier.fingerprint: answer})
-                findings = Findings(digest, pieces=(piece,), reference=self.origin)
-                for outcome in authority_results(findings, authority, revoked):
-                    reason = outcome.result[0].problem if isinstance(outcome.result, tuple) else outcome.result.reason
+                # `authority_results` adds the checks of an admission that follow the cryptography, such as revocation.
+                piece = VerifiedPiece(
+                    evidence, {authority.verifier.fingerprint: self._verify_signature(evidence, authority)}
+                )
+                findings = Findings(self.image.digest, pieces=(piece,), reference=self.origin)
+                for outcome in authority_results(findings, authority, revoked_signers):
                     signer = ", ".join(sorted({fact.signer.name for fact in outcome.facts}))
-                    yield AttachmentResult(str(policy.id), authority.verifier.name, signer, reason)
+                    yield AttachmentResult(str(policy.id), authority.verifier.name, signer, _failure_reason(outcome.result))
+
+    def _verify_signature(self, evidence: Evidence, authority: CompiledAuthority) -> VerificationResult:
+        """Return the verified facts, or the error."""
+        try:
+            facts = authority.verifier.verify(evidence, self.image.digest, self.now)
+            if self.needs_second_opinion:
+                return second_opinion.add(evidence, facts, required=True)
+        except (Refused, Undecided) as error:
+            return error
+        return facts
+
+
+def _failure_reason(result: VerificationResult) -> Reason | None:
+    """Return why the authority does not accept the evidence; None if it does."""
+    if not isinstance(result, tuple):
+        return result.reason
+    # The signature is valid. A verified fact can still have a problem, such as a second opinion that disagrees.
+    first_fact = result[0]
+    return first_fact.problem
 
 
 async def _referrers(source: Source, reference: Reference, image: Manifest) -> tuple[Descriptor, ...]:
-    """Return all referrers; none after an error, which `discover_all` meets too, and reports as a gap."""
+    """Return all referrers; none after an error. `discover_all` makes the same request, and reports the error as a gap."""
     try:
         return await source.referrers(reference.repository, image.digest)
     except SigwardError:
         return ()
+
+
+def _other_referrers(
+    referrers: Sequence[Descriptor], evidence: Sequence[Attachment], gaps: Sequence[Gap]
+) -> list[AttachedArtifact]:
+    """Return the referrers that are not already listed as evidence, or as a part that could not be read."""
+    listed_manifests = {attachment.origin.manifest for attachment in evidence}
+    listed_manifests |= {entry.origin.manifest for gap in gaps for entry in gap.unread}
+    artifacts = []
+    for referrer in referrers:
+        digest = referrer.digest
+        is_named_by_gap = any(digest.short in gap.source for gap in gaps)  # `source` is a text with the short digest
+        if digest not in listed_manifests and not is_named_by_gap:
+            artifact_type = referrer.artifact_type or referrer.media_type
+            artifacts.append(AttachedArtifact("Other", f"referrer {digest.short}", str(digest), artifact_type))
+    return artifacts
 
 
 async def _attached_sbom(source: Source, reference: Reference, image: Manifest) -> tuple[AttachedArtifact, ...]:
@@ -231,37 +258,46 @@ async def _attached_sbom(source: Source, reference: Reference, image: Manifest) 
     try:
         manifest = await source.manifest(reference.repository, cosign_tag(image.digest, "sbom"))
     except SigwardError as error:
-        return (AttachedArtifact("Unreadable", f"tag {image.digest.short}….sbom", "", "", reason=error.reason),)
+        return (
+            AttachedArtifact("Unreadable", f"tag {image.digest.short}….sbom", manifest="", type="", reason=error.reason),
+        )
     if manifest is None:
         return ()
-    place = f"tag {image.digest.algorithm}-{image.digest.hex[:12]}….sbom"
+    location = f"tag {image.digest.algorithm}-{image.digest.hex[:12]}….sbom"
     return tuple(
-        AttachedArtifact("Other", f"{place}, layer {number}", str(manifest.digest), layer.media_type)
+        AttachedArtifact("Other", f"{location}, layer {number}", str(manifest.digest), layer.media_type)
         for number, layer in enumerate(manifest.layers, 1)
     )
 
 
 async def _unsigned_attestations(source: Source, reference: Reference, image: Manifest) -> tuple[AttachedArtifact, ...]:
     """Return BuildKit's attestations in an index. Only a signature on the index protects them."""
+    entries = buildkit.attestations(image)
+    artifacts_by_entry = await asyncio.gather(*(_read_buildkit_entry(source, reference, entry) for entry in entries))
+    return tuple(artifact for artifacts in artifacts_by_entry for artifact in artifacts)
 
-    async def read(entry: Descriptor) -> tuple[AttachedArtifact, ...]:
-        place, about = f"manifest {entry.digest.short} of the index", buildkit.subject_digest(entry)
-        try:
-            manifest = await source.manifest(reference.repository, entry.digest)
-        except SigwardError as error:
-            digest, reason = str(entry.digest), error.reason
-            return (AttachedArtifact("Unreadable", place, digest, entry.media_type, about=about, reason=reason),)
-        return tuple(
-            AttachedArtifact(
-                "UnsignedAttestation",
-                f"{place}, layer {number}",
-                str(entry.digest),
-                layer.media_type,
-                predicate_type=layer.annotations.get(buildkit.PREDICATE_TYPE, ""),
-                about=about,
-            )
-            for number, layer in enumerate(manifest.layers if manifest else (), 1)
+
+async def _read_buildkit_entry(source: Source, reference: Reference, entry: Descriptor) -> tuple[AttachedArtifact, ...]:
+    """Return an attestation per layer of the manifest that an entry of the index names."""
+    location = f"manifest {entry.digest.short} of the index"
+    platform_digest = buildkit.subject_digest(entry)
+    try:
+        manifest = await source.manifest(reference.repository, entry.digest)
+    except SigwardError as error:
+        unreadable = AttachedArtifact(
+            "Unreadable", location, str(entry.digest), entry.media_type, platform_digest=platform_digest, reason=error.reason
         )
-
-    artifacts_by_entry = await asyncio.gather(*map(read, buildkit.attestations(image)))
-    return tuple(attachment for part in artifacts_by_entry for attachment in part)
+        return (unreadable,)
+    if manifest is None:
+        return ()
+    return tuple(
+        AttachedArtifact(
+            "UnsignedAttestation",
+            f"{location}, layer {number}",
+            str(entry.digest),
+            layer.media_type,
+            predicate_type=layer.annotations.get(buildkit.PREDICATE_TYPE, ""),
+            platform_digest=platform_digest,
+        )
+        for number, layer in enumerate(manifest.layers, 1)
+    )

@@ -1,4 +1,4 @@
-"""`sigward tree`: list everything attached to an image, and which of it a policy's authorities verify."""
+"""`sigward tree`: list everything attached to an image, and verify it under the authorities of the policies."""
 
 import argparse
 import asyncio
@@ -66,13 +66,14 @@ def run(arguments: argparse.Namespace) -> int:
     """
     reference = Reference.parse(arguments.image)
     trust = _find_trust(arguments)
-    inventory = asyncio.run(_list(trust, reference, arguments.timeout))
+    inventory = asyncio.run(_fetch_inventory(trust, reference, arguments.timeout))
     code: Literal[0, 3] = exit_codes.PASS
-    # A gap is a part that could not be read. Status 3 means "try again", so a final gap, such as a limit, does not cause it.
+    # A gap is a part that could not be read. Status 3 means "try again", which does not help with a final gap, such as an
+    # exceeded limit.
     if any(not gap.is_final for gap in inventory.gaps):
         code = exit_codes.UNDECIDED
     heading = f"verified {live_cluster.describe(trust.cluster)}\n\n" if trust.cluster else ""
-    text = heading + draw(_branch(arguments.image, inventory), style())
+    text = heading + draw(_image_branch(arguments.image, inventory), style())
     print_result(_document(arguments.image, inventory, code, trust.cluster), text, arguments)
     return code
 
@@ -89,20 +90,15 @@ def _find_trust(arguments: argparse.Namespace) -> _Trust:
     """Return the policies of the flags, or else of the cluster. A list of attachments is useful without any."""
     if arguments.policy or trust_flags.names_signer(arguments):
         settings = options.settings(arguments)
-        policy = trust_flags.read_flag_policy(arguments, settings.limits)
+        flag_policy = trust_flags.read_flag_policy(arguments, settings.limits)
         roots = CommandRoots(settings)
-        if policy is None:
+        if flag_policy is None:
             return _Trust(settings, session.compile_files(arguments.policy, roots))
-        return _Trust(settings, session.compile_flags(policy, session.repositories_of([arguments.image]), roots))
-
-    async def read_cluster() -> _Trust:
-        async with live_cluster.open_cluster(arguments) as cluster:
-            # No namespace is given, so only the cluster policies are read.
-            return _Trust(cluster.settings, await cluster.policies(()), cluster.document(()))
+        return _Trust(settings, session.compile_flags(flag_policy, session.repositories_of([arguments.image]), roots))
 
     if live_cluster.is_configured(arguments):
         try:
-            return asyncio.run(read_cluster())
+            return asyncio.run(_read_cluster_trust(arguments))
         except SigwardError as error:
             # The error is fatal only if the user has named a cluster. Otherwise list the attachments without verifying.
             if arguments.kubeconfig or arguments.context:
@@ -111,26 +107,41 @@ def _find_trust(arguments: argparse.Namespace) -> _Trust:
     return _Trust(options.settings(arguments))
 
 
-async def _list(trust: _Trust, reference: Reference, time_limit: float) -> Inventory:
+async def _read_cluster_trust(arguments: argparse.Namespace) -> _Trust:
+    namespaces = ()  # the command is given no namespace, so only the cluster policies are read
+    async with live_cluster.open_cluster(arguments) as cluster:
+        return _Trust(cluster.settings, await cluster.policies(namespaces), cluster.document(namespaces))
+
+
+async def _fetch_inventory(trust: _Trust, reference: Reference, time_limit: float) -> Inventory:
     """List the attachments within `time_limit` (seconds).
 
     A registry that the command line or a policy names literally may have a private address.
     """
     settings, policies = trust.settings, trust.policies
-    named = {reference.repository.registry} | (policies.named_registries if policies else frozenset())
+    named_registries = {reference.repository.registry} | (policies.named_registries if policies else frozenset())
     try:
-        async with asyncio.timeout(time_limit), session.open_session(settings, time_limit, named) as opened:
+        async with (
+            asyncio.timeout(time_limit),
+            session.open_session(settings, time_limit, named_registries) as registry_session,
+        ):
             origin = settings.origin(reference)
-            required = settings.second_opinion is SecondOpinion.REQUIRE
+            needs_second_opinion = settings.second_opinion is SecondOpinion.REQUIRE
             with sign_of_life(reference.repository.registry):
                 return await list_attachments(
-                    opened.source, reference, origin, policies, settings.limits, time.time(), needs_second_opinion=required
+                    registry_session.source,
+                    reference,
+                    origin,
+                    policies,
+                    settings.limits,
+                    time.time(),
+                    needs_second_opinion=needs_second_opinion,
                 )
     except TimeoutError:
         raise Undecided(Code.DEADLINE, f"{reference} was not listed in time", source=reference.repository.registry) from None
 
 
-def _branch(image: str, inventory: Inventory) -> Branch:
+def _image_branch(image: str, inventory: Inventory) -> Branch:
     fields = [Field("digest", str(inventory.digest)), Field("type", inventory.media_type)]
     if inventory.platforms:
         fields.append(Field("platforms", ", ".join(inventory.platforms)))
@@ -145,11 +156,11 @@ def _branch(image: str, inventory: Inventory) -> Branch:
 
 def _attachment_branch(attachment: AttachedArtifact, digest: Digest) -> Branch:
     predicate = f" of type {attachment.predicate_type}" if attachment.predicate_type else ""
-    title = f"{_TITLES[attachment.what]}{predicate}: {attachment.format or attachment.type} at {attachment.place}"
+    title = f"{_TITLES[attachment.kind]}{predicate}: {attachment.format or attachment.type} at {attachment.location}"
     fields = []
-    if attachment.about:
-        fields.append(Field("about", attachment.about))
-    if attachment.what == "UnsignedAttestation":
+    if attachment.platform_digest:
+        fields.append(Field("about", attachment.platform_digest))
+    if attachment.kind == "UnsignedAttestation":
         fields.append(Field("trust", f"only with a signature on {digest.short}… itself"))
     if attachment.reason:
         fields.append(Field("why", str(attachment.reason)))
@@ -162,10 +173,12 @@ def _attachment_branch(attachment: AttachedArtifact, digest: Digest) -> Branch:
         else:
             results.append(Branch(f"{name}: {result.reason} ({result.reason.code})", Mark.NOTE))
 
-    # Good if an authority verified it, bad if it is unreadable or all rejected it, and neutral if no authority was asked.
-    mark = Mark.GOOD if attachment.verified else Mark.BAD
-    if attachment.what != "Unreadable" and not results:
-        mark = Mark.NOTE
+    if attachment.verified:
+        mark = Mark.GOOD
+    elif attachment.results or attachment.kind == "Unreadable":
+        mark = Mark.BAD
+    else:
+        mark = Mark.NOTE  # no authority was asked
     return Branch(title, mark, tuple(fields), tuple(results))
 
 
@@ -174,17 +187,21 @@ def _document(
 ) -> output_models.Tree:
     attachments = [
         output_models.Attachment(
-            what=attachment.what,
+            what=attachment.kind,
             format=attachment.format,
-            place=attachment.place,
+            place=attachment.location,
             manifest=attachment.manifest,
             type=attachment.type,
             predicate_type=attachment.predicate_type,
-            about=attachment.about,
+            about=attachment.platform_digest,
             proved=attachment.verified,
             proofs=[
                 output_models.Proof(
-                    result.policy, result.authority, result.reason is None, result.signer, json.reason(result.reason)
+                    result.policy,
+                    result.authority,
+                    proved=result.reason is None,
+                    signer=result.signer,
+                    reason=json.reason(result.reason),
                 )
                 for result in attachment.results
             ],

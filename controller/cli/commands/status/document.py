@@ -1,0 +1,141 @@
+"""Turn the `Overview` of a cluster into the `Status` that `sigward status --output json` prints.
+
+Drift is a difference between a webhook configuration and the chart's version of it, by which some requests are not checked.
+The JSON output calls it `let_past`.
+"""
+
+import math
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final, Literal
+
+from controller.base.model.validity import format_time
+from controller.base.structs import replace
+from controller.cli import exit_codes
+from controller.cli.commands.status import doubts
+from controller.cli.output import json
+from controller.policy.api.status import LINT_PASSED
+from controller.report import output_models, status_models
+
+if TYPE_CHECKING:
+    from controller.cli.cluster.overview import Overview, PodState, ResourceState
+
+_READY_VALUES: Final[Mapping[str, Literal["True", "False"]]] = {"True": "True", "False": "False"}
+"""Narrows the status of a `Ready` condition, which may be any text, to the values of the JSON output."""
+
+
+def build_status(
+    overview: "Overview", kubectl_prefix: str, workloads: status_models.WorkloadCounts | None
+) -> status_models.Status:
+    """Return the status as the JSON output has it.
+
+    `kubectl_prefix` is the start of the repair commands, such as `kubectl --context prod ` with its final space.
+    """
+    expires = ""
+    if overview.expires is not None:
+        expires = format_time(overview.expires)
+    drift = [
+        status_models.LetPast(change.webhook, change.setting, change.description, change.repair) for change in overview.drift
+    ]
+    signing = overview.signing
+    if signing:
+        signing = replace(signing, let_past=_with_cluster_flags(signing.let_past, kubectl_prefix))
+    unknown_reasons = doubts.unknown_reasons(overview)
+    exit_code: output_models.ExitCode = exit_codes.PASS
+    if not overview.healthy:
+        exit_code = exit_codes.REFUSED
+    elif unknown_reasons:
+        exit_code = exit_codes.UNDECIDED
+    return status_models.Status(
+        version=output_models.VERSION,
+        exit_code=exit_code,
+        namespace=overview.namespace,
+        leader=overview.leader,
+        certificate=overview.certificate,
+        certificate_ends=expires,
+        resources=[_describe_resource(state) for state in overview.resources],
+        pods=[_describe_pod(pod) for pod in overview.pods],
+        let_past=_with_cluster_flags(drift, kubectl_prefix),
+        workloads=workloads,
+        check=_installation_check(overview),
+        missing=[output_models.Gap(name, json.given(reason)) for name, reason in overview.unreadable],
+        signing=signing,
+        unknown=unknown_reasons,
+        warnings=doubts.warnings(overview),
+    )
+
+
+def _with_cluster_flags(drift: list[status_models.LetPast], kubectl_prefix: str) -> list[status_models.LetPast]:
+    """Add the user's `--kubeconfig` and `--context` to the repair commands, so that they change the same cluster."""
+    changes = []
+    for change in drift:
+        repair = change.repair
+        if repair.startswith("kubectl "):
+            repair = kubectl_prefix + repair.removeprefix("kubectl ")
+        changes.append(replace(change, repair=repair))
+    return changes
+
+
+def _describe_resource(state: "ResourceState") -> status_models.Resource:
+    """Describe a policy, trusted root or exception by the status that the operator has written."""
+    images = state.status.get("images") if state.evaluated else None
+    image_counts: Mapping[str, int] = {}
+    if isinstance(images, Mapping):  # a policy: the numbers of passing, failing and undecided images
+        image_counts = images
+    elif isinstance(images, int):  # an exception: the number of images that it admits
+        image_counts = {"passing": images}
+
+    key_expiries = []
+    for authority in state.status.get("authorities") or ():
+        key_expiries += [key["notAfter"] for key in authority.get("keys") or () if key.get("notAfter")]
+
+    return status_models.Resource(
+        kind=state.kind,
+        namespace=state.namespace,
+        name=state.name,
+        mode=state.mode,
+        ready=_READY_VALUES.get(state.ready, "Unknown"),
+        reason=state.reason,
+        message=state.message,
+        passing=image_counts.get("passing"),
+        failing=image_counts.get("failing"),
+        undecided=image_counts.get("undecided"),
+        ends=str(min(key_expiries)) if key_expiries else "",
+        outage=state.outage,
+        mistakes=_lint_findings(state),
+        warning=state.warning,
+    )
+
+
+def _lint_findings(state: "ResourceState") -> list[str]:
+    """Return the lint findings that the operator has written into a condition of the resource."""
+    if state.reason == "NotSeenYet":  # the operator has not seen the latest change, so the conditions are outdated
+        return []
+    for condition in state.status.get("conditions") or ():
+        if condition["type"] == LINT_PASSED and condition["status"] == "False":
+            message: str = condition["message"]
+            return message.splitlines()
+    return []
+
+
+def _describe_pod(pod: "PodState") -> status_models.Running:
+    """Describe a Pod of Sigward. Replicas with the same policies have the same `snapshot`, a hash of the policies."""
+    snapshot = pod.metrics.get("sigward_policy_snapshot_hash")
+    age = pod.metrics.get("sigward_policy_age_seconds")
+    return status_models.Running(
+        name=pod.name,
+        component=pod.component,
+        ready=pod.ready,
+        policy_age=None if age is None or not math.isfinite(age) else int(age),
+        # The metric holds the hash as a number. Print it as 13 hex digits.
+        snapshot=None if snapshot is None else f"{int(snapshot):013x}",
+        node=pod.node,
+        why=pod.problem.why if pod.problem else "",
+        next=pod.problem.next if pod.problem else "",
+    )
+
+
+def _installation_check(overview: "Overview") -> status_models.InstallationCheck | None:
+    """Return the result of the dry run that tests whether the API server reaches the webhook; None if it did not run."""
+    if failure := overview.failure:
+        return status_models.InstallationCheck(passed=False, cause=failure.cause, found=failure.found)
+    return status_models.InstallationCheck(passed=True, cause="", found="") if overview.checked else None
