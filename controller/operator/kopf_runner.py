@@ -1,7 +1,7 @@
 """The policies, trust roots and exceptions in the cluster with their `status`, watched by kopf (ADR 0011).
 
 The leader watches these objects twice. `PolicyWatch` supplies the specs from which statuses are calculated. `Observer`, in
-this file, keeps a copy with the present statuses, so that `StatusWriter` writes only those that differ.
+this file, keeps a copy with the present statuses, so that `StatusWriter` writes only changed statuses.
 
 A kopf that has stopped receiving events looks like a quiet cluster. So the two watches are compared:
 
@@ -79,7 +79,7 @@ class Observer:
         client: Provides the connections to the API server.
         changed: Called on the event loop of the caller after an object changed.
         limits: Bounds of requests and watches.
-        register: Adds other handlers to kopf, in place of those that keep the copy.
+        register: Registers custom handlers with kopf. The default registers the handlers that keep the copy.
     """
 
     def __init__(
@@ -89,23 +89,22 @@ class Observer:
         limits: Limits,
         register: Callable[[kopf.OperatorRegistry, kopf.OperatorSettings], None] | None = None,
     ) -> None:
-        self._register = register or self._register_copies
+        self._register = register or self._register_copy_handlers
         self._client = client
         self._changed = changed
         self._limits = limits
         self._loop = asyncio.get_running_loop()
         self._objects: dict[Key, Mapping[str, Any]] = {}
-        # Both have monotonic seconds: since when a generation of an object is missing, and the last event of each plural.
-        self._missing_since: dict[tuple[Key, int | None], float] = {}
-        self._last_event_at: dict[str, float] = {}
-        self._kopf: asyncio.Task[Any] | None = None
+        self._missing_since: dict[tuple[Key, int | None], float] = {}  # monotonic seconds, by object and generation
+        self._last_event_at: dict[str, float] = {}  # monotonic seconds, by plural
+        self._kopf_task: asyncio.Task[Any] | None = None
 
     @property
     def objects(self) -> Mapping[Key, Mapping[str, Any]]:
         """The objects with their status. An object that was deleted while the watch was interrupted may still be here."""
         return MappingProxyType(self._objects)
 
-    def note(self, key: Key, status: Mapping[str, Any]) -> None:
+    def store_status(self, key: Key, status: Mapping[str, Any]) -> None:
         """Store the status that was just written, until kopf sees it."""
         if key in self._objects:
             self._objects[key] = {**self._objects[key], "status": status}
@@ -118,20 +117,9 @@ class Observer:
         now = time.monotonic()
         missing_since = {}
         for key, generation in generations.items():
-            if not self._has(key, generation):
+            if not self._has_generation(key, generation):
                 missing_since[key, generation] = self._missing_since.get((key, generation), now)
         self._missing_since = missing_since
-
-    def _still_missing(self) -> Iterator[tuple[Key, float]]:
-        """Yield the objects that `expect` recorded and kopf has not delivered since, each with the time of the record."""
-        for (key, generation), since in self._missing_since.items():
-            if not self._has(key, generation):
-                yield key, since
-
-    def _has(self, key: Key, generation: int | None) -> bool:
-        """Return whether the copy has the object in this generation or a later one."""
-        value = self._objects.get(key)
-        return value is not None and (value["metadata"]["generation"] or 0) >= (generation or 0)
 
     def age(self) -> float:
         """Return for how many seconds an object in the cluster, or its latest change, has been missing from the copy."""
@@ -142,7 +130,7 @@ class Observer:
         """Return for how many seconds an object has been missing while kopf delivered no event of its kind.
 
         `age` would be the wrong measure for a restart. After a start, kopf may need minutes to deliver thousands of objects,
-        and a restart would begin with the first one again.
+        and a restart would begin with the first object again.
         """
         now = time.monotonic()
         stalled_since = []
@@ -151,17 +139,28 @@ class Observer:
             stalled_since.append(max(missing_since, last_event_at))
         return now - min(stalled_since, default=now)
 
+    def _still_missing(self) -> Iterator[tuple[Key, float]]:
+        """Yield the objects that `expect` recorded and kopf has not delivered since, with the time of the record."""
+        for (key, generation), since in self._missing_since.items():
+            if not self._has_generation(key, generation):
+                yield key, since
+
+    def _has_generation(self, key: Key, generation: int | None) -> bool:
+        """Return whether the copy has the object in this or a later generation."""
+        value = self._objects.get(key)
+        return value is not None and (value["metadata"]["generation"] or 0) >= (generation or 0)
+
     async def run(self) -> None:
         """Run kopf until cancelled. Start it again when it ends, or has stalled for `watch_silence` seconds.
 
-        kopf watches only the kinds that the API server listed when kopf started. It would find later ones by itself if it
+        kopf watches only the kinds that the API server listed when kopf started. It would find later kinds by itself if it
         had the permission to watch CustomResourceDefinitions.
         """
-        pace = Backoff(_RESTART, _RESTART_LONGEST)
+        backoff = Backoff(_RESTART, _RESTART_LONGEST)
         while True:
             reason = await self._run_once()
             _LOG.error("kopf %s; it is started again", reason)
-            await asyncio.sleep(pace.next())
+            await asyncio.sleep(backoff.next())
 
     async def _run_once(self) -> str:
         """Run kopf in a thread, and return why it ended."""
@@ -184,9 +183,9 @@ class Observer:
     def _join(self, thread: threading.Thread) -> None:
         """Wait for the end of the thread. kopf ignores `stop` while it is starting, so it is cancelled after a moment."""
         thread.join(_STOP_TIMEOUT)
-        if thread.is_alive() and self._kopf is not None:
+        if thread.is_alive() and self._kopf_task is not None:
             with contextlib.suppress(RuntimeError):  # its loop was closed in the meantime
-                self._kopf.get_loop().call_soon_threadsafe(self._kopf.cancel)
+                self._kopf_task.get_loop().call_soon_threadsafe(self._kopf_task.cancel)
             thread.join(_CANCEL_TIMEOUT)
 
     def _run_thread(self, stop: threading.Event) -> None:
@@ -199,40 +198,30 @@ class Observer:
 
     async def _run_kopf(self, stop: threading.Event) -> None:
         """Configure kopf and run it until `stop` is set. This runs on the event loop of kopf's thread."""
-        self._kopf = asyncio.current_task()
+        self._kopf_task = asyncio.current_task()
         registry = kopf.OperatorRegistry()
-        pace = Backoff(_RETRY, self._limits.watch_retry_longest)
+        backoff = Backoff(_RETRY, self._limits.watch_retry_longest)
 
         async def login(**_: Any) -> kopf.ConnectionInfo:
             # kopf calls this again at once after every 401. Without a pause, a rejected identity would flood the API server.
-            await asyncio.sleep(pace.next())
-            identity = await self._client.identity()
-            headers = await identity.authorization()
-            scheme, _space, token = headers.get("Authorization", "").partition(" ")
-            return _Login(
-                server=identity.host,
-                tls=identity.tls_context(),
-                scheme=scheme or None,
-                token=token or None,
-                proxy_url=identity.proxy,
-                expiration=datetime.now(UTC) + _LOGIN_EXPIRES,
-            )
+            await asyncio.sleep(backoff.next())
+            return await self._read_login()
 
         kopf.on.login(registry=registry, backoff=self._limits.watch_retry_longest)(login)
-        settings = _settings(self._limits)
+        settings = _configure_kopf(self._limits)
         self._register(registry, settings)
-        logins = Vault()
+        vault = Vault()
         try:
             # kopf's name for this process in its peering, which is off. Without one, kopf would do a DNS lookup.
-            identity: Any = "sigward"
+            peer_name: Any = "sigward"
             await kopf.operator(
                 registry=registry,
                 settings=settings,
                 standalone=True,
                 clusterwide=True,
                 stop_flag=stop,
-                identity=identity,
-                vault=logins,
+                identity=peer_name,
+                vault=vault,
             )
         except Exception:
             # Errors during a requested stop are expected: kopf closes connections that its own tasks still use.
@@ -241,17 +230,31 @@ class Observer:
         finally:
             # kopf has a helper thread that waits for `stop`, and `asyncio.run` does not return until that thread ends.
             stop.set()
-            await logins.close()  # kopf leaves its connections open if it is cancelled
+            await vault.close()  # kopf leaves its connections open if it is cancelled
 
-    def _register_copies(self, registry: kopf.OperatorRegistry, _: kopf.OperatorSettings) -> None:
+    async def _read_login(self) -> _Login:
+        """Return the address and the present credentials of our cluster client, for kopf."""
+        identity = await self._client.identity()
+        headers = await identity.authorization()
+        scheme, _space, token = headers.get("Authorization", "").partition(" ")
+        return _Login(
+            server=identity.host,
+            tls=identity.tls_context(),
+            scheme=scheme or None,
+            token=token or None,
+            proxy_url=identity.proxy,
+            expiration=datetime.now(UTC) + _LOGIN_EXPIRES,
+        )
+
+    def _register_copy_handlers(self, registry: kopf.OperatorRegistry, _: kopf.OperatorSettings) -> None:
         for resource in SIGWARD_RESOURCES:
             on_event = kopf.on.event(
                 resource.group, resource.version, resource.plural, registry=registry, id=resource.plural
             )
-            on_event(self._handler(resource))
+            on_event(self._create_handler(resource))
 
-    def _handler(self, resource: ApiResource) -> Callable[..., None]:
-        """Return the kopf handler for a kind. It runs in kopf's thread, and hands each object to the main event loop."""
+    def _create_handler(self, resource: ApiResource) -> Callable[..., None]:
+        """Return the kopf handler for a kind. It runs in kopf's thread, and hands the objects to the main event loop."""
 
         async def copy(*, event: Mapping[str, Any], **_: Any) -> None:
             value = event["object"]
@@ -261,8 +264,9 @@ class Observer:
                 "metadata": {name: metadata.get(name) for name in ("name", "namespace", "uid", "generation")},
                 "status": value.get("status") or {},
             }
+            is_deleted = event["type"] == "DELETED"
             with contextlib.suppress(RuntimeError):  # the main loop is closed already
-                self._loop.call_soon_threadsafe(self._store, key, None if event["type"] == "DELETED" else trimmed)
+                self._loop.call_soon_threadsafe(self._store, key, None if is_deleted else trimmed)
 
         return copy  # type: ignore[return-value] # kopf awaits coroutine functions
 
@@ -284,12 +288,12 @@ class _Backoffs:
         self._longest = longest
 
     def __iter__(self) -> Iterator[float]:
-        pace = Backoff(_RETRY, self._longest)
+        backoff = Backoff(_RETRY, self._longest)
         while True:
-            yield pace.next() * random.uniform(0.5, 1.0)
+            yield backoff.next() * random.uniform(0.5, 1.0)
 
 
-def _settings(limits: Limits) -> kopf.OperatorSettings:
+def _configure_kopf(limits: Limits) -> kopf.OperatorSettings:
     """Return the settings of kopf, and turn down its loggers."""
     for logger, level in {
         "kopf._core.reactor.running": logging.ERROR,  # warns that it ignores signals outside the main thread

@@ -1,8 +1,8 @@
 """The tasks of the leading operator: this file creates them, connects them, and turns their warnings into Events.
 
-`process.py` creates a `Leader` when it wins the Lease. The tasks do not know each other. Each gets callbacks of `Leader`: a
-`_warn_of_...` method to report a problem, and a method or `asyncio.Event` that wakes the tasks that depend on its results.
-For example, a changed policy calls `_use`, which wakes the status writer and starts a round of re-verification.
+`process.py` creates a `Leader` when it wins the Lease. The tasks are connected by callbacks of `Leader`: a `_warn_of_...`
+method reports a problem, and a method or `asyncio.Event` wakes the dependent tasks. For example, a changed policy calls
+`_use_policies`, which wakes the status writer and starts a round of re-verification.
 """
 
 import asyncio
@@ -61,6 +61,8 @@ from controller.verify.roots import TrustedRoot
 
 _ROOT_CHECK: Final = 1.0
 """Seconds between two checks of the trusted roots."""
+_POLICY_CHECK: Final = 0.1
+"""Seconds between two checks for the first policies."""
 _LOG: Final = logging.getLogger("sigward.operator")
 
 
@@ -79,53 +81,83 @@ class Leader:
         clock: Callable[[], float],
     ) -> None:
         """Create all objects. No request is sent before `run`."""
+        self._client = client
         self._engine = engine
         self._places = places
         self._settings = settings
         self._telemetry = telemetry
-        limits = settings.limits
-        writer = Writer(client, telemetry, election.held)
-        self._policies = PolicyWatch(client, limits, telemetry, engine.compile, self._use, self._namespaces_changed)
-        self._issuer = CertificateIssuer(client, writer, places, settings, telemetry, self._warn_of_secret, clock)
-        # `WebhookWatch` reports edits that weaken the webhook configurations ("drift"). It gets a function to check
-        # `caBundle` only if another party, such as cert-manager, writes that field. Our own issuer repairs it by itself.
-        verifies = self._issuer.verifies if settings.certificates.source is not CertificateSource.OWN else None
-
+        self._clock = clock
+        self._writer = Writer(client, telemetry, may_write=election.held)
         self._status_changed = asyncio.Event()  # wakes the status writer
+        limits = settings.limits
+        self._policies = PolicyWatch(client, limits, telemetry, engine.compile, self._use_policies, self._namespaces_changed)
+
+        self._set_up_webhook_tasks(options)
+        self._set_up_warnings()
+        self._set_up_shared_evidence()
+        self._set_up_reverification(election)
+        self._set_up_statuses()
+
+    def _set_up_webhook_tasks(self, options: OperatorOptions) -> None:
+        """Create the certificate issuer, the watch of the webhook configurations, and the installation check."""
+        client, places, settings = self._client, self._places, self._settings
+        self._issuer = CertificateIssuer(
+            client, self._writer, places, settings, self._telemetry, self._warn_of_secret, self._clock
+        )
+        # Our issuer repairs `caBundle` by itself. The watch checks that field only if another party, such as cert-manager,
+        # writes it.
+        issuer_writes_ca_bundle = settings.certificates.source is CertificateSource.OWN
         self._webhooks = WebhookWatch(
             client,
             places.webhooks,
             options.expected,
+            settings.limits,
+            self._telemetry,
+            warn=self._warn_of_drift,
+            verifies=None if issuer_writes_ca_bundle else self._issuer.verifies,
+            changed=self._status_changed.set,
+        )
+        # Checks that the API server reaches the webhook. A first installation enforces nothing until then.
+        self._installation_check: OpenStart | None = None
+        if options.checks_installation:
+            self._installation_check = OpenStart(client, places.namespace, places.webhooks)
+
+    def _set_up_warnings(self) -> None:
+        """Create the senders of Events and of notifications."""
+        settings, limits, telemetry = self._settings, self._settings.limits, self._telemetry
+        owners = Owners(self._client, ImageTable(settings.image_paths, limits))
+        self._recorder = EventRecorder(
+            self._writer,
+            "sigward-operator",
+            host_name(),
             limits,
             telemetry,
-            self._warn_of_drift,
-            verifies,
-            self._status_changed.set,
+            owner_of=owners.of,
+            backlog=limits.listed_images,
         )
-        self._requests = NamedRequests(client, self._policies, self._status_changed.set, clock)
-        # Checks that the API server reaches the webhook. A first installation enforces nothing until then.
-        self._start = OpenStart(client, places.namespace, places.webhooks) if options.checks_installation else None
-        self._observer = Observer(client, self._status_changed.set, limits)
+        self._notifier: Notifier | None = None
+        if settings.notifications:
+            self._notifier = Notifier(settings.notifications, limits, telemetry, proxy=settings.proxy)
 
-        # Where warnings go.
-        owners = Owners(client, ImageTable(settings.image_paths, limits))
-        self._recorder = EventRecorder(
-            writer, "sigward-operator", host_name(), limits, telemetry, owner_of=owners.of, backlog=limits.listed_images
-        )
-        self._notifier = (
-            Notifier(settings.notifications, limits, telemetry, proxy=settings.proxy) if settings.notifications else None
-        )
+    def _set_up_shared_evidence(self) -> None:
+        """Connect the outage gate, if it is enabled, to the Secrets that share registry answers with the webhook replicas.
 
-        # Re-verification of running images, and the tasks that store its results.
-        self._pull_secrets = PullSecretSources(client, engine.credentials, engine.source, engine.source_with, limits)
+        During a registry outage, this gate verifies images with the stored answers.
+        """
         self._evidence: EvidenceWriter | None = None
-        if outage_gate := engine.outage_gate:
-            # During a registry outage, this gate verifies images with earlier answers of the registry. Here it is connected
-            # to the Secrets that share those answers with the webhook replicas: it reads from them and writes to them.
-            secrets = EvidenceSecrets(client, places.namespace, settings.cache.shared_secrets, limits)
-            self._evidence = EvidenceWriter(secrets, writer, outage_gate.seen, settings, telemetry, clock)
-            outage_gate.read, outage_gate.writer = secrets.answer, self._evidence
-        self._history = HistoryWriter(client, writer, self._policies, settings, self._warn_of_change, clock)
+        outage_gate, settings = self._engine.outage_gate, self._settings
+        if not outage_gate:
+            return
+        secrets = EvidenceSecrets(self._client, self._places.namespace, settings.cache.shared_secrets, settings.limits)
+        self._evidence = EvidenceWriter(secrets, self._writer, outage_gate.seen, settings, self._telemetry, self._clock)
+        outage_gate.read = secrets.answer
+        outage_gate.writer = self._evidence
+
+    def _set_up_reverification(self, election: LeaderElection) -> None:
+        """Create the re-verification of running images, and the tasks that store its results."""
+        client, engine, settings, limits = self._client, self._engine, self._settings, self._settings.limits
+        self._pull_secrets = PullSecretSources(client, engine.credentials, engine.source, engine.source_with, limits)
+        self._history = HistoryWriter(client, self._writer, self._policies, settings, self._warn_of_change, self._clock)
         wants_second_opinion = settings.second_opinion is not SecondOpinion.DISABLED
         self._reverification = Reverification(
             client,
@@ -133,33 +165,45 @@ class Leader:
             engine.gate,
             engine.source,
             self._pull_secrets,
-            Reports(client, writer, limits) if settings.reverification.reports else None,
+            reports=Reports(client, self._writer, limits) if settings.reverification.reports else None,
             settings=settings,
-            telemetry=telemetry,
-            verified=self._publish,
-            failing=self._warn_of_workload,
+            telemetry=self._telemetry,
+            results_changed=self._wake_publishers,
+            warn=self._warn_of_workload,
             history=self._history if settings.reverification.history else None,
-            opinions=RunningOpinions(telemetry, self._warn_of_disagreement) if wants_second_opinion else None,
-            clock=clock,
+            opinions=RunningOpinions(self._telemetry, self._warn_of_disagreement) if wants_second_opinion else None,
+            clock=self._clock,
         )
         if settings.reverification.enabled:
             # `sigward recheck` requests a round by annotating the Lease. At every renewal, the election passes the
-            # annotations to `without_finished`, which starts the round and removes the annotation when it is over.
-            election.edit_annotations = Rechecks(engine.gate.expire, self._reverification.next_round).without_finished
-        config_map_place = places.namespace, config_map_name(election.name)
+            # annotations to `process_annotations`, which starts the round and removes the annotation when it is over.
+            rechecks = Rechecks(engine.gate.expire, self._reverification.next_round)
+            election.edit_annotations = rechecks.process_annotations
         self._workloads = WorkloadPublisher(
-            writer, config_map_place, self._policies, lambda: self._reverification.running, limits, self._warn_of_enforcement
+            self._writer,
+            namespace=self._places.namespace,
+            config_map_name=config_map_name(election.name),
+            policies=self._policies,
+            get_results=lambda: self._reverification.running,
+            limits=limits,
+            warn=self._warn_of_enforcement,
         )
+
+    def _set_up_statuses(self) -> None:
+        """Create the status writer, and its sources: the SigningRequests, and the present statuses in the cluster."""
+        limits = self._settings.limits
+        self._signing_requests = NamedRequests(self._client, self._policies, self._status_changed.set, self._clock)
+        self._observer = Observer(self._client, self._status_changed.set, limits)
         self._statuses = StatusWriter(
             self._policies,
             self._observer,
-            writer,
-            self._state,
-            self._status_changed,
-            telemetry,
-            self._warn_of_status,
-            clock,
-            lint=LintConditions(limits, settings.warn_before),
+            self._writer,
+            state_of=self._collect_state,
+            changed=self._status_changed,
+            telemetry=self._telemetry,
+            warn=self._warn_of_status,
+            clock=self._clock,
+            lint=LintConditions(limits, self._settings.warn_before),
         )
 
     async def run(self) -> None:
@@ -171,19 +215,23 @@ class Leader:
                 group.create_task(run_with_restarts("certificates", self._issuer.run), name="certificates")
                 group.create_task(run_with_restarts("webhooks", self._webhooks.run), name="webhooks")
                 group.create_task(run_with_restarts("events", self._recorder.run), name="events")
-                if self._start is not None:
-                    grace = self._settings.limits.webhook_grace
-                    check = partial(self._start.run, grace, self._webhooks.set_open_start, self._warn_of_check)
+                if self._installation_check is not None:
+                    check = partial(
+                        self._installation_check.run,
+                        grace=self._settings.limits.webhook_grace,
+                        export=self._webhooks.set_open_start,
+                        warn=self._warn_of_check,
+                    )
                     group.create_task(run_with_restarts("installation check", check), name="installation check")
                 if self._notifier is not None:
                     group.create_task(run_with_restarts("notifications", self._notifier.run), name="notifications")
 
                 # The remaining tasks need policies, and kopf needs their kinds to be installed.
                 while self._policies.current is None:  # noqa: ASYNC110 - this happens once, and a short delay does no harm
-                    await asyncio.sleep(_ROOT_CHECK / 10)
+                    await asyncio.sleep(_POLICY_CHECK)
                 group.create_task(run_with_restarts("kopf", self._observer.run), name="kopf")
                 group.create_task(run_with_restarts("statuses", self._statuses.run), name="statuses")
-                group.create_task(run_with_restarts("signing requests", self._requests.run), name="signing requests")
+                group.create_task(run_with_restarts("signing requests", self._signing_requests.run), name="signing requests")
                 group.create_task(run_with_restarts("roots", self._check_roots), name="roots")
                 if self._evidence is not None:
                     group.create_task(run_with_restarts("shared evidence", self._evidence.run), name="evidence")
@@ -211,7 +259,7 @@ class Leader:
             if self._policies.current is not before:
                 self._policies_changed()
 
-    def _use(self, snapshot: Snapshot) -> None:
+    def _use_policies(self, snapshot: Snapshot) -> None:
         """Put newly compiled policies in force."""
         self._engine.use(snapshot)
         self._policies_changed()
@@ -222,70 +270,72 @@ class Leader:
         if any(names & (exception.namespaces or frozenset()) for exception in exceptions):
             self._status_changed.set()
 
-    def _publish(self) -> None:
+    def _wake_publishers(self) -> None:
         """Wake the tasks that write the statuses and the list of failing workloads."""
         self._status_changed.set()
         self._workloads.changed.set()
 
     def _policies_changed(self) -> None:
-        self._publish()
+        self._wake_publishers()
         self._reverification.policies_changed()
-        self._requests.policies_changed()
+        self._signing_requests.policies_changed()
 
-    def _state(self, snapshot: Snapshot, now: float) -> State:
-        """Collect from the other tasks everything that the statuses depend on."""
-        data = ReferencedObjects(self._policies.documents)
+    def _collect_state(self, snapshot: Snapshot, now: float) -> State:
+        """Collect from the tasks everything that the statuses depend on."""
+        referenced_objects = ReferencedObjects(self._policies.documents)
 
         def root_of(document: Document) -> TrustedRoot | Reason | None:
             """Return the root of a TrustRoot, why it is unavailable, or None for a TUF repository that no policy uses."""
             try:
-                root = read_root(document, self._settings.limits, data)
+                root = read_root(document, self._settings.limits, referenced_objects)
             except Invalid as error:
                 return error.reason
             if not isinstance(root, Tuf):
                 return root
-            return self._engine.mirrored(document.name, root) if document.name in snapshot.tuf_repositories else None
+            if document.name not in snapshot.tuf_repositories:
+                return None
+            return self._engine.mirrored(document.name, root)  # the root as last fetched from the TUF repository
 
         return State(
-            snapshot,
-            now,
-            self._settings.warn_before,
-            self._reverification.running,
-            root_of,
-            self._reverification.outages,
-            self._webhooks.bypass,
-            self._requests.missing,
+            snapshot=snapshot,
+            now=now,
+            warn_before=self._settings.warn_before,
+            running=self._reverification.running,
+            root_of=root_of,
+            outages=self._reverification.outages,
+            bypass=self._webhooks.bypass,
+            missing_requests=self._signing_requests.missing,
         )
 
     def _warn_of_secret(self, namespace: str, name: str, reason: str, text: str) -> None:
         _LOG.warning("Secret %s/%s: %s: %s", namespace, name, reason, text)
-        self._record(Regarding("v1", "Secret", name, namespace), reason, text, "Certificate")
+        self._record_event(Regarding("v1", "Secret", name, namespace), reason, text, action="Certificate")
 
     def _warn_of_drift(self, resource: ApiResource, text: str) -> None:
         text = f"sends less to Sigward than the chart rendered: {text}"
         _LOG.error("%s %s %s", resource.kind, self._places.webhooks, text)
         regarding = Regarding(resource.api_version, resource.kind, self._places.webhooks)
-        self._record(regarding, "WebhookWeakened", text, "Webhooks")
+        self._record_event(regarding, "WebhookWeakened", text, action="Webhooks")
 
     def _warn_of_check(self, text: str) -> None:
         _LOG.error("%s", text)
         regarding = Regarding(VALIDATING_WEBHOOKS.api_version, VALIDATING_WEBHOOKS.kind, self._places.webhooks)
-        self._record(regarding, "InstallationCheckFailed", text, "Webhooks")
+        self._record_event(regarding, "InstallationCheckFailed", text, action="Webhooks")
 
     def _warn_of_status(self, document: Document, reason: str, text: str) -> None:
         name = f"{document.namespace}/{document.name}" if document.namespace else document.name
         _LOG.warning("%s %s: %s: %s", document.kind, name, reason, text)
         uid = self._policies.uid_of(document.kind, document.namespace, document.name)
         regarding = Regarding(API_VERSION, document.kind, document.name, document.namespace, uid)
-        self._record(regarding, reason, text, "Status", origin=document.namespace)
+        self._record_event(regarding, reason, text, action="Status", origin=document.namespace)
 
     def _warn_of_workload(self, workload: Regarding, report: Report) -> None:
         """Report a running workload that would be refused today. It is never stopped."""
         # `in_pod` is false if the image comes from a template, such as that of a Deployment.
-        what = "runs an image that" if report.named.in_pod else "names an image for new Pods that"
-        text = f"{what} would be refused today: {denial.message([report])}"
+        phrase = "runs an image that" if report.named.in_pod else "names an image for new Pods that"
+        text = f"{phrase} would be refused today: {denial.message([report])}"
         _LOG.warning("%s %s/%s %s", workload.kind, workload.namespace, workload.name, text)
-        self._record(workload, "ImageFailsPolicy", text, "Reverification", origin=workload.namespace)
+        self._record_event(workload, "ImageFailsPolicy", text, action="Reverification", origin=workload.namespace)
         if self._notifier is not None:
             fields = {
                 "namespace": workload.namespace,
@@ -298,32 +348,33 @@ class Leader:
 
     def _warn_of_change(self, workload: Regarding, change: Change) -> None:
         """Report a finding of the signer history, such as a new signer of a repository."""
-        namespace, seen = workload.namespace, change.sighting
+        namespace = workload.namespace
         _LOG.warning("%s %s/%s: %s: %s", workload.kind, namespace, workload.name, change.reason, change.text)
         self._telemetry.changes.labels(change.reason).inc()
-        self._record(workload, change.reason, change.text, "History", origin=namespace)
+        self._record_event(workload, change.reason, change.text, action="History", origin=namespace)
         if self._notifier is not None:
             fields = {
+                "reason": change.reason,
+                "namespace": namespace,
+                "message": change.text,
                 "object": f"{workload.kind}/{workload.name}",
-                "repository": seen.repository,
-                "digest": seen.image.digest,
+                "repository": change.sighting.repository,
+                "digest": change.sighting.image.digest,
             }
-            self._notifier.notify(
-                "Change", {"reason": change.reason, "namespace": namespace, "message": change.text, **fields}
-            )
+            self._notifier.notify("Change", fields)
 
     def _warn_of_disagreement(self, workload: Regarding, text: str) -> None:
         """Report evidence that Sigward accepts and sigstore-python, the second opinion, rejects."""
         _LOG.error("%s %s/%s: %s", workload.kind, workload.namespace, workload.name, text)
-        self._record(workload, "VerifiersDisagree", text, "Reverification", origin=workload.namespace)
+        self._record_event(workload, "VerifiersDisagree", text, action="Reverification", origin=workload.namespace)
 
     def _warn_of_enforcement(self, workload: Regarding, image: FailingImage) -> None:
         """Report an image that is admitted only because its policy is not yet in mode Enforce."""
         text = f"Enforce would refuse {image.image}: {image.reason}"
         _LOG.warning("%s %s/%s: %s", workload.kind, workload.namespace, workload.name, text)
-        self._record(workload, "ImageWouldBeRefused", text, "Reverification", origin=workload.namespace)
+        self._record_event(workload, "ImageWouldBeRefused", text, action="Reverification", origin=workload.namespace)
 
-    def _record(self, regarding: Regarding, reason: str, text: str, action: str, origin: str = "") -> None:
+    def _record_event(self, regarding: Regarding, reason: str, text: str, action: str, origin: str = "") -> None:
         """Write an Event, if Events are enabled.
 
         Events are rate-limited by `origin`, the namespace that caused them. An Event without an origin is about Sigward

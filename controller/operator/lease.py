@@ -22,7 +22,7 @@ from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.responses import CONFLICT, NOT_FOUND, failed
 
-_CONFLICTS: Final = 3
+_CONFLICT_RETRIES: Final = 3
 """How often the leader reads the Lease again after a conflict."""
 _LOG: Final = logging.getLogger("sigward.lease")
 
@@ -49,8 +49,8 @@ class LeaderElection:
     Attributes:
         failure: Why the last request for the Lease failed; None if it succeeded.
         seen: Whether the API server has returned the Lease at least once.
-        edit_annotations: Receives the annotations of the Lease at every renewal, and returns those that it keeps. The
-            default, `dict`, keeps all. The leader sets it to answer requests that users leave in annotations.
+        edit_annotations: Receives the annotations of the Lease at every renewal, and returns the annotations to write back.
+            The leader sets it to answer requests that users leave in annotations.
     """
 
     def __init__(
@@ -63,19 +63,19 @@ class LeaderElection:
         self.name = name
         self._identity = identity
         self._limits = limits
-        self._observed: tuple[object, ...] = ()  # the Lease of another holder as last read, and since when it is unchanged
-        self._observed_at = 0.0
-        self._renewed = float("-inf")  # when the last successful renewal began (time of the event loop)
+        self._observed_record: tuple[object, ...] = ()  # holder, renewal time and transitions of the Lease as last read
+        self._unchanged_since = 0.0  # when that record was first read (time of the event loop)
+        self._renewed_at = float("-inf")  # when the last successful renewal began (time of the event loop)
         self._leading = False
-        self._stopped = False  # `release` was called
+        self._is_released = False
         self.failure: Reason | None = None
         self.seen = False
-        self.edit_annotations: Callable[[Mapping[str, str]], dict[str, str]] = dict
+        self.edit_annotations: Callable[[Mapping[str, str]], dict[str, str]] = _keep_annotations
         telemetry.leader.set_function(lambda: float(self.held()))
 
     def held(self) -> bool:
         """Return whether this process holds the Lease and may write now."""
-        return self._leading and not self._stopped and self._seconds_left() > 0
+        return self._leading and not self._is_released and self._seconds_left() > 0
 
     async def run(self, lead: Callable[[], Awaitable[None]]) -> None:
         """Run `lead` whenever this process holds the Lease. It is cancelled when the Lease is lost."""
@@ -88,12 +88,12 @@ class LeaderElection:
                 await self._lead(lead)
             finally:
                 self._leading = False
-                self.edit_annotations = dict
+                self.edit_annotations = _keep_annotations
             await self._pause()
 
     async def release(self) -> None:
         """Release the Lease if this process holds it, so that another can lead at once. Nothing is written afterwards."""
-        self._stopped = True
+        self._is_released = True
         if self._seconds_left() <= 0:  # not renewed recently, so this process does not hold it
             return
         with contextlib.suppress(SigwardError, TimeoutError):
@@ -130,7 +130,7 @@ class LeaderElection:
 
     def _seconds_left(self) -> float:
         """Return for how long this process may still write without another renewal; negative if that time is over."""
-        return self._renewed + self._limits.lease_renew_deadline - asyncio.get_running_loop().time()
+        return self._renewed_at + self._limits.lease_renew_deadline - asyncio.get_running_loop().time()
 
     async def _try_acquire(self) -> _Result:
         """Acquire or renew the Lease. While leading, this takes at most the time for which the process may still write."""
@@ -148,9 +148,10 @@ class LeaderElection:
             return _Result.FAILED
         except TimeoutError:
             return _Result.FAILED
-        self.failure, self.seen = None, True
+        self.failure = None
+        self.seen = True
         if result is _Result.HELD:
-            self._renewed = started
+            self._renewed_at = started
         return result
 
     async def _claim(self, conflicts: int = 0) -> _Result:
@@ -175,7 +176,7 @@ class LeaderElection:
         if answer.status == CONFLICT:
             # The Lease changed between our read and our write. For a candidate, another operator was faster. For the leader,
             # a user may only have annotated it, which must not end the lead: read it again.
-            if self._leading and conflicts < _CONFLICTS:
+            if self._leading and conflicts < _CONFLICT_RETRIES:
                 return await self._claim(conflicts + 1)
             return _Result.HELD_BY_ANOTHER
         if not answer.ok:
@@ -186,11 +187,11 @@ class LeaderElection:
         """Note when the Lease last changed, by our own clock, and return whether its duration has passed since."""
         record = tuple(spec.get(name) for name in ("holderIdentity", "renewTime", "leaseTransitions"))
         now = asyncio.get_running_loop().time()
-        if record != self._observed:
-            self._observed, self._observed_at = record, now
+        if record != self._observed_record:
+            self._observed_record, self._unchanged_since = record, now
         seconds = spec.get("leaseDurationSeconds")
         duration = float(seconds) if isinstance(seconds, int) else self._limits.lease_duration
-        return now >= self._observed_at + duration
+        return now >= self._unchanged_since + duration
 
     def _new_spec(self, spec: Mapping[str, Any]) -> dict[str, Any]:
         """Return the spec of a Lease that this process holds; `spec` is the present spec."""
@@ -205,6 +206,10 @@ class LeaderElection:
             "renewTime": _now(),
             "leaseTransitions": transitions,
         }
+
+
+def _keep_annotations(annotations: Mapping[str, str]) -> dict[str, str]:
+    return dict(annotations)
 
 
 def _now() -> str:

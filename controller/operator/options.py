@@ -10,15 +10,16 @@ class OperatorOptions(Struct, frozen=True):
     """The command line options of `sigward operate`.
 
     Attributes:
-        within: Where the operator runs: the cluster, the namespace of the Lease, and the serving certificate's Secret.
+        within: The options shared with the webhook: the kubeconfig, Sigward's namespace, and the serving certificate's
+            Secret.
         lease: The name of the Lease.
         service: The Service that the API server calls.
         ca_secret: The Secret with the CA of the serving certificate.
         webhooks: The name of both webhook configurations.
         metrics_host: The address for health checks and metrics.
         metrics_port: Its port; 0 for any free port.
-        expected: The webhooks as the Helm chart wrote them, by the kind of their configuration. The operator warns if those
-            in the cluster send less to Sigward. The default expects only that Pods are sent.
+        expected: The webhooks as the Helm chart wrote them, by the kind of their configuration. The operator warns if the
+            webhooks in the cluster send fewer requests to Sigward. The default expects only that Pods are sent.
         deployment: The operator's own Deployment. When it is deleted, the operator cleans up its statuses and reports.
             Empty turns this cleanup off.
         uninstall_role: The ClusterRole for this cleanup.

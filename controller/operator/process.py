@@ -117,19 +117,21 @@ class OperatorProcess:
         # A first installation checks no image until the API server reaches the webhook. It is recognized by the missing
         # Lease, so this must come before the election, which creates the Lease.
         if self._options.starts_open:
-            start = OpenStart(self._client, places.namespace, places.webhooks)
-            await start.open_if_new(Writer(self._client, self.telemetry), self._options.lease)
-        # `elect()` takes part in the election for ever, and starts it again after an unexpected error.
-        elect = partial(run_with_restarts, "the Lease", partial(self.election.run, self._lead))
+            open_start = OpenStart(self._client, places.namespace, places.webhooks)
+            await open_start.open_if_new(Writer(self._client, self.telemetry), self._options.lease)
         async with asyncio.TaskGroup() as group:
             if self._options.removes_webhooks:
                 removal = WebhookRemoval(self._client, places.namespace, places.webhooks, limits, self.telemetry)
                 group.create_task(run_with_restarts("webhook removal", removal.run), name="webhook removal")
             if self._options.deployment:
                 # `Uninstall` runs the election, and stops it before it cleans up.
-                await run_with_restarts("uninstall", partial(self._uninstall.run, elect))
+                await run_with_restarts("uninstall", partial(self._uninstall.run, self._run_election))
             else:
-                await elect()
+                await self._run_election()
+
+    async def _run_election(self) -> None:
+        """Take part in the election until cancelled, and start it again after an unexpected error."""
+        await run_with_restarts("the Lease", partial(self.election.run, self._lead))
 
     async def _lead(self) -> None:
         """Run the tasks of the leader. They are cancelled when the Lease is lost, and write nothing after that."""
@@ -153,5 +155,5 @@ async def run(settings: Settings, options: OperatorOptions) -> None:
         Invalid: For the reasons that `OperatorProcess.start` lists.
     """
     operator = OperatorProcess(settings, options)
-    # `live` calls the first function, waits for a stop signal, and then calls the second.
-    await live(operator.start, lambda _: operator.stop())
+    # `live` starts the operator, waits for a signal, and stops it. The operator gets no requests that it has to drain.
+    await live(start=operator.start, stop=lambda _should_drain: operator.stop())

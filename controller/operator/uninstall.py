@@ -31,7 +31,7 @@ _DEPLOYMENTS: Final = ApiResource("apps", "v1", "deployments", "Deployment", nam
 _RBAC: Final = "rbac.authorization.k8s.io"
 _ROLES: Final = ApiResource(_RBAC, "v1", "clusterroles", "ClusterRole", namespaced=False)
 _BINDINGS: Final = ApiResource(_RBAC, "v1", "clusterrolebindings", "ClusterRoleBinding", namespaced=False)
-_OWN_REPORTS: Final = {"labelSelector": f"app.kubernetes.io/managed-by={MANAGER}"}
+_SIGWARD_REPORTS_QUERY: Final = {"labelSelector": f"app.kubernetes.io/managed-by={MANAGER}"}
 _UNINSTALLED: Final = {
     "type": READY,
     "status": "Unknown",
@@ -65,16 +65,17 @@ class Uninstall:
         self._role = role
         self._limits = limits
         self._writer = Writer(client, telemetry)
-        self._writing = asyncio.Semaphore(_WRITES_AT_ONCE)
+        self._write_slots = asyncio.Semaphore(_WRITES_AT_ONCE)
         self._changed = asyncio.Event()
         self._needs_cleanup = False  # the operator was seen installed, and no cleanup has succeeded since
-        # Each reflector watches a single object, and stores only whether it is not being deleted.
-        self._reflectors = tuple(
-            Reflector[bool](
-                client, WatchedObjects(resource, _stays, namespace, name, metadata_only=True), self._changed.set, limits
-            )
-            for resource, name in ((_DEPLOYMENTS, deployment), (resources.NAMESPACES, namespace))
-        )
+
+        def watch(resource: ApiResource, name: str) -> Reflector[bool]:
+            """Watch a single object, and store the result of `_is_alive` in place of the object."""
+            wanted = WatchedObjects(resource, _is_alive, namespace, name, metadata_only=True)
+            return Reflector(client, wanted, self._changed.set, limits)
+
+        self._deployment_watch = watch(_DEPLOYMENTS, deployment)
+        self._reflectors = (self._deployment_watch, watch(resources.NAMESPACES, namespace))
 
     async def run(self, work: Callable[[], Awaitable[None]]) -> None:
         """Run `work` until cancelled, except while the operator is uninstalled: it would write the status again."""
@@ -86,13 +87,13 @@ class Uninstall:
                 try:
                     # The Deployment must be seen before its absence counts. Otherwise a wrong name or a missing permission
                     # would look like an uninstall.
-                    await self._until(installed=True)
+                    await self._wait_until(installed=True)
                     self._needs_cleanup = True
-                    await self._until(installed=False)
+                    await self._wait_until(installed=False)
                 finally:
                     await cancel(task)
                 await self._clean_up()
-                await self._until(installed=True)  # if Sigward is installed again before this Pod ends, resume the work
+                await self._wait_until(installed=True)  # if Sigward is installed again before this Pod ends, resume the work
         finally:
             await asyncio.gather(*(reflector.stop() for reflector in self._reflectors))
 
@@ -101,33 +102,42 @@ class Uninstall:
 
         The stop signal may arrive before the watch reports the deleted Deployment, so the API server is asked as well.
         """
+        if not self._needs_cleanup:
+            return
         with contextlib.suppress(SigwardError, TimeoutError):
             async with asyncio.timeout(_LONGEST_STOP):
-                if self._needs_cleanup and (not self._is_installed() or await self._deployment_is_deleted()):
+                if await self._is_uninstalled():
                     await self._clean_up()
+
+    async def _is_uninstalled(self) -> bool:
+        """Return whether the watches, or else the API server, report an uninstall."""
+        return not self._is_installed() or await self._deployment_is_deleted()
 
     def _is_installed(self) -> bool:
         """Return whether the watches show both the Deployment and the namespace, and neither is being deleted."""
-        return all(any((reflector.objects or {}).values()) for reflector in self._reflectors)
+        for reflector in self._reflectors:
+            is_alive_by_name = reflector.objects or {}  # empty if the object does not exist, or was not read yet
+            if not any(is_alive_by_name.values()):
+                return False
+        return True
 
-    async def _until(self, *, installed: bool) -> None:
+    async def _wait_until(self, *, installed: bool) -> None:
         while self._is_installed() is not installed:
             self._changed.clear()
             await self._changed.wait()
 
     async def _deployment_is_deleted(self) -> bool:
         """Ask the API server directly, because the watch may be behind."""
-        deployment_reflector, _ = self._reflectors
-        wanted = deployment_reflector.wanted
+        wanted = self._deployment_watch.wanted
         answer = await self._client.get(wanted.path, wanted.query, seconds=self._limits.lease_retry)
-        return not any(_stays(wanted.resource, deployment) for deployment in answer.json().get("items") or ())
+        return not any(_is_alive(wanted.resource, deployment) for deployment in answer.json().get("items") or ())
 
     async def _clean_up(self) -> None:
         """Mark every status, delete every report, then give up the role. After a failure, `finish` tries once more."""
         reports = (resources.POLICY_REPORTS, resources.OPEN_REPORTS)
         succeeded = await asyncio.gather(
-            *(self._for_all(resource, {}, self._mark) for resource in SIGWARD_RESOURCES),
-            *(self._for_all(resource, _OWN_REPORTS, self._delete) for resource in reports),
+            *(self._for_all(resource, {}, self._mark_uninstalled) for resource in SIGWARD_RESOURCES),
+            *(self._for_all(resource, _SIGWARD_REPORTS_QUERY, self._delete) for resource in reports),
         )
         if not all(succeeded):
             return
@@ -143,7 +153,7 @@ class Uninstall:
 
         async def attempt(metadata: Metadata) -> bool:
             try:
-                async with self._writing:
+                async with self._write_slots:
                     await write(resource, metadata)
             except SigwardError as error:
                 _LOG.warning("%s %s was not cleaned up: %s", resource.kind, metadata["name"], error.reason)
@@ -151,31 +161,37 @@ class Uninstall:
             return True
 
         try:
-            return all(await asyncio.gather(*map(attempt, await self._list(resource, query))))
+            objects = await self._list(resource, query)
+            successes = await asyncio.gather(*(attempt(metadata) for metadata in objects))
+            return all(successes)
         except SigwardError as error:
             _LOG.warning("%s were not cleaned up: %s", resource.plural, error.reason)
             return False
 
     async def _list(self, resource: ApiResource, query: Mapping[str, str]) -> list[Metadata]:
         """Return the metadata of all objects that match the query, from all pages."""
-        listed: list[Metadata] = []
-        limits, accept, size = self._limits, METADATA_MEDIA_TYPE.format("List"), self._limits.cluster_page
+        all_metadata: list[Metadata] = []
+        limits = self._limits
+        accept = METADATA_MEDIA_TYPE.format("List")
+        page_size = limits.cluster_page
         while True:
             # `read_page` adapts the page size to the size of the objects, and returns the size to ask for next.
-            answer, size = await read_page(
-                self._client, resource.path(), query, size, limits, longest=limits.cluster_page_bytes, accept=accept
+            answer, page_size = await read_page(
+                self._client, resource.path(), query, page_size, limits, longest=limits.cluster_page_bytes, accept=accept
             )
             if answer.status == NOT_FOUND:  # the kind is not installed
-                return listed
+                return all_metadata
             page = answer.json()
-            listed += [resources.trimmed(resource, item)["metadata"] for item in page.get("items") or ()]
+            all_metadata += [resources.trimmed(resource, item)["metadata"] for item in page.get("items") or ()]
             if not (token := page["metadata"].get("continue")):
-                return listed
+                return all_metadata
             query = {**query, "continue": token}
 
-    async def _mark(self, resource: ApiResource, metadata: Metadata) -> None:
+    async def _mark_uninstalled(self, resource: ApiResource, metadata: Metadata) -> None:
         """Replace the status with `Uninstalled`. Server-side apply removes all other fields that the operator wrote."""
-        status = with_times({"conditions": [_UNINSTALLED]}, {}, metadata.get("generation"), time.time())  # {}: no old status
+        status = with_times(
+            {"conditions": [_UNINSTALLED]}, old_status={}, generation=metadata.get("generation"), now=time.time()
+        )
         head = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": {"name": metadata["name"]}}
         await self._writer.apply(resource, {**head, "status": status}, metadata.get("namespace", ""), "status")
 
@@ -188,14 +204,13 @@ class Uninstall:
         Deleting either ends the permission to delete the other. So the role is first made the owner of the binding, and the
         garbage collector deletes the binding after the role.
         """
-        # Sigward was installed again during the cleanup, and the new release needs the role.
-        if self._is_installed() and not await self._deployment_is_deleted():
-            return
+        if not await self._is_uninstalled():
+            return  # Sigward was installed again during the cleanup, and the new release needs the role
         owner = {"apiVersion": resource.api_version, "kind": resource.kind, "name": self._role, "uid": metadata["uid"]}
         await self._writer.merge(_BINDINGS, {"metadata": {"ownerReferences": [owner]}}, "", self._role)
         await self._delete(resource, metadata)
 
 
-def _stays(_: ApiResource, value: Mapping[str, Any]) -> bool:
-    """Return whether an object is not being deleted."""
+def _is_alive(_: ApiResource, value: Mapping[str, Any]) -> bool:
+    """Return whether an object has no `deletionTimestamp`."""
     return not value["metadata"].get("deletionTimestamp")

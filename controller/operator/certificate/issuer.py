@@ -38,6 +38,7 @@ from controller.operator.certificate.rotation import (
     Wait,
     WriteCaBundle,
     contains,
+    first_certificate,
     next_step,
     pem,
 )
@@ -45,14 +46,16 @@ from controller.operator.certificate.rotation import (
 _RETRY: Final = 1.0
 """Seconds before a failed step is repeated; doubled with each failure."""
 _RETRY_LONGEST: Final = 30.0
-_TLS: Final = "kubernetes.io/tls"
+_TLS_SECRET_TYPE: Final = "kubernetes.io/tls"  # noqa: S105 - a type
 _LONGEST_WAIT: Final = 3600.0
 _CATCH_UP: Final = 60.0
 """Seconds after which a created Secret must have appeared in the watch, unless it was deleted."""
-_LAST_SIGNER: Final = "signed.sha256"
+_LAST_SIGNER_KEY: Final = "signed.sha256"
 """The key in the CA's Secret with the fingerprint of the CA that signed last."""
-_WARNED: Final = 16
+_REMEMBERED_WARNINGS: Final = 16
 """How many certificates are remembered as already warned of, so that each causes only one warning."""
+_NO_SECRET: Final = ""
+"""The resource version of a Secret that does not exist."""
 _LOG: Final = logging.getLogger("sigward.certificate")
 
 Watch = Reflector[Mapping[str, Any]]
@@ -79,7 +82,7 @@ class _WrittenSecret(Struct, frozen=True):
     """A Secret that this process has written, kept until the watch has caught up with the write.
 
     Attributes:
-        older_versions: The resource versions that our writes replaced. The empty version stands for "no Secret".
+        older_versions: The resource versions that our writes replaced. `_NO_SECRET` is among them if we created it.
         value: The Secret as it was written.
         until: If the watch still shows no Secret at this time (monotonic seconds), the Secret was deleted again.
     """
@@ -88,11 +91,26 @@ class _WrittenSecret(Struct, frozen=True):
     value: Mapping[str, Any]
     until: float
 
+    def is_newer_than(self, watched_version: str) -> bool:
+        """Return whether a watch that shows this resource version has yet to report the write."""
+        if watched_version not in self.older_versions:
+            return False
+        if watched_version == _NO_SECRET:
+            return time.monotonic() < self.until
+        return True
+
+
+class _TrustedCa(Struct, frozen=True):
+    """The fingerprint of a CA, and since when every `caBundle` has contained it (time of the event loop)."""
+
+    sha256: str
+    since: float
+
 
 class CertificateIssuer:
     """Issues the serving certificate and its CA. It runs in the leader.
 
-    If the certificate has another source than `Own`, it only warns before the certificate expires.
+    If the setting `certificates.source` is not `Own`, it only warns before the certificate expires.
 
     Args:
         client: Reads.
@@ -121,34 +139,35 @@ class CertificateIssuer:
         self._warn = warn
         self._clock = clock
         self._changed = asyncio.Event()
-        self._trusted_since: tuple[str, float] | None = None  # a CA's fingerprint, and since when every `caBundle` has it
+        self._trusted_ca: _TrustedCa | None = None
         self._new_ca: KeyPair | None = None  # its key is stored nowhere else
         self._written: dict[str, _WrittenSecret] = {}  # by the name of the Secret
         self._warned: set[str] = set()  # fingerprints of certificates
-        self._is_own = settings.certificates.source is CertificateSource.OWN
+        self._issues_certificates = settings.certificates.source is CertificateSource.OWN
 
         def watch(resource: ApiResource, name: str, namespace: str = "") -> Watch:
             wanted = WatchedObjects(resource, resources.whole, namespace, name)
             return Reflector(client, wanted, self._changed.set, settings.limits, failed=telemetry.count_disconnection)
 
-        self._serving = watch(resources.SECRETS, places.tls_secret, places.namespace)
-        self._ca = watch(resources.SECRETS, places.ca_secret, places.namespace)
+        self._serving_watch = watch(resources.SECRETS, places.tls_secret, places.namespace)
+        self._ca_watch = watch(resources.SECRETS, places.ca_secret, places.namespace)
         kinds = (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)
-        self._webhooks = tuple(watch(kind, places.webhooks) for kind in kinds)
+        self._webhook_watches = tuple(watch(kind, places.webhooks) for kind in kinds)
 
     def verifies(self, bundle: str) -> bool:
         """Return whether a `caBundle` (base64) verifies the serving certificate.
 
         If the certificate cannot be read, return whether the bundle contains any CA.
         """
-        chain, cas = read_bundle(_data(_object(self._serving), "tls.crt")), read_bundle(kubernetes_bytes(bundle) or b"")
+        chain = read_bundle(_secret_entry(_watched_object(self._serving_watch), "tls.crt"))
+        cas = read_bundle(kubernetes_bytes(bundle) or b"")
         return chains_to(chain, cas) if chain else bool(cas)
 
     async def run(self) -> None:
         """Keep the certificate valid until cancelled."""
-        watches = [self._serving]
-        if self._is_own:
-            watches += [self._ca, *self._webhooks]
+        watches = [self._serving_watch]
+        if self._issues_certificates:
+            watches += [self._ca_watch, *self._webhook_watches]
         for reflector in watches:
             reflector.start()
         failures = 0
@@ -175,11 +194,11 @@ class CertificateIssuer:
 
     async def _step(self) -> float:
         """Carry out the next step, and return the seconds to wait afterwards, if no object changes."""
-        self._check_expiry("serving", self._serving)
-        self._check_expiry("authority", self._ca)
-        if not self._is_own:
+        self._check_expiry("serving", self._serving_watch)
+        self._check_expiry("authority", self._ca_watch)
+        if not self._issues_certificates:
             return _LONGEST_WAIT
-        stored, now, settings = self._read(), self._clock(), self._settings.certificates
+        stored, now, settings = self._read_certificates(), self._clock(), self._settings.certificates
         names = self._places.names(settings.cluster_domain)
         step = next_step(stored, names, settings, now, self._seconds_trusted(stored))
         if isinstance(step, Wait):
@@ -188,71 +207,78 @@ class CertificateIssuer:
         return _CATCH_UP  # only an upper bound: normally the watch reports our write at once, which ends the wait
 
     async def _carry_out(self, step: Step, stored: StoredCertificates, names: tuple[str, ...], now: float) -> None:
-        """Do the write that a step asks for. The CA's Secret never gets a private key: its `KeyPair` has `b""`."""
+        """Do the write that a step asks for. The CA's Secret never gets a private key."""
         settings, places = self._settings.certificates, self._places
         if isinstance(step, CreateCa):
-            self._new_ca = new = new_ca(f"{places.service}.{places.namespace} CA", settings.authority_lifetime, now)
-            trusted, message = new.certificate + pem(step.trusted), f"created a CA, because {step.reason}"
-            await self._write_secret(self._ca, KeyPair(new.certificate, b""), trusted, message, last_signer=step.last_signer)
+            ca = new_ca(f"{places.service}.{places.namespace} CA", settings.authority_lifetime, now)
+            self._new_ca = ca
+            await self._write_secret(
+                self._ca_watch,
+                KeyPair(ca.certificate, key=b""),
+                trusted=ca.certificate + pem(step.trusted),
+                message=f"created a CA, because {step.reason}",
+                last_signer=step.last_signer,
+            )
             self._telemetry.certificates_issued.labels("authority").inc()
         elif isinstance(step, StoreCas):
-            pair, message = KeyPair(stored.ca, b""), "the trusted CAs have changed, or the one that signed last"
-            await self._write_secret(self._ca, pair, pem(step.trusted), message, last_signer=step.last_signer)
+            await self._write_secret(
+                self._ca_watch,
+                KeyPair(stored.ca, key=b""),
+                trusted=pem(step.trusted),
+                message="the trusted CAs have changed, or the one that signed last",
+                last_signer=step.last_signer,
+            )
         elif isinstance(step, WriteCaBundle):
             await self._write_ca_bundle(pem(step.trusted))
         elif isinstance(step, IssueCertificate):
             pair = issue(KeyPair(stored.ca, stored.ca_key), names, settings.lifetime, now)
             message = f"issued a serving certificate, because {step.reason}"
-            await self._write_secret(self._serving, pair, stored.trusted, message)
+            await self._write_secret(self._serving_watch, pair, stored.trusted, message)
             self._telemetry.certificates_issued.labels("serving").inc()
             self._new_ca = None  # a CA signs only one certificate, so its key is discarded
 
-    def _read(self) -> StoredCertificates:
+    def _read_certificates(self) -> StoredCertificates:
         """Return the certificates in the cluster. Both Secrets contain the trusted CAs, so that either may be deleted."""
-        ca_secret, tls_secret = self._present(self._ca), self._present(self._serving)
-        ca = _data(ca_secret, "tls.crt")
+        ca_secret, tls_secret = self._current_secret(self._ca_watch), self._current_secret(self._serving_watch)
+        ca = _secret_entry(ca_secret, "tls.crt")
         # Without a list in the CA's Secret, trust the CA itself and the copy of the list in the serving Secret.
-        trusted = _data(ca_secret, "ca.crt") or ca + _data(tls_secret, "ca.crt")
+        trusted = _secret_entry(ca_secret, "ca.crt") or ca + _secret_entry(tls_secret, "ca.crt")
         # We never store the key of a CA. If someone else has, any reader of the Secret could impersonate the webhook.
         # Treating the CA as absent makes `next_step` create a new one.
-        if _data(ca_secret, "tls.key"):
+        if _secret_entry(ca_secret, "tls.key"):
             ca = b""
         ca_key = self._new_ca.key if self._new_ca is not None and self._new_ca.certificate == ca else b""
-        certificate, key = _data(tls_secret, "tls.crt"), _data(tls_secret, "tls.key")
+        certificate, key = _secret_entry(tls_secret, "tls.crt"), _secret_entry(tls_secret, "tls.key")
         return StoredCertificates(
             ca=ca,
             ca_key=ca_key,
             trusted=trusted,
             serving=KeyPair(certificate, key) if certificate and key else None,
             ca_bundles=self._ca_bundles(),
-            last_signer=_data(ca_secret, _LAST_SIGNER).decode(errors="replace"),
+            last_signer=_secret_entry(ca_secret, _LAST_SIGNER_KEY).decode(errors="replace"),
         )
 
     def _ca_bundles(self) -> tuple[bytes, ...]:
         """Return the `caBundle` of every webhook in both configurations; an absent one is empty."""
         bundles = []
-        for reflector in self._webhooks:
-            configuration = _object(reflector) or {}
+        for reflector in self._webhook_watches:
+            configuration = _watched_object(reflector) or {}
             for hook in configuration.get("webhooks") or ():
                 client_config = hook.get("clientConfig") or {}
                 bundles.append(kubernetes_bytes(client_config.get("caBundle")) or b"")
         return tuple(bundles)
 
-    def _present(self, reflector: Watch) -> Mapping[str, Any] | None:
+    def _current_secret(self, reflector: Watch) -> Mapping[str, Any] | None:
         """Return a Secret as we last wrote it while its watch is behind, and otherwise as the watch shows it.
 
         The watches of the two Secrets are not synchronized. If we trusted them alone, we could see the new CA with the old
         serving certificate just after replacing that certificate, and would wrongly conclude that the CA has yet to sign.
         """
-        watched = _object(reflector)
+        watched = _watched_object(reflector)
         written = self._written.get(reflector.wanted.name)
         if written is None:
             return watched
-        version = _version(watched)
-        # An empty version means that the watch shows no Secret. For a Secret that we created, this counts as being behind
-        # only up to `until`. After that, someone must have deleted it.
-        watch_is_behind = version in written.older_versions and (version or time.monotonic() < written.until)
-        if watch_is_behind:
+        if written.is_newer_than(_resource_version(watched)):
             return written.value
         del self._written[reflector.wanted.name]
         return watched
@@ -262,20 +288,22 @@ class CertificateIssuer:
 
         Only this process measures it, so a new leader waits for the whole time again.
         """
-        ca = next(iter(read_bundle(stored.ca)), None)
+        ca = first_certificate(stored.ca)
         if ca is None or not all(contains(bundle, ca.pem) for bundle in stored.ca_bundles):
-            self._trusted_since = None
+            self._trusted_ca = None
             return -1.0
         now = asyncio.get_running_loop().time()
-        if self._trusted_since is None or self._trusted_since[0] != ca.sha256:
-            self._trusted_since = (ca.sha256, now)
-        return now - self._trusted_since[1]
+        if self._trusted_ca is None or self._trusted_ca.sha256 != ca.sha256:
+            self._trusted_ca = _TrustedCa(ca.sha256, since=now)
+        return now - self._trusted_ca.since
 
     async def _write_ca_bundle(self, bundle: bytes) -> None:
         encoded = base64.b64encode(bundle).decode()
-        for reflector in self._webhooks:
-            present, resource = _object(reflector) or {}, reflector.wanted.resource
-            hooks = [{"name": hook["name"], "clientConfig": {"caBundle": encoded}} for hook in present.get("webhooks") or ()]
+        for reflector in self._webhook_watches:
+            configuration, resource = _watched_object(reflector) or {}, reflector.wanted.resource
+            hooks = [
+                {"name": hook["name"], "clientConfig": {"caBundle": encoded}} for hook in configuration.get("webhooks") or ()
+            ]
             if hooks:
                 head = {"apiVersion": resource.api_version, "kind": resource.kind}
                 await self._writer.apply(resource, {**head, "metadata": {"name": self._places.webhooks}, "webhooks": hooks})
@@ -290,57 +318,62 @@ class CertificateIssuer:
             "tls.crt": pair.certificate,
             "tls.key": pair.key,
             "ca.crt": trusted,
-            _LAST_SIGNER: last_signer.encode(),
+            _LAST_SIGNER_KEY: last_signer.encode(),
         }
         data = {key: base64.b64encode(value).decode() for key, value in contents.items() if value}
-        before = self._present(reflector)
+        before = self._current_secret(reflector)
         if before is None:
             metadata = {"name": name, "namespace": namespace, "labels": {"app.kubernetes.io/managed-by": MANAGER}}
-            head = {"apiVersion": "v1", "kind": "Secret", "type": _TLS if pair.key else "Opaque"}
+            head = {"apiVersion": "v1", "kind": "Secret", "type": _TLS_SECRET_TYPE if pair.key else "Opaque"}
             value = {**head, "metadata": metadata, "data": data}
             written = await self._writer.create(resources.SECRETS, value, namespace)
         else:
             # The type of a Secret cannot change, and the API server requires `tls.key` in this type, even if it is empty.
-            required = {"tls.key": ""} if before.get("type") == _TLS else {}
+            required = {"tls.key": ""} if before.get("type") == _TLS_SECRET_TYPE else {}
             foreign_entries = {key: part for key, part in (before.get("data") or {}).items() if key not in contents}
             value = {**before, "data": {**foreign_entries, **required, **data}}
             written = await self._writer.replace(resources.SECRETS, value, namespace)
-        older = self._written[name].older_versions if name in self._written else frozenset[str]()
-        present = resources.whole(resources.SECRETS, written)
-        self._written[name] = _WrittenSecret(older | {_version(before)}, present, time.monotonic() + _CATCH_UP)
+        older_versions = frozenset({_resource_version(before)})
+        if name in self._written:
+            older_versions |= self._written[name].older_versions
+        secret = resources.whole(resources.SECRETS, written)
+        self._written[name] = _WrittenSecret(older_versions, secret, until=time.monotonic() + _CATCH_UP)
         _LOG.info("Secret %s/%s: %s", namespace, name, message)
 
-    def _check_expiry(self, what: str, reflector: Watch) -> None:
-        """Export when a certificate expires, and warn before that if nothing renews it."""
-        certificate = next(iter(read_bundle(_data(_object(reflector), "tls.crt"))), None)
+    def _check_expiry(self, role: str, reflector: Watch) -> None:
+        """Export a certificate's expiry, and warn before it if nothing renews it. `role` is the metric's label."""
+        certificate = first_certificate(_secret_entry(_watched_object(reflector), "tls.crt"))
         if certificate is None:
             return
-        self._telemetry.not_after.labels(what).set(certificate.expires)
+        self._telemetry.not_after.labels(role).set(certificate.expires)
         seconds_left = certificate.expires - self._clock()
         # Our own certificates are renewed when a third of their lifetime is left, and need no warning. If only a sixth is
         # left, the renewal has been failing for a long time.
-        renewal_is_expected = self._is_own and seconds_left > (certificate.expires - certificate.valid_from) / 6
+        renewal_is_expected = self._issues_certificates and seconds_left > (certificate.expires - certificate.valid_from) / 6
         if renewal_is_expected or seconds_left > self._settings.warn_before or certificate.sha256 in self._warned:
             return
-        if len(self._warned) >= _WARNED:
+        if len(self._warned) >= _REMEMBERED_WARNINGS:
             self._warned.clear()
         self._warned.add(certificate.sha256)
-        ends = format_time(certificate.expires)
-        text = f"the webhook's {what} certificate {'expires' if seconds_left > 0 else 'expired'} at {ends}"
+        expiry = format_time(certificate.expires)
+        text = f"the webhook's {role} certificate {'expires' if seconds_left > 0 else 'expired'} at {expiry}"
         _LOG.warning("%s", text)
         self._warn(self._places.namespace, reflector.wanted.name, "CertificateExpiring", text)
 
 
-def _object(reflector: Watch) -> Mapping[str, Any] | None:
+def _watched_object(reflector: Watch) -> Mapping[str, Any] | None:
     """Return the single object that a reflector watches; None if it does not exist or was not read yet."""
     return next(iter((reflector.objects or {}).values()), None)
 
 
-def _version(secret: Mapping[str, Any] | None) -> str:
-    return str(((secret or {}).get("metadata") or {}).get("resourceVersion") or "")
+def _resource_version(secret: Mapping[str, Any] | None) -> str:
+    metadata = (secret or {}).get("metadata") or {}
+    return str(metadata.get("resourceVersion") or _NO_SECRET)
 
 
-def _data(secret: Mapping[str, Any] | None, key: str) -> bytes:
+def _secret_entry(secret: Mapping[str, Any] | None, key: str) -> bytes:
     """Return a decoded entry of a Secret; empty if it is absent or unreadable."""
     data = (secret or {}).get("data")
-    return (kubernetes_bytes(data.get(key)) or b"") if isinstance(data, Mapping) else b""
+    if not isinstance(data, Mapping):
+        return b""
+    return kubernetes_bytes(data.get(key)) or b""

@@ -3,7 +3,7 @@
 Nothing here does I/O. The order of the steps matters. An API server accepts a serving certificate only if `caBundle`
 contains its CA, and it sees a new `caBundle` with a short delay:
 
-    1. Create a CA, and store it beside the earlier CAs         CreateCa
+    1. Create a CA, and store it with the earlier CAs           CreateCa
     2. Write all trusted CAs into `caBundle`                    WriteCaBundle
     3. Read `caBundle` back, and wait until all API servers
        have seen it                                             Wait
@@ -41,7 +41,7 @@ class StoredCertificates(Struct, frozen=True):
         trusted: All trusted CAs, the newest first.
         serving: The certificate and key that replicas serve; None if there are none.
         ca_bundles: The `caBundle` of all webhooks in both configurations.
-        last_signer: The fingerprint of the CA that signed last, as stored beside the newest CA; empty if unknown.
+        last_signer: The fingerprint of the CA that signed last, as stored with the newest CA; empty if unknown.
     """
 
     ca: bytes
@@ -100,55 +100,98 @@ def next_step(
         now: POSIX seconds.
         seconds_trusted: For how long every `caBundle` has contained the newest CA; negative if any does not.
     """
-    newest_ca = next(iter(read_bundle(stored.ca)), None)
+    newest_ca = first_certificate(stored.ca)
     unexpired_cas = tuple(issuer for issuer in read_bundle(stored.trusted) if issuer.expires > now)
     serving = read_pair(stored.serving.certificate, stored.serving.key) if stored.serving else None
-    # The fingerprint of the CA that signed the serving certificate. If that Secret was deleted, replicas still serve the
-    # certificate from memory, so we fall back to the fingerprint that was stored with the newest CA.
-    last_signer = next(
-        (issuer.sha256 for issuer in unexpired_cas if serving and serving.signed_by(issuer)), stored.last_signer
-    )
+    # If the serving Secret was deleted, replicas still serve its certificate from memory. The stored fingerprint then tells
+    # which CA signed it.
+    last_signer = _find_signer(serving, unexpired_cas) or stored.last_signer
 
-    # A new certificate is necessary if the present one is unusable, gets old, or comes from an older CA.
-    reason = _unusable(serving, unexpired_cas, names, now)
-    if not reason and serving and newest_ca:
-        if now >= _renewal_time(serving):
-            reason = "two thirds of the last certificate's lifetime are over"
-        elif not serving.signed_by(newest_ca):
-            reason = "there is a newer CA"
+    # Step 1, if there is no CA.
+    if newest_ca is None:
+        return CreateCa(_limit_older_cas(unexpired_cas, last_signer), "no CA was stored", last_signer)
 
-    # Step 1: there is no CA, or a certificate is needed and this process lacks the key of the newest CA.
-    # (`read_pair` returns None unless the key belongs to the certificate.)
-    if newest_ca is None or (reason and read_pair(stored.ca, stored.ca_key) is None):
-        # Keep all CAs but one: if another CA signed last, the newest lost its key before it signed anything, and is dropped.
-        # If the last signer is unknown, it may be the newest CA, so "" drops none.
-        drop_candidate = newest_ca.sha256 if newest_ca and last_signer else ""
-        kept_cas = tuple(
-            issuer for issuer in unexpired_cas if issuer.sha256 == last_signer or issuer.sha256 != drop_candidate
-        )
-        return CreateCa(_limit(kept_cas, last_signer), reason if newest_ca else "no CA was stored", last_signer)
+    # Step 1, if a new certificate is needed and this process lacks the key of the newest CA.
+    other_cas = tuple(issuer for issuer in unexpired_cas if issuer.sha256 != newest_ca.sha256)
+    renewal_reason = _why_unusable(serving, unexpired_cas, names, now) or _why_outdated(serving, newest_ca, now)
+    if renewal_reason and not _has_ca_key(stored):
+        # If a different CA signed last, the newest CA lost its key before it signed anything, and need not stay trusted.
+        newest_is_unused = bool(last_signer) and last_signer != newest_ca.sha256
+        needed_cas = other_cas if newest_is_unused else unexpired_cas
+        return CreateCa(_limit_older_cas(needed_cas, last_signer), renewal_reason, last_signer)
 
     # Steps 2 and 5: the old CAs stay trusted until no replica can serve one of their certificates any more.
     is_rotated = serving is not None and serving.signed_by(newest_ca) and now - serving.valid_from > settings.overlap
-    other_cas = tuple(issuer for issuer in unexpired_cas if issuer.sha256 != newest_ca.sha256)
-    older_cas = () if is_rotated else _limit(other_cas, last_signer)
+    older_cas = () if is_rotated else _limit_older_cas(other_cas, last_signer)
     trusted = (newest_ca, *older_cas)
     if _fingerprints(trusted) != _fingerprints(unexpired_cas) or last_signer != stored.last_signer:
         return StoreCas(trusted, last_signer)
     if any(_fingerprints(read_bundle(bundle)) != _fingerprints(trusted) for bundle in stored.ca_bundles):
         return WriteCaBundle(trusted)
 
-    if not reason:
+    if not renewal_reason:
         # Nothing to do. The extra second makes sure that the time has passed when we wake up.
         return Wait(max(_next_due(trusted, serving, settings.overlap) - now, 0.0) + 1.0)
 
     # Steps 3 and 4: wait until every `caBundle` has contained the newest CA for `propagation` seconds, then sign.
-    wait = settings.propagation - seconds_trusted
-    if _unusable(serving, trusted, names, now):
-        # Admission may be failing already, so wait only briefly. Without an older CA, as in a first installation, no working
-        # certificate can be replaced too early, so do not wait at all.
-        wait = min(_SHORT_PROPAGATION, settings.propagation) - seconds_trusted if older_cas else 0.0
-    return IssueCertificate(reason) if wait <= 0 else Wait(wait)
+    if not _why_unusable(serving, trusted, names, now):
+        seconds_left = settings.propagation - seconds_trusted
+    elif older_cas:  # admission may be failing already, so wait only briefly
+        seconds_left = min(_SHORT_PROPAGATION, settings.propagation) - seconds_trusted
+    else:  # as in a first installation: there is no working certificate that could be replaced too early
+        seconds_left = 0.0
+    return IssueCertificate(renewal_reason) if seconds_left <= 0 else Wait(seconds_left)
+
+
+def _find_signer(serving: Issued | None, cas: Iterable[Issued]) -> str | None:
+    """Return the fingerprint of the CA that signed the serving certificate, if it is among `cas`."""
+    if serving is None:
+        return None
+    for ca in cas:
+        if serving.signed_by(ca):
+            return ca.sha256
+    return None
+
+
+def _limit_older_cas(older_cas: tuple[Issued, ...], last_signer: str) -> tuple[Issued, ...]:
+    """Return so few of `older_cas` (sorted newest first) that a further CA fits within `_TRUSTED_CAS`."""
+    limit = _TRUSTED_CAS - 1
+    if last_signer not in _fingerprints(older_cas):
+        # The limit is only reached if an error creates CAs repeatedly. These recent CAs have signed nothing, so the served
+        # certificate probably comes from an old CA: keep the oldest.
+        return older_cas[-limit:]
+    # Keep the last signer, because replicas serve its certificate, and fill up with the newest CAs.
+    other_fingerprints = [ca.sha256 for ca in older_cas if ca.sha256 != last_signer]
+    fingerprints_to_keep = {last_signer, *other_fingerprints[: limit - 1]}
+    return tuple(ca for ca in older_cas if ca.sha256 in fingerprints_to_keep)
+
+
+def _why_unusable(serving: Issued | None, trusted: tuple[Issued, ...], names: Sequence[str], now: float) -> str:
+    """Return why API servers do not accept the stored certificate; empty if they do."""
+    if serving is None:
+        return "no usable certificate was stored"
+    if now >= serving.expires:
+        return "the last certificate has expired"
+    if not any(serving.signed_by(ca) for ca in trusted):
+        return "no trusted CA signed the last certificate"
+    missing = [name for name in names if name not in serving.names]
+    return f"the last certificate is not valid for {missing[0]}" if missing else ""
+
+
+def _why_outdated(serving: Issued | None, newest_ca: Issued, now: float) -> str:
+    """Return why a usable certificate is due for renewal; empty if it is not."""
+    if serving is None:
+        return ""
+    if now >= _renewal_time(serving):
+        return "two thirds of the last certificate's lifetime are over"
+    if not serving.signed_by(newest_ca):
+        return "there is a newer CA"
+    return ""
+
+
+def _has_ca_key(stored: StoredCertificates) -> bool:
+    """Return whether `ca_key` is the private key of the newest CA."""
+    return read_pair(stored.ca, stored.ca_key) is not None
 
 
 def _next_due(trusted: tuple[Issued, ...], serving: Issued | None, overlap: float) -> float:
@@ -161,6 +204,11 @@ def _next_due(trusted: tuple[Issued, ...], serving: Issued | None, overlap: floa
     return min(times)
 
 
+def first_certificate(bundle: bytes) -> Issued | None:
+    """Return the first certificate of a PEM bundle; None if it has none."""
+    return next(iter(read_bundle(bundle)), None)
+
+
 def contains(bundle: bytes, ca: bytes) -> bool:
     """Return whether a `caBundle` contains a CA."""
     wanted = read_bundle(ca)
@@ -170,34 +218,6 @@ def contains(bundle: bytes, ca: bytes) -> bool:
 def pem(certificates: Iterable[Issued]) -> bytes:
     """Return the certificates as in a `caBundle`."""
     return b"".join(certificate.pem for certificate in certificates)
-
-
-def _limit(older: tuple[Issued, ...], last_signer: str) -> tuple[Issued, ...]:
-    """Return at most `_TRUSTED_CAS - 1` of the CAs in `older` (sorted newest first), which leaves room for the newest.
-
-    If the last signer is among them, it stays, because replicas serve its certificate. The newest of the others fill the
-    remaining places.
-
-    Otherwise the oldest CAs stay. So many CAs arise only if an error creates one after the other. Those have signed nothing,
-    so the CA of the served certificate is probably an old one.
-    """
-    most = _TRUSTED_CAS - 1
-    if all(ca.sha256 != last_signer for ca in older):
-        return older[-most:]
-    other_fingerprints = [ca.sha256 for ca in older if ca.sha256 != last_signer][: most - 1]
-    return tuple(ca for ca in older if ca.sha256 == last_signer or ca.sha256 in other_fingerprints)
-
-
-def _unusable(serving: Issued | None, trusted: tuple[Issued, ...], names: Sequence[str], now: float) -> str:
-    """Return why API servers do not accept the stored certificate; empty if they do."""
-    if serving is None:
-        return "no usable certificate was stored"
-    if now >= serving.expires:
-        return "the last certificate has expired"
-    if not any(serving.signed_by(ca) for ca in trusted):
-        return "no trusted CA signed the last certificate"
-    missing = [name for name in names if name not in serving.names]
-    return f"the last certificate is not valid for {missing[0]}" if missing else ""
 
 
 def _renewal_time(certificate: Issued) -> float:

@@ -1,9 +1,8 @@
 """Stores the answers that registries give to the operator, so that replicas can verify them during an outage (ADR 0023).
 
 An "answer" is a response of a registry, such as a manifest, a blob or a list of referrers. Its `needs` are the keys of
-further answers that belong to it. The answers are spread over a fixed set of Secrets by their key: `number` is always the
-index of a Secret. `put`, `forget` and `note_absence` change a copy in memory, and `run` writes the Secrets that have
-changed.
+further answers that belong to it. The answers are spread over a fixed set of Secrets by their key. `put`, `forget` and
+`note_absence` change a copy in memory, and `run` writes the Secrets that have changed.
 """
 
 import asyncio
@@ -32,7 +31,7 @@ _RENEWALS: Final = 48
 """An unchanged answer gets a new time at most this often within `cache.maxStale`: every 30 minutes if that is a day."""
 _BYTES_PER_SECOND: Final = 256 * KIB
 """The average rate of writing. etcd keeps every version of a Secret until its next compaction."""
-_ABSENCES: Final = 16
+_MAX_ABSENCES: Final = 16
 """A stored blob is removed when more than this many registry logins have been told that it does not exist."""
 _ANSWER_BYTES: Final = 96
 """The encoded size of an answer without its content, namespace and `needs`."""
@@ -59,85 +58,92 @@ class EvidenceWriter:
         self._settings = settings
         self._telemetry = telemetry
         self._clock = clock
-        self._room = settings.cache.shared_bytes // EVIDENCE_SECRETS  # bytes in each Secret
+        self._bytes_per_secret = settings.cache.shared_bytes // EVIDENCE_SECRETS
         self._answers: list[Answers] = [{} for _ in range(EVIDENCE_SECRETS)]
         self._unread = set(range(EVIDENCE_SECRETS))  # Secrets whose content from earlier leaders is not loaded yet
-        self._early_absences: dict[bytes, set[bytes]] = {}  # calls of `note_absence` that wait for an unread Secret
+        self._early_absences: dict[bytes, set[bytes]] = {}  # arguments of `note_absence`, queued until the Secret is read
         self._changed: set[int] = set()  # Secrets to be written
         self._writing: set[int] = set()  # Secrets being written
         self._woken = asyncio.Event()
         telemetry.evidence_pending.set_function(lambda: len(self._unread | self._changed | self._writing))
 
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
-        """Store an answer that a registry gave at `time` (POSIX seconds). Its size is charged to `namespace`.
-
-        It is skipped if the stored answer is slightly newer, or is the same and so recent that its time is not worth a
-        write.
-        """
+        """Store an answer that a registry gave at `time` (POSIX seconds). Its size is charged to `namespace`."""
         if len(content.raw) > self._settings.limits.large_payload_bytes:
             packed, content_fingerprint = await asyncio.to_thread(_pack, content.raw)
         else:
             packed, content_fingerprint = _pack(content.raw)
-        number = secret_of(key)
-        self._early_absences.pop(key, None)  # the blob was found after all, so its waiting absences are outdated
-        if stored := self._answers[number].get(key):
-            is_recent = time - stored.time < self._settings.cache.max_stale / _RENEWALS
-            is_same = (stored.packed, stored.needs) == (packed, content.needs)
+        secret_index = secret_of(key)
+        self._early_absences.pop(key, None)  # the registry has the content, so queued "not found" answers are outdated
+        if stored := self._answers[secret_index].get(key):
+            if not self._should_replace(stored, packed, content, time):
+                return
+            # It stays charged to the first namespace. Otherwise a tenant could take it over and fill the Secret, and
+            # `_evict_until_fits` would drop an answer that other namespaces need.
+            namespace = stored.namespace
+        self._answers[secret_index][key] = SharedAnswer(time, packed, content_fingerprint, content.needs, namespace)
+        if _size(self._answers[secret_index][key]) > self._bytes_per_secret:
+            self._drop(secret_index, key)
+        self._evict_until_fits(secret_index)
+        self._schedule_write(secret_index)
+
+    def _should_replace(self, stored: SharedAnswer, packed: bytes, content: AnswerContent, time: float) -> bool:
+        """Return whether the new answer `content`, received at `time` and compressed as `packed`, is worth a write."""
+        seconds_newer = time - stored.time
+        if seconds_newer < 0:
             # A stored answer that is slightly newer came from a later request, and wins. If it is newer by more than clocks
             # can differ, its time is wrong, and it is replaced.
-            is_overtaken = 0 < stored.time - time < CLOCK_DIFFERENCE
-            if is_overtaken or (is_same and time >= stored.time and is_recent):
-                return
-            # It stays charged to the first namespace. Otherwise a tenant could take it over, fill the Secret, and so have
-            # `_make_room` drop an answer that others need.
-            namespace = stored.namespace
-        self._answers[number][key] = SharedAnswer(time, packed, content_fingerprint, content.needs, namespace)
-        if _size(self._answers[number][key]) > self._room:
-            self._drop(number, key)
-        self._make_room(number)
-        self._mark(number)
+            return -seconds_newer >= CLOCK_DIFFERENCE
+        if (stored.packed, stored.needs) != (packed, content.needs):
+            return True
+        return seconds_newer >= self._settings.cache.max_stale / _RENEWALS
 
     def forget(self, key: bytes) -> None:
         """Remove a stored answer."""
         if self._answers[secret_of(key)].pop(key, None):
-            self._mark(secret_of(key))
+            self._schedule_write(secret_of(key))
 
     def note_absence(self, blob: bytes, absence: bytes) -> None:
-        """Note that the registry answered "not found" for a stored blob to one login (one set of credentials).
+        """Record that the registry answered "not found" for a stored blob to a login (a set of credentials).
 
-        The blob stays for other logins, because this login may only lack a right. `absence` is the key of the "not found"
-        answer for this login. It is added to the blob's `needs`, where a replica with the same login finds it and then does
-        not use the blob.
+        The blob stays stored, because this login may only lack a permission. The key of the "not found" answer is added to
+        the blob's `needs`. A replica with the same login finds that key there, and does not use the blob.
+
+        Args:
+            blob: The key of the stored blob.
+            absence: The key of the "not found" answer for this login.
         """
-        number = secret_of(blob)
-        if number in self._unread:
+        secret_index = secret_of(blob)
+        if secret_index in self._unread:
             self._early_absences.setdefault(blob, set()).add(absence)
-        elif (known := self._answers[number].get(blob)) and absence not in known.needs:
-            self._answers[number][blob] = replace(known, needs=(*known.needs, absence))
-            if len(known.needs) >= _ABSENCES:
-                self.forget(blob)
-            self._make_room(number)
-            self._mark(number)
+            return
+        stored = self._answers[secret_index].get(blob)
+        if stored is None or absence in stored.needs:
+            return
+        self._answers[secret_index][blob] = replace(stored, needs=(*stored.needs, absence))
+        if len(stored.needs) >= _MAX_ABSENCES:
+            self.forget(blob)
+        self._evict_until_fits(secret_index)
+        self._schedule_write(secret_index)
 
-    def _mark(self, number: int) -> None:
-        """Have a Secret written soon."""
-        self._changed.add(number)
+    def _schedule_write(self, secret_index: int) -> None:
+        self._changed.add(secret_index)
         self._woken.set()
 
-    def _make_room(self, number: int) -> None:
+    def _evict_until_fits(self, secret_index: int) -> None:
         """Drop the oldest answers of the namespace that uses most of a Secret, until the rest fits."""
-        answers = self._answers[number]
+        answers = self._answers[secret_index]
         used: Counter[str] = Counter()
         for answer in answers.values():
             used[answer.namespace] += _size(answer)
-        while used.total() > self._room:
+        while used.total() > self._bytes_per_secret:
             [(namespace, _)] = used.most_common(1)
             _, key = min((answer.time, key) for key, answer in answers.items() if answer.namespace == namespace)
             used[namespace] -= _size(answers[key])
-            self._drop(number, key)
+            self._drop(secret_index, key)
 
-    def _drop(self, number: int, key: bytes) -> None:
-        del self._answers[number][key]
+    def _drop(self, secret_index: int, key: bytes) -> None:
+        del self._answers[secret_index][key]
         self._telemetry.evidence_dropped.inc()
 
     async def run(self) -> None:
@@ -158,22 +164,22 @@ class EvidenceWriter:
 
     async def _read_existing(self) -> None:
         """Add the answers of earlier leaders. During an outage, they cannot be fetched again."""
-        for number in sorted(self._unread):
-            stored = await self._secrets.read(number)
+        for secret_index in sorted(self._unread):
+            stored = await self._secrets.read(secret_index)
             # Drop a stored answer if the registry has since given this process a different one.
             valid = {key: answer for key, answer in stored.items() if not self._seen.contradict(key, answer)}
-            self._answers[number] = valid | self._answers[number]
-            self._make_room(number)
-            if self._answers[number] != stored:
-                self._changed.add(number)
-            self._unread.remove(number)
+            self._answers[secret_index] = valid | self._answers[secret_index]
+            self._evict_until_fits(secret_index)
+            if self._answers[secret_index] != stored:
+                self._changed.add(secret_index)
+            self._unread.remove(secret_index)
         while self._early_absences:
             blob, absences = self._early_absences.popitem()
             for absence in absences:
                 self.note_absence(blob, absence)
 
     def _remove_expired(self) -> None:
-        """Remove the answers older than `cache.max_stale`, unless a younger answer needs them, directly or through others.
+        """Remove the answers older than `cache.max_stale`, unless a younger answer needs them, even indirectly.
 
         Such content is cached by its digest, so it may never be fetched again, and its time is then not renewed.
         """
@@ -194,18 +200,18 @@ class EvidenceWriter:
             self.forget(key)
 
     async def _write_changed(self) -> None:
-        """Write every changed Secret. One that cannot be written does not hold up the others."""
+        """Write every changed Secret. A failure is raised only after all writes were attempted."""
         failure: SigwardError | None = None
         written_bytes = 0
         self._writing = set(self._changed)
-        for number in sorted(self._writing):
-            self._changed.remove(number)
-            document = self._secrets.document(number, self._answers[number])
-            written_bytes += sum(map(_size, self._answers[number].values()))
+        for secret_index in sorted(self._writing):
+            self._changed.remove(secret_index)
+            document = self._secrets.document(secret_index, self._answers[secret_index])
+            written_bytes += sum(map(_size, self._answers[secret_index].values()))
             try:
                 await self._writer.apply(resources.SECRETS, document, self._secrets.namespace)
             except SigwardError as error:
-                self._changed.add(number)
+                self._changed.add(secret_index)
                 failure = error
         self._writing = set()
         await asyncio.sleep(written_bytes / _BYTES_PER_SECOND)  # limits the average rate of writing

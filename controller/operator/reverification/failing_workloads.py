@@ -19,7 +19,7 @@ _STORED_BYTES: Final = 700 * 1024
 _DECODED_BYTES: Final = 32 * 1024 * 1024
 """The most that the list may have uncompressed, so that a small ConfigMap cannot exhaust the memory of its reader."""
 _WORST_FIRST: Final = get_args(WorkloadState)
-"""The states of a workload, as `WorkloadState` declares them. The fields of `WorkloadCounts` have the same order."""
+"""CannotStart, CannotRestart, WouldBeRefused, Undecided."""
 
 
 class WorkloadList(msgspec.Struct, frozen=True):
@@ -27,7 +27,7 @@ class WorkloadList(msgspec.Struct, frozen=True):
 
     Attributes:
         complete: Whether all workloads were evaluated with the policies in force.
-        counts: The workloads of each namespace, including those that `images` has no room for.
+        counts: The number of workloads by namespace, including workloads that do not fit into `images`.
         images: The failing images.
     """
 
@@ -47,15 +47,21 @@ def severity(image: FailingImage) -> int:
 
 
 def count(images: Iterable[FailingImage]) -> WorkloadCounts:
-    """Count workloads, each once with its worst state."""
-    # The worst state is sorted last, so it overwrites the others of its workload.
-    worst = {(image.namespace, image.workload): image.state for image in sorted(images, key=severity, reverse=True)}
-    states = Counter(worst.values())
-    return WorkloadCounts(*(states[state] for state in _WORST_FIRST))
+    """Count the workloads by their worst state."""
+    worst_states: dict[tuple[str, str], WorkloadState] = {}
+    for image in sorted(images, key=severity):
+        worst_states.setdefault((image.namespace, image.workload), image.state)
+    counts = Counter(worst_states.values())
+    return WorkloadCounts(
+        cannot_start=counts["CannotStart"],
+        cannot_restart=counts["CannotRestart"],
+        would_be_refused=counts["WouldBeRefused"],
+        undecided=counts["Undecided"],
+    )
 
 
-def encode(images: Sequence[FailingImage], most: int, *, complete: bool) -> dict[str, str]:
-    """Return the `binaryData` with at most `most` images. Namespaces take turns, so that none can displace the others."""
+def encode(images: Sequence[FailingImage], limit: int, *, complete: bool) -> dict[str, str]:
+    """Return the `binaryData` with at most `limit` images. Namespaces take turns, so that none can fill the list."""
     by_namespace: dict[str, list[FailingImage]] = defaultdict(list)
     for image in sorted(images, key=lambda entry: (entry.namespace, severity(entry), entry.workload, entry.image)):
         by_namespace[image.namespace].append(image)
@@ -63,20 +69,21 @@ def encode(images: Sequence[FailingImage], most: int, *, complete: bool) -> dict
     interleaved: list[FailingImage] = []  # the first image of every namespace, then the second of every namespace, and so on
     for turn in zip_longest(*by_namespace.values()):
         interleaved += [image for image in turn if image is not None]
-    kept = interleaved[:most]
+    listed_images = interleaved[:limit]
     while True:  # halve the list until it fits
-        raw = msgspec.json.encode(WorkloadList(complete, counts, kept))
+        raw = msgspec.json.encode(WorkloadList(complete, counts, listed_images))
         stored = gzip.compress(raw, mtime=0)
-        if not kept or (len(stored) <= _STORED_BYTES and len(raw) <= _DECODED_BYTES):
+        fits = len(stored) <= _STORED_BYTES and len(raw) <= _DECODED_BYTES
+        if fits or not listed_images:
             return {_KEY: base64.b64encode(stored).decode()}
-        kept = kept[: len(kept) // 2]
+        listed_images = listed_images[: len(listed_images) // 2]
 
 
 def decode(config_map: Mapping[str, Any]) -> WorkloadList:
     """Read the list from its ConfigMap.
 
     Raises:
-        Undecided: `ClusterError`: the ConfigMap has other content.
+        Undecided: `ClusterError`: the ConfigMap has unexpected content.
     """
     try:
         stored = base64.b64decode(config_map["binaryData"][_KEY])

@@ -1,8 +1,8 @@
 """Keeps the SignerHistory of every namespace, from the results of re-verification, and reports changes.
 
-A SignerHistory is an object that records who has signed the images of each repository that ran in a namespace. `runner.py`
-calls `add` for every verified Pod, which notes a `Sighting` (an image with its signers), and then `flush`. `run` passes the
-sightings to `signer_changes.py`, reports what that finds, such as a new signer, and writes the changed objects.
+A SignerHistory is an object that records the signers of every repository that ran in a namespace. `runner.py` calls `add`
+for every verified Pod, which notes a `Sighting` (an image with its signers), and then `flush`. `run` passes the sightings to
+`signer_changes.py`, reports the resulting changes, such as a new signer, and writes the changed objects.
 """
 
 import asyncio
@@ -35,7 +35,7 @@ _LONGEST_SIGNER: Final = 512
 _LONGEST_TEXT: Final = 200
 _LOG: Final = logging.getLogger("sigward.history")
 
-_Found = dict[tuple[str, str, str], tuple[Sighting, Regarding]]
+_Sightings = dict[tuple[str, str, str], tuple[Sighting, Regarding]]
 """A sighting and the workload that runs its image, by namespace, repository and digest."""
 
 
@@ -60,8 +60,8 @@ class HistoryWriter:
         self._settings = settings
         self._report = report
         self._clock = clock
-        self._found: _Found = {}  # added since the last `flush`
-        self._complete: _Found = {}  # flushed, and waiting for `run`
+        self._unflushed: _Sightings = {}
+        self._flushed: _Sightings = {}  # waiting for `run`
         self._due = asyncio.Event()
 
     def add(self, pod: Pod, reports: Sequence[Report]) -> None:
@@ -70,14 +70,14 @@ class HistoryWriter:
         if pod.is_template or snapshot is None:
             return
         for report in reports:
-            sighting = self._sighting(pod.namespace, report, snapshot)
-            if sighting and len(self._found) + len(self._complete) < self._settings.limits.scanned_pods:
-                self._found[_key(sighting)] = sighting, pod.owner
+            sighting = self._create_sighting(pod.namespace, report, snapshot)
+            if sighting and len(self._unflushed) + len(self._flushed) < self._settings.limits.scanned_pods:
+                self._unflushed[_key(sighting)] = sighting, pod.owner
 
     def flush(self) -> None:
         """End a round: compare and store its images."""
-        self._complete |= self._found
-        self._found = {}
+        self._flushed |= self._unflushed
+        self._unflushed = {}
         self._due.set()
 
     async def run(self) -> None:
@@ -89,15 +89,7 @@ class HistoryWriter:
                     await self._due.wait()
             self._due.clear()
             self._forget_deleted_namespaces(history)
-            flushed, self._complete = self._complete, {}
-            full_before = set(history.full)
-            for changes in history.add([sighting for sighting, _ in flushed.values()], self._now()):
-                for change in changes:
-                    _, workload = flushed[_key(change.sighting)]
-                    self._report(workload, change)
-                await asyncio.sleep(0)  # a long round must not delay the renewal of the Lease
-            for namespace in history.full - full_before:
-                _LOG.warning("the signer history of namespace %s is full (limits.historyRepositories)", namespace)
+            await self._record_flushed(history)
             await self._save(history)
 
     async def _load(self) -> Histories:
@@ -124,6 +116,19 @@ class HistoryWriter:
                 history.unsaved.discard(namespace)
                 history.full.discard(namespace)
 
+    async def _record_flushed(self, history: Histories) -> None:
+        """Add the flushed sightings to the histories, and report the changes."""
+        flushed, self._flushed = self._flushed, {}
+        sightings = [sighting for sighting, _workload in flushed.values()]
+        full_before = set(history.full)
+        for changes in history.add(sightings, self._now()):
+            for change in changes:
+                _sighting, workload = flushed[_key(change.sighting)]
+                self._report(workload, change)
+            await asyncio.sleep(0)  # a long round must not delay the renewal of the Lease
+        for namespace in history.full - full_before:
+            _LOG.warning("the signer history of namespace %s is full (limits.historyRepositories)", namespace)
+
     async def _save(self, history: Histories) -> None:
         for namespace in sorted(history.unsaved):
             spec = HistorySpec(repositories=list(history.namespaces[namespace].values()))
@@ -139,7 +144,7 @@ class HistoryWriter:
             except SigwardError as error:
                 _LOG.warning("the signer history of namespace %s was not written: %s", namespace, error.reason)
 
-    def _sighting(self, namespace: str, report: Report, snapshot: Snapshot) -> Sighting | None:
+    def _create_sighting(self, namespace: str, report: Report, snapshot: Snapshot) -> Sighting | None:
         """Return an image with the signers that cluster policies have accepted; None if there is no such signer.
 
         A namespaced TrustPolicy is ignored: with it, a tenant could add any signer or hide one. A policy that denies the
@@ -170,7 +175,8 @@ class HistoryWriter:
         # The date of an image is that of its earliest signature, or the present if no signature has a time.
         date = min([now.timestamp(), *signing_times])
         image = SeenImage(digest=str(report.digest), date=datetime.fromtimestamp(int(date), UTC), last_seen=now)
-        return Sighting(namespace, str(origin.repository), image, tuple(distinct_entries.values()), frozenset(confirmed))
+        signers = tuple(distinct_entries.values())
+        return Sighting(namespace, str(origin.repository), image, signers, confirmed=frozenset(confirmed))
 
     def _now(self) -> datetime:
         return datetime.fromtimestamp(int(self._clock()), UTC)
@@ -181,9 +187,11 @@ def seen_signer(signer: Signer, builder: str, now: datetime) -> SeenSigner:
     name, issuer = lasting_name(signer)
     # Only a keyless signer has an issuer. For a key, `name` is an ID, so the label is the key's readable name.
     label = name if issuer else signer.name
+    # A workflow is named like `https://github.com/org/app/.github/workflows/release.yml@refs/heads/main`.
     workflow, _, ref = name.partition("@refs/")
     if ref:
-        label = f"{workflow.rpartition('/')[2]}@{ref.removeprefix('heads/')}"
+        _, _, file_name = workflow.rpartition("/")
+        label = f"{file_name}@{ref.removeprefix('heads/')}"
     return SeenSigner(
         signer=clean(name, _LONGEST_SIGNER),
         issuer=clean(issuer, _LONGEST_TEXT),

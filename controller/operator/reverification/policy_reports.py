@@ -6,6 +6,7 @@ import hashlib
 import json
 import logging
 import time
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
@@ -28,7 +29,9 @@ _RESULT_BYTES: Final = MIB
 _TIMESTAMP_BYTES: Final = 48
 _RETRY: Final = 30.0
 """Seconds after which a failed request is repeated."""
-_ORDER: Final = ("fail", "error", "warn", "pass")
+_WORST_FIRST: Final = ("fail", "error", "warn", "pass")
+_UNKNOWN_HASH: Final = ""
+"""Stands for a report of an earlier leader. It equals no hash, so that report is rewritten or deleted."""
 _LOG: Final = logging.getLogger("sigward.reports")
 
 
@@ -61,9 +64,9 @@ class Reports:
         self._writer = writer
         self._limits = limits
         self._resource: ApiResource | None = None  # the API in use
-        self._written: dict[str, str] = {}  # hash of each report by namespace; empty if another process wrote it
-        self._obsolete: tuple[ApiResource, ...] = ()  # an installed API that is not in use, and may have old reports
-        self._delete_at = 0.0  # when to delete these (monotonic seconds)
+        self._written_hashes: dict[str, str] = {}  # the hash of the report, by namespace
+        self._obsolete_apis: tuple[ApiResource, ...] = ()  # installed but not in use; they may have old reports
+        self._delete_obsolete_at = 0.0  # monotonic seconds
         self._all_changed = False
         self._changed: set[str] = set()  # namespaces whose report is due
         self._woken = asyncio.Event()
@@ -77,10 +80,7 @@ class Reports:
     async def run(self, results_of: ResultsOf) -> None:
         """Write reports until cancelled. Re-verification does not wait for them, and continues if they cannot be written."""
         while True:
-            with contextlib.suppress(TimeoutError):
-                # Wait for `update`. If obsolete reports remain, wake up at the latest when their deletion is due.
-                async with asyncio.timeout(max(self._delete_at - time.monotonic(), 0.0) if self._obsolete else None):
-                    await self._woken.wait()
+            await self._wait_for_work()
             self._woken.clear()
             namespaces = None if self._all_changed else self._changed
             self._all_changed, self._changed = False, set()
@@ -91,8 +91,17 @@ class Reports:
                 await asyncio.sleep(_RETRY)
                 self.update(namespaces)
                 continue
-            if self._obsolete and time.monotonic() >= self._delete_at:
+            if self._obsolete_apis and time.monotonic() >= self._delete_obsolete_at:
                 await self._delete_obsolete()
+
+    async def _wait_for_work(self) -> None:
+        """Wait until `update` is called, or the deletion of obsolete reports is due."""
+        timeout = None
+        if self._obsolete_apis:
+            timeout = max(self._delete_obsolete_at - time.monotonic(), 0.0)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                await self._woken.wait()
 
     async def _write_all(self, results_of: ResultsOf, namespaces: Collection[str] | None) -> None:
         """Write the reports of these namespaces, or all.
@@ -103,17 +112,18 @@ class Reports:
         installed = await self._installed_apis()
         resource = next(iter(installed), None)
         if resource is not self._resource:  # the first call, or an API was installed or removed: write all reports
-            # The content of existing reports is unknown. Their empty hash matches no report, so each is rewritten or
-            # deleted.
-            self._written = dict.fromkeys(await self._list(resource), "") if resource else {}
-            self._obsolete, self._delete_at = tuple(installed[1:]), time.monotonic()
-            self._resource, namespaces = resource, None
+            namespaces_with_report = await self._list_namespaces(resource) if resource else []
+            self._written_hashes = dict.fromkeys(namespaces_with_report, _UNKNOWN_HASH)
+            self._obsolete_apis = tuple(installed[1:])
+            self._delete_obsolete_at = time.monotonic()
+            self._resource = resource
+            namespaces = None
         if resource is None:
             return
         results = results_of(namespaces)
         due = set(results)
         if namespaces is None:
-            due.update(self._written)  # the report of a namespace without results is deleted
+            due.update(self._written_hashes)  # the report of a namespace without results is deleted
         for namespace in sorted(due):
             try:
                 await self._write(resource, namespace, results.get(namespace, ()))
@@ -123,7 +133,7 @@ class Reports:
                 _LOG.warning("the report of namespace %s: %s", namespace, error.reason)
 
     async def _installed_apis(self) -> list[ApiResource]:
-        """Return the report APIs that the cluster serves, the preferred one first."""
+        """Return the report APIs that the cluster serves, the preferred API first."""
         groups = (await self._client.get("/apis")).json().get("groups") or ()
         served = {version.get("groupVersion") for group in groups for version in group.get("versions") or ()}
         return [api for api in (resources.OPEN_REPORTS, resources.POLICY_REPORTS) if api.api_version in served]
@@ -131,32 +141,32 @@ class Reports:
     async def _write(self, resource: ApiResource, namespace: str, results: Sequence[ReportResult]) -> None:
         """Write the report of a namespace if more than its timestamps would change. Without results, delete it."""
         if not results:
-            if namespace in self._written:
+            if namespace in self._written_hashes:
                 await self._writer.delete(resource, namespace, _NAME)
-                self._written.pop(namespace, None)
+                self._written_hashes.pop(namespace, None)
             return
         document = report(resource, namespace, results, self._limits.report_results)
         digest = hashlib.sha256(json.dumps(document, sort_keys=True).encode()).hexdigest()
-        if self._written.get(namespace) == digest:
+        if self._written_hashes.get(namespace) == digest:
             return
         timestamp = {"seconds": int(time.time()), "nanos": 0}
         with_times = [{**result, "timestamp": timestamp} for result in document["results"]]
         await self._writer.apply(resource, {**document, "results": with_times}, namespace)
-        self._written[namespace] = digest
+        self._written_hashes[namespace] = digest
 
     async def _delete_obsolete(self) -> None:
         """Delete our reports of the API that is no longer used, because they are no longer updated."""
-        obsolete, self._obsolete = self._obsolete, ()
+        obsolete, self._obsolete_apis = self._obsolete_apis, ()
         for resource in obsolete:
             try:
-                for namespace in await self._list(resource):
+                for namespace in await self._list_namespaces(resource):
                     await self._writer.delete(resource, namespace, _NAME)
             except SigwardError as error:
                 _LOG.warning("old reports of %s cannot be deleted: %s", resource.api_version, error.reason)
-                self._obsolete += (resource,)
-        self._delete_at = time.monotonic() + _RETRY
+                self._obsolete_apis += (resource,)
+        self._delete_obsolete_at = time.monotonic() + _RETRY
 
-    async def _list(self, resource: ApiResource) -> list[str]:
+    async def _list_namespaces(self, resource: ApiResource) -> list[str]:
         """Return the namespaces that have a report of Sigward."""
         answer = await self._client.get(
             resource.path(), {"labelSelector": f"{_MANAGED_BY}={MANAGER}"}, limit=self._limits.cluster_list_bytes
@@ -167,8 +177,10 @@ class Reports:
 
 def report(resource: ApiResource, namespace: str, results: Iterable[ReportResult], limit: int) -> dict[str, Any]:
     """Return a report without timestamps. It lists up to `limit` results that fit, failures first, and counts all."""
-    ordered = sorted(results, key=_place)
-    summary = {name: sum(result.result == name for result in ordered) for name in _ORDER}
+    ordered = sorted(results, key=_sort_key)
+    counts = Counter(result.result for result in ordered)
+    summary = {name: counts[name] for name in _WORST_FIRST}
+    entries = [_result_entry(result) for result in ordered[:limit]]
     source = {"source": _NAME} if resource is resources.OPEN_REPORTS else {}
     return {
         "apiVersion": resource.api_version,
@@ -176,15 +188,15 @@ def report(resource: ApiResource, namespace: str, results: Iterable[ReportResult
         "metadata": {"name": _NAME, "namespace": namespace, "labels": {_MANAGED_BY: MANAGER}},
         **source,
         "summary": {**summary, "skip": 0},
-        "results": list(_fitting(map(_result, ordered[:limit]))),
+        "results": list(_limit_size(entries)),
     }
 
 
-def _place(result: ReportResult) -> tuple[int, *tuple[str, ...]]:
+def _sort_key(result: ReportResult) -> tuple[int, *tuple[str, ...]]:
     """Return a sort key. Equal results are always in the same order, so that an unchanged report is not written again."""
     workload = result.workload
     return (
-        _ORDER.index(result.result),
+        _WORST_FIRST.index(result.result),
         result.policy,
         workload.name,
         result.image,
@@ -194,19 +206,20 @@ def _place(result: ReportResult) -> tuple[int, *tuple[str, ...]]:
     )
 
 
-def _fitting(results: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
+def _limit_size(results: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
     """Yield the results that fit into a report."""
-    room = _RESULT_BYTES
+    bytes_left = _RESULT_BYTES
     for result in results:
         text = json.dumps(result)
         # The API server escapes each `<`, `>` and `&` as six bytes, five more than here. The timestamp is added later.
-        size = len(text) + 5 * sum(map(text.count, "<>&")) + _TIMESTAMP_BYTES
-        if size <= room:
-            room -= size
+        escape_count = sum(text.count(character) for character in "<>&")
+        size = len(text) + 5 * escape_count + _TIMESTAMP_BYTES
+        if size <= bytes_left:
+            bytes_left -= size
             yield result
 
 
-def _result(result: ReportResult) -> dict[str, Any]:
+def _result_entry(result: ReportResult) -> dict[str, Any]:
     return {
         "source": _NAME,
         "policy": result.policy,

@@ -42,11 +42,16 @@ class Rechecks:
         self._next_round = next_round
         self._rounds: dict[tuple[str, str], asyncio.Event] = {}  # the end of each request's round, by name and value
 
-    def without_finished(self, annotations: Mapping[str, str]) -> dict[str, str]:
-        """Start the new requests among the annotations of the Lease, and return the annotations that remain."""
+    def process_annotations(self, annotations: Mapping[str, str]) -> dict[str, str]:
+        """Start the new requests in the Lease's annotations, and return the annotations without finished requests."""
         requests = [(name, value) for name, value in annotations.items() if name.startswith(_PREFIX)]
-        # A known request keeps its round, a new one starts a round, and one that has left the Lease is forgotten.
-        self._rounds = {(name, value): self._rounds.get((name, value)) or self._start(value) for name, value in requests}
+        rounds = {}  # built anew, so that a request that has left the Lease is forgotten
+        for name, value in requests:
+            if (name, value) in self._rounds:
+                rounds[name, value] = self._rounds[name, value]
+            else:
+                rounds[name, value] = self._start(value)
+        self._rounds = rounds
         finished = {name for (name, _), round_ended in self._rounds.items() if round_ended.is_set()}
         return {name: value for name, value in annotations.items() if name not in finished}
 

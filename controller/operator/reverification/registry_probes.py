@@ -1,9 +1,9 @@
 """Notices when the registry of running images becomes unavailable, and when it answers again.
 
-`runner.py` passes the results of every Pod to `add`. For each registry, `run` then repeats two probes:
+`runner.py` passes the results of every Pod to `add`. For every registry, `run` then repeats two probes:
 
-- If Pods are "waiting", because their lookups got no answer, one of them is evaluated again. If that gets an answer, all of
-  them are verified again.
+- A Pod is "waiting" if its lookups got no answer. A single waiting Pod is evaluated again. If the registry answers, all
+  waiting Pods are verified again.
 - The referrers of a "sample", an image that was verified earlier, are requested. This finds an outage even while the
   evidence of all running images is cached.
 
@@ -33,7 +33,7 @@ _LOG: Final = logging.getLogger("sigward.reverification")
 
 
 class _WaitingPod:
-    """A Pod with one of its images. Its object is kept as JSON, because thousands may wait, and few are probed."""
+    """A Pod, reduced to a single image. Its object is kept as JSON, because thousands may wait, and few are probed."""
 
     def __init__(self, pod: Pod, subject: Subject) -> None:
         # Keep the Pod without its images, and the one image without the parsed Kubernetes object, which needs much memory.
@@ -44,11 +44,19 @@ class _WaitingPod:
             self._object = json.encode(subject.workload.object)
 
     def restored(self) -> Pod:
-        """Return the Pod with its object and this one image."""
+        """Return the Pod with its object and the single image."""
         workload = self._subject.workload
         with suppress(RecursionError):
             workload = replace(workload, object=json.decode(self._object))
         return replace(self._pod, subjects=(replace(self._subject, workload=workload),))
+
+
+class _Sample(Struct, frozen=True):
+    """An image that was verified with an answer of the registry. The Pod supplies the pull secrets for the probe."""
+
+    pod: Pod
+    repository: Repository
+    digest: Digest
 
 
 class _Registry(Struct):
@@ -56,22 +64,22 @@ class _Registry(Struct):
 
     Attributes:
         pods: The policies that match its images, by Pod.
-        waiting: The Pods whose result lacks an answer, each with an affected image. The first is probed next.
-        failed: The waiting Pods for which the registry itself failed. The others may only have found Sigward's queue of
-            lookups full, which does not prove an outage.
-        sample: An image that was verified with an answer, and its Pod.
-        is_silent: Whether the last request about the sample had no answer.
+        waiting: The Pods with a lookup that got no answer. The first is probed next.
+        failed: The waiting Pods for which the registry itself failed. A Pod also waits if Sigward's queue of lookups was
+            full, which does not prove an outage.
+        sample: The image for the second probe.
+        sample_failed: Whether the last request about the sample had no answer.
     """
 
     pods: dict[PodKey, set[PolicyId]] = field(default_factory=dict)
     waiting: dict[PodKey, _WaitingPod] = field(default_factory=dict)
     failed: set[PodKey] = field(default_factory=set)
-    sample: tuple[Pod, Repository, Digest] | None = None
-    is_silent: bool = False
+    sample: _Sample | None = None
+    sample_failed: bool = False
 
 
 class RegistryProbes:
-    """Probes each registry every `reverification.probe`.
+    """Probes all registries at the interval `reverification.probe`.
 
     Args:
         settings: `reverification.probe` and limits.
@@ -101,24 +109,24 @@ class RegistryProbes:
         """Note the results of a Pod, in place of its earlier results."""
         self.remove(pod.key)
         for subject, report in zip(pod.subjects, reports, strict=False):  # there are no reports without policies
-            # With `UNANSWERED`, a lookup that found Sigward's queue full counts too. Without it, as further down, only a
-            # failure of the registry counts.
-            lacks_answer = is_outage(report, UNANSWERED)
+            lacks_answer = _lacks_answer(report)
             has_evidence = any(requirement.checks for policy in report.policies for requirement in policy.requirements)
-            if report.reference is None or not (lacks_answer or has_evidence):
+            has_used_registry = lacks_answer or has_evidence
+            if report.reference is None or not has_used_registry:
                 continue
             # If the image is in a mirror, its tag is resolved there, and its evidence is read from the origin. So once the
             # digest is known, the origin is the registry that matters.
-            repository = (self._settings.origin(report.reference) if report.digest else report.reference).repository
+            reference = self._settings.origin(report.reference) if report.digest else report.reference
+            repository = reference.repository
             self._hosts.setdefault(pod.key, set()).add(repository.registry)
             registry = self._registries.setdefault(repository.registry, _Registry())
             registry.pods.setdefault(pod.key, set()).update(result.policy for result in report.policies)
-            if is_outage(report):
+            if is_outage(report):  # the registry itself failed; a full queue does not count
                 registry.failed.add(pod.key)
             if lacks_answer:
                 registry.waiting[pod.key] = _WaitingPod(pod, subject)
             elif report.digest:
-                registry.sample = pod, repository, report.digest
+                registry.sample = _Sample(pod, repository, report.digest)
 
     def remove(self, key: PodKey) -> None:
         """Forget a Pod."""
@@ -131,7 +139,7 @@ class RegistryProbes:
                 del self._registries[host]
 
     def keep_only(self, keys: Collection[PodKey]) -> None:
-        """Forget all other Pods."""
+        """Forget the Pods that are not in `keys`."""
         for key in self._hosts.keys() - keys:
             self.remove(key)
 
@@ -139,13 +147,13 @@ class RegistryProbes:
         """Return the unavailable registries by policy."""
         hosts_by_policy: dict[PolicyId, list[str]] = {}
         for host, registry in sorted(self._registries.items()):
-            affected = registry.pods.keys() if registry.is_silent else registry.failed
+            affected = registry.pods.keys() if registry.sample_failed else registry.failed
             for policy in {policy for key in affected for policy in registry.pods[key]}:
                 hosts_by_policy.setdefault(policy, []).append(host)
         return hosts_by_policy
 
     async def run(self) -> None:
-        """Probe until cancelled. Of more than `limits.scannedImages` registries, those with the most Pods are probed."""
+        """Probe until cancelled. Only the `limits.scannedImages` registries with the most Pods are probed."""
         while pause := self._settings.reverification.probe:  # an interval of 0 turns the probes off
             await asyncio.sleep(pause)
             hosts = sorted(self._registries, key=lambda host: -len(self._registries[host].pods))
@@ -158,19 +166,20 @@ class RegistryProbes:
             key = next(iter(registry.waiting))
             pod = registry.waiting.pop(key)
             registry.waiting[key] = pod  # moved to the end: the Pods take turns, because a single repository may be broken
-            if not any(is_outage(report, UNANSWERED) for report in await self._evaluate(pod.restored(), deadline)):
+            reports = await self._evaluate(pod.restored(), deadline)
+            if not any(_lacks_answer(report) for report in reports):
                 self._verify_waiting(registry)
         if registry.sample:
-            is_silent = not await self._answers(*registry.sample)
-            if is_silent != registry.is_silent:
-                registry.is_silent = is_silent
-                _LOG.warning("registry %s %s", host, "is unavailable" if is_silent else "answers again")
+            sample_failed = not await self._is_answering(registry.sample)
+            if sample_failed != registry.sample_failed:
+                registry.sample_failed = sample_failed
+                _LOG.warning("registry %s %s", host, "is unavailable" if sample_failed else "answers again")
                 self._changed(())  # only the statuses change: no Pod has to be verified again
 
     def _verify_waiting(self, registry: _Registry) -> None:
         """Have the Pods verified that waited for a registry.
 
-        Each changed Pod is read by a request of its own. For many Pods, a full round is cheaper, because it lists them.
+        Reading a changed Pod takes a request per Pod. For many Pods, a full round is cheaper, because it lists them.
         """
         if len(registry.waiting) > self._settings.limits.cluster_page:
             registry.waiting.clear()  # the round adds those again that still lack an answer
@@ -178,19 +187,24 @@ class RegistryProbes:
         else:
             self._changed(list(registry.waiting))
 
-    async def _answers(self, pod: Pod, repository: Repository, digest: Digest) -> bool:
+    async def _is_answering(self, sample: _Sample) -> bool:
         """Return whether the registry answers a request for the referrers of an image, even if with an error.
 
-        Unlike a request for the manifest, this one is not charged to a registry's pull limit.
+        Unlike a request for the manifest, this request is not charged to a registry's pull limit.
         """
         seconds = self._settings.limits.request_timeout
-        source = await self._sources.of(pod.subjects[0].workload, asyncio.get_running_loop().time() + seconds)
+        source = await self._sources.of(sample.pod.subjects[0].workload, asyncio.get_running_loop().time() + seconds)
         try:
             async with asyncio.timeout(seconds):
-                await source.referrers(repository, digest)
+                await source.referrers(sample.repository, sample.digest)
         except TimeoutError:
             return False
         except SigwardError as error:
             is_down = isinstance(error, Undecided) and error.reason.code in UNAVAILABLE and error.source != API_SERVER
             return not is_down
         return True
+
+
+def _lacks_answer(report: Report) -> bool:
+    """Return whether a lookup got no answer, because the registry failed or Sigward's queue of lookups was full."""
+    return is_outage(report, UNANSWERED)

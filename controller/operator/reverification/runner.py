@@ -11,20 +11,16 @@ import logging
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from functools import partial
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import SigwardError
 from controller.base.model.source import Source
 from controller.base.settings import Settings
-from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.admission.pods import ImageTable
-from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report, Verdict
-from controller.gate.pipeline.digests import DigestResolver
 from controller.gate.pipeline.gate import Gate
-from controller.gate.pipeline.lookups import Caller
 from controller.kube.client import ClusterClient
 from controller.kube.events import Regarding
 from controller.kube.owners import Owners
@@ -34,10 +30,12 @@ from controller.kube.running_pods import Pod, PodKey, PodWatch
 from controller.kube.waiting_workloads import WaitingWorkloads
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.history_writer import HistoryWriter
+from controller.operator.reverification.new_failures import NewFailures
+from controller.operator.reverification.pod_evaluator import PodEvaluator
 from controller.operator.reverification.policy_reports import ReportResult, Reports
 from controller.operator.reverification.registry_probes import RegistryProbes
-from controller.operator.reverification.results import Tally, WorkloadImage
-from controller.operator.reverification.running_digests import RunningDigests
+from controller.operator.reverification.results import Tally
+from controller.operator.reverification.retries import PodRetries
 from controller.operator.reverification.second_opinions import RunningOpinions
 
 if TYPE_CHECKING:
@@ -48,8 +46,6 @@ _RETRY: Final = 30.0
 """Seconds to wait after a failed round."""
 _POLICY_WAIT: Final = 1.0
 """Seconds between two checks for the first policies."""
-_ATTEMPTS: Final = 3
-"""Retries of an undecided Pod between rounds. Each may get one slow lookup further: digest, evidence, contents."""
 _OUTAGE_PAUSE: Final = 5.0
 """Seconds between two reports of unavailable registries during a round."""
 _FOREVER: Final = 365 * 86400.0
@@ -57,8 +53,10 @@ _CLOCK_DIFFERENCE: Final = 1.0
 """Seconds to wait after the expiry of an exception, because clocks differ a little."""
 _LOG: Final = logging.getLogger("sigward.reverification")
 
-Failing = Callable[[Regarding, Report], None]
-"""Receives a workload that has begun to fail, and the report of the image."""
+
+class _PodChange(Enum):
+    UPDATED = auto()
+    DELETED = auto()
 
 
 class Reverification:
@@ -73,9 +71,8 @@ class Reverification:
         reports: Writes reports after every change of the results; None for no reports.
         settings: `reverification` and limits.
         telemetry: Exports the results.
-        verified: Called after the results changed.
-        failing: Called for every workload that begins to fail. After a change of the leader, the first round calls it for
-            none, because it cannot know which failures are new.
+        results_changed: Called after the results changed.
+        warn: Called with a workload that begins to fail, and the report of the image.
         history: Receives all results; None for no signer history.
         opinions: Receives all results; None for no second opinion.
         clock: POSIX seconds.
@@ -96,45 +93,43 @@ class Reverification:
         *,
         settings: Settings,
         telemetry: Telemetry,
-        verified: Callable[[], None],
-        failing: Failing,
+        results_changed: Callable[[], None],
+        warn: Callable[[Regarding, Report], None],
         history: HistoryWriter | None = None,
         opinions: RunningOpinions | None = None,
         clock: Callable[[], float] = time.time,
     ) -> None:
         self._policies = policies
-        self._gate = gate
-        self._source = source
-        self._sources = sources
         self._reports = reports
         self._settings = settings
-        self._table = ImageTable(settings.image_paths, settings.limits)
         self._telemetry = telemetry
-        self._verified = verified
-        self._failing = failing
+        self._results_changed = results_changed
         self._history = history
         self._opinions = opinions
         self._clock = clock
-        self._watch = PodWatch(client, settings.limits, telemetry, self._pod_changed, self._request_round)
-        self._waiting = WaitingWorkloads(
-            client, self._table, settings.limits, telemetry, self._pod_changed, self._request_round
+        image_table = ImageTable(settings.image_paths, settings.limits)
+        self._pod_watch = PodWatch(client, settings.limits, telemetry, self._pod_changed, self._request_round)
+        # Lists and reads Pods, and also the templates of workloads, which are represented as a `Pod` too.
+        self._workloads = WaitingWorkloads(
+            client, image_table, settings.limits, telemetry, self._pod_changed, self._request_round
         )
-        self._owners = Owners(client, self._table)
-        self._probes = RegistryProbes(settings, sources, self._evaluate, self._registry_changed, self._request_round)
-        self._digests = DigestResolver(settings, clock, lambda _cache, _result: None)  # its cache hits are not counted
+        self._owners = Owners(client, image_table)
+        self._evaluator = PodEvaluator(policies, gate, source, sources, settings, clock)
+        self._probes = RegistryProbes(
+            settings, sources, self._evaluator.evaluate, self._registry_changed, self._request_round
+        )
         self._tally = Tally()
-        self._known_failures: dict[WorkloadImage, Report] | None = None  # None before the first results
-        self._changed_pods: dict[PodKey, bool] = {}  # Pods to be verified before the next round; True if deleted
-        self._retry_at: dict[PodKey, float] = {}  # undecided Pods, the earliest first
-        self._retries: Counter[PodKey] = Counter()  # attempts since the last round began
-        self._slow_namespaces: set[str] = set()  # had a timeout in this round, so their other Pods get a short one
+        self._new_failures = NewFailures(warn)
+        self._changed_pods: dict[PodKey, _PodChange] = {}  # to be handled before the next round
+        self._retries = PodRetries(settings.limits)
+        self._slow_namespaces: set[str] = set()  # had a timeout in this round, so their further Pods get a short timeout
         self._round_due = True
         self._woken = asyncio.Event()
         self._awaiting_round: list[asyncio.Event] = []  # the events that `next_round` has returned
         self._round_finished = float("-inf")  # monotonic seconds
         self._round_started = float("-inf")  # POSIX seconds
         self._round_fingerprint = ""  # of the policies of the last finished round
-        self._outages_shown = float("-inf")  # monotonic seconds
+        self._outages_published_at = float("-inf")  # monotonic seconds
         self.running: RunningCounts | None = None
         self.outages: Mapping[PolicyId, Sequence[str]] = {}
 
@@ -146,7 +141,8 @@ class Reverification:
 
     def next_round(self) -> asyncio.Event:
         """Verify all Pods soon. Return an event that is set at the end of a round that begins after this call."""
-        self._awaiting_round.append(ended := asyncio.Event())
+        ended = asyncio.Event()
+        self._awaiting_round.append(ended)
         self._request_round()
         return ended
 
@@ -159,88 +155,97 @@ class Reverification:
                 if self._reports is not None:
                     group.create_task(self._reports.run(self._results))
         finally:
-            await asyncio.gather(self._watch.stop(), self._waiting.stop(), self._digests.close())
+            await asyncio.gather(self._pod_watch.stop(), self._workloads.stop(), self._evaluator.close())
 
     def _results(self, namespaces: Collection[str] | None) -> Mapping[str, Sequence[ReportResult]]:
         return self._tally.results(namespaces)  # looked up at each call: every round replaces the tally
 
     async def _run(self) -> None:
         while True:
-            await asyncio.sleep(await self._wait())
+            await self._wait_for_work()
+            await asyncio.sleep(self._seconds_to_gather_changes())
             if self._seconds_to_round() <= 0:  # checked every time: Pods that change all the time must not delay the round
                 self._round_due = True
             try:
-                await (self._verify_all() if self._round_due else self._verify_changed())
+                if self._round_due:
+                    await self._verify_all()
+                else:
+                    await self._verify_changed()
             except SigwardError as error:
                 self._telemetry.rounds.labels("failed").inc()
                 _LOG.warning("running images could not be verified: %s", error.reason)
                 await asyncio.sleep(_RETRY)
                 self._round_due = True
 
-    async def _wait(self) -> float:
-        """Wait until there is work. Return the seconds to wait further, so that changes in a burst are handled together."""
-        while not self._round_due and not self._changed_pods and (pause := self._seconds_to_round()) > 0:
+    async def _wait_for_work(self) -> None:
+        """Wait until a round is due, or a Pod has changed or is due for a retry."""
+        while not self._round_due and not self._changed_pods:
+            seconds_to_round = self._seconds_to_round()
+            if seconds_to_round <= 0:
+                return
             self._woken.clear()
+            self._queue_due_retries()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(min(pause, self._collect_retries())):
+                async with asyncio.timeout(min(seconds_to_round, self._retries.seconds_to_next(default=_FOREVER))):
                     await self._woken.wait()
-            self._collect_retries()
-        if self._round_due:
-            return self._settings.reverification.delay if self.running is not None else 0.0
-        return min(self._settings.reverification.follow, self._seconds_to_round())
+            self._queue_due_retries()
+
+    def _seconds_to_gather_changes(self) -> float:
+        """Return the delay before work begins, so that changes in a burst are handled together."""
+        if not self._round_due:
+            return min(self._settings.reverification.follow, self._seconds_to_round())
+        is_first_round = self.running is None
+        return 0.0 if is_first_round else self._settings.reverification.delay
 
     def _seconds_to_round(self) -> float:
         """Return the seconds until the next regular round, or until an exception expires; 0 if a round is due."""
         interval = self._settings.reverification.interval or _FOREVER
         now, snapshot = self._clock(), self._policies.current
-        expiries = (exception.until + _CLOCK_DIFFERENCE for exception in snapshot.exceptions) if snapshot else ()
-        seconds = (max(expiry - now, 0.0) for expiry in expiries if expiry > self._round_started)  # not yet seen by a round
-        return min((max(self._round_finished + interval - time.monotonic(), 0.0), *seconds))
+        seconds = self._round_finished + interval - time.monotonic()
+        exceptions = snapshot.exceptions if snapshot else ()
+        for exception in exceptions:
+            expiry = exception.until + _CLOCK_DIFFERENCE
+            if expiry > self._round_started:  # the last round has not seen this expiry
+                seconds = min(seconds, expiry - now)
+        return max(seconds, 0.0)
 
-    def _collect_retries(self) -> float:
-        """Add the undecided Pods that are due to the changed Pods. Return the seconds until the next is due."""
-        now = time.monotonic()
-        while self._retry_at:
-            key, at = next(iter(self._retry_at.items()))
-            if at > now:
-                return at - now
-            del self._retry_at[key]
-            self._retries[key] += 1
-            self._changed_pods.setdefault(key, False)  # False: not deleted
-        return _FOREVER
+    def _queue_due_retries(self) -> None:
+        for key in self._retries.pop_due():
+            self._changed_pods.setdefault(key, _PodChange.UPDATED)
 
     def _request_round(self) -> None:
         self._round_due = True
         self._woken.set()
 
     def _registry_changed(self, pods: Collection[PodKey]) -> None:
-        """Show which registries are unavailable, and verify the Pods that have waited for one."""
+        """Publish the unavailable registries, and verify the Pods that have waited for a registry."""
         for key in pods:
-            self._changed_pods.setdefault(key, False)
+            self._changed_pods.setdefault(key, _PodChange.UPDATED)
         self._woken.set()
-        self._show_outages()
+        self._publish_outages()
 
-    def _show_outages(self) -> None:
+    def _publish_outages(self) -> None:
         outages = self._probes.unavailable()
         if outages != self.outages:
             self.outages = outages
-            self._verified()
+            self._results_changed()
 
     def _pod_changed(self, key: PodKey, generation: int | None, deleted: bool) -> None:  # noqa: FBT001 - see `PodChanged`
         """Remember a changed Pod. Most changes are status updates by the kubelet, which leave the spec as it was."""
         limits, is_queued = self._settings.limits, key in self._changed_pods
-        if key[0] in self._settings.reverification.exclude_namespaces:  # a key is namespace and name
+        namespace, _name = key
+        if namespace in self._settings.reverification.exclude_namespaces:
             return
-        if not deleted and not is_queued and self._tally.knows(key, generation, limits.scanned_pods):
-            # `knows` is true for an unchanged Pod, and for a new one above `scanned_pods`, which makes counts incomplete.
+        if not deleted and not is_queued and self._tally.can_skip(key, generation, limits.scanned_pods):
+            # The Pod is unchanged, or it is new and exceeds `scanned_pods`. Skipping a new Pod makes the counts incomplete.
             if key not in self._tally.pods and self._tally.is_complete:
                 self._tally.note_left_out()
-                self._publish(())  # no report of a namespace changes
+                self._publish(namespaces=())
             return
         if len(self._changed_pods) >= limits.followed_pods and not is_queued:
             self._request_round()  # too many changes to follow one by one
             return
-        self._changed_pods[key] = deleted
+        self._changed_pods[key] = _PodChange.DELETED if deleted else _PodChange.UPDATED
         self._woken.set()
 
     async def _verify_all(self) -> None:
@@ -249,27 +254,16 @@ class Reverification:
         if snapshot is None:
             await asyncio.sleep(_POLICY_WAIT)
             return
-        settings, limits = self._settings.reverification, self._settings.limits
         self._round_due = False
-        started, tally, waiter_count = time.monotonic(), Tally(snapshot), len(self._awaiting_round)
+        started = time.monotonic()
+        tally = Tally(snapshot)
+        waiter_count = len(self._awaiting_round)  # later callers of `next_round` wait for the following round
         self._round_started = self._clock()
         self._slow_namespaces.clear()
-        self._retry_at.clear()
         self._retries.clear()
 
-        def watch_from(version: str) -> None:
-            if version and settings.follow:
-                self._watch.start(version)
+        await self._list_and_verify(tally)
 
-        group: list[Pod] = []
-        async for pod in self._waiting.with_pods(watch_from, tally.note_left_out, follow=bool(settings.follow)):
-            if pod.namespace in settings.exclude_namespaces:
-                continue
-            group.append(pod)
-            if sum(len(member.subjects) for member in group) >= limits.scanned_images:
-                await self._verify(group, tally)
-                group = []
-        await self._verify(group, tally)
         self._round_fingerprint, self._round_finished = snapshot.fingerprint, time.monotonic()
         self._tally = tally
         seconds = self._round_finished - started
@@ -278,122 +272,116 @@ class Reverification:
         self._telemetry.round_seconds.set(seconds)
         fields = {"images": len(tally.verdicts()), "failing": len(tally.failing()), "seconds": round(seconds, 3)}
         _LOG.info("running images were verified again", extra={"fields": fields})
-        self._publish(None)
-        for _ in range(waiter_count):  # only those who called `next_round` before this round began; the others wait on
+        self._publish(namespaces=None)
+        for _ in range(waiter_count):
             self._awaiting_round.pop(0).set()
-        self.policies_changed()  # if they changed during the round, some Pods were verified by the old ones
+        self.policies_changed()  # if they changed during the round, some Pods were verified by the old policies
+
+    async def _list_and_verify(self, tally: Tally) -> None:
+        """List all Pods and templates, and verify them in groups."""
+        settings = self._settings.reverification
+
+        def watch_from(resource_version: str) -> None:
+            if resource_version and settings.follow:
+                self._pod_watch.start(resource_version)
+
+        group: list[Pod] = []
+        async for pod in self._workloads.with_pods(watch_from, tally.note_left_out, follow=bool(settings.follow)):
+            if pod.namespace in settings.exclude_namespaces:
+                continue
+            group.append(pod)
+            if sum(len(member.subjects) for member in group) >= self._settings.limits.scanned_images:
+                await self._verify(group, tally)
+                group = []
+        await self._verify(group, tally)
 
     async def _verify_changed(self) -> None:
         """Verify changed Pods in groups."""
         limits = self._settings.limits
         changed, self._changed_pods = self._changed_pods, {}
-        for key, deleted in changed.items():
-            if deleted:
+        for key, change in changed.items():
+            if change is _PodChange.DELETED:
                 self._tally.remove(key)
-        keys = [key for key, deleted in changed.items() if not deleted]
+        keys = [key for key, change in changed.items() if change is _PodChange.UPDATED]
         for start in range(0, len(keys), limits.scanned_images):
             if self._round_due or self._seconds_to_round() <= 0:  # the round includes the remaining Pods
                 self._round_due = True
                 break
             group = keys[start : start + limits.scanned_images]
-            read = await asyncio.gather(*map(self._waiting.read, group))
-            for key, pod in zip(group, read, strict=True):
+            pods = await asyncio.gather(*(self._workloads.read(key) for key in group))
+            for key, pod in zip(group, pods, strict=True):
                 if pod is None:
                     self._probes.remove(key)
-            undecided = await self._verify([pod for pod in read if pod is not None], self._tally, brief=True)
-            # The lookups of an undecided Pod continue in the background. Their results may be cached by the next attempt.
-            retry_at = time.monotonic() + limits.lookup_timeout
-            for key in (pod.key for pod in undecided):
-                has_room = max(len(self._retry_at), len(self._retries)) < limits.followed_pods
-                if self._retries[key] < _ATTEMPTS and has_room:
-                    self._retry_at.setdefault(key, retry_at)
+            undecided = await self._verify([pod for pod in pods if pod is not None], self._tally, short_timeout=True)
+            self._retries.schedule([pod.key for pod in undecided])
         self._publish({namespace for namespace, _ in changed})
 
-    async def _verify(self, pods: Sequence[Pod], tally: Tally, *, brief: bool = False) -> list[Pod]:
+    async def _verify(self, pods: Sequence[Pod], tally: Tally, *, short_timeout: bool = False) -> list[Pod]:
         """Verify a group, and return its undecided Pods.
 
-        With `brief`, and for a namespace that was slow in this round, the timeout is short. So a registry that never answers
-        delays the others only for a moment. The lookup continues in the background, and its result is cached.
+        A namespace that was slow in this round always gets the short timeout, so that a registry that never answers causes
+        only a short delay. The lookup continues in the background, and its result is cached.
         """
         limits, now = self._settings.limits, asyncio.get_running_loop().time()
-        soon, late = now + limits.follow_timeout, now + limits.lookup_timeout
-        deadlines = [soon if brief or pod.namespace in self._slow_namespaces else late for pod in pods]
+        short_deadline, long_deadline = now + limits.follow_timeout, now + limits.lookup_timeout
+        evaluations = []
+        for pod in pods:
+            is_short = short_timeout or pod.namespace in self._slow_namespaces
+            evaluations.append(self._evaluator.evaluate(pod, short_deadline if is_short else long_deadline))
         undecided: list[Pod] = []
-        for pod, reports in zip(pods, await asyncio.gather(*map(self._evaluate, pods, deadlines)), strict=True):
-            may_fail = any(report.enforced is Verdict.DENY or report.undecided for report in reports)
-            needs_owner = may_fail or any(report.policies for report in reports)
-            owner = await self._owners.of(pod.owner) if needs_owner else None
-            tally.add(pod, reports, owner, self._responsible(pod))
-            if self._opinions is not None:
-                self._opinions.add(pod.key, owner or pod.owner, reports)
-            self._probes.add(pod, reports)
-            if self._history is not None:
-                self._history.add(pod, reports)
+        for pod, reports in zip(pods, await asyncio.gather(*evaluations), strict=True):
+            await self._record(pod, reports, tally)
             if any(report.undecided for report in reports):
                 undecided.append(pod)
-        if asyncio.get_running_loop().time() >= soon and not brief:  # the group took longer than the short timeout
+        if not short_timeout and asyncio.get_running_loop().time() >= short_deadline:
             self._slow_namespaces |= {pod.namespace for pod in undecided}
         # An outage makes a round very long, so it is shown in the statuses without waiting for the end of the round.
-        if undecided and time.monotonic() - self._outages_shown >= _OUTAGE_PAUSE:
-            self._outages_shown = time.monotonic()
-            self._show_outages()
+        if undecided and time.monotonic() - self._outages_published_at >= _OUTAGE_PAUSE:
+            self._outages_published_at = time.monotonic()
+            self._publish_outages()
         await asyncio.sleep(limits.scan_pause)
         return undecided
 
-    def _responsible(self, pod: Pod) -> str:
-        """Return the value of the first of `owner_labels` that the Pod or its namespace has."""
-        namespace = self._policies.current.namespaces.get(pod.namespace) if self._policies.current else None
-        labels = {**(namespace.labels if namespace else {}), **(pod.subjects[0].workload.labels if pod.subjects else {})}
-        return next((labels[name] for name in self._settings.reverification.owner_labels if name in labels), "")
+    async def _record(self, pod: Pod, reports: Sequence[Report], tally: Tally) -> None:
+        """Pass the reports of a Pod to the tally, the second opinions, the probes and the signer history."""
+        may_fail = any(report.enforced is Verdict.DENY or report.undecided for report in reports)
+        is_reported = may_fail or any(report.policies for report in reports)
+        # Finding the workload, such as the Deployment of a ReplicaSet, may take a request.
+        workload = await self._owners.of(pod.owner) if is_reported else None
+        tally.add(pod, reports, workload, self._owner_label(pod))
+        if self._opinions is not None:
+            self._opinions.add(pod.key, workload or pod.owner, reports)
+        self._probes.add(pod, reports)
+        if self._history is not None:
+            self._history.add(pod, reports)
 
-    async def _evaluate(self, pod: Pod, deadline: float) -> tuple[Report, ...]:
-        snapshot, subjects = self._policies.current, pod.subjects
-        if snapshot is None or not subjects:
-            return ()
-        source = self._source
-        if self._gate.has_policy_for(subjects, snapshot):  # otherwise no registry is contacted, and no pull secret is needed
-            source = await self._sources.of(subjects[0].workload, deadline)
-        evaluate = partial(self._gate.evaluate, snapshot=snapshot, source=source, deadline=deadline)
-        shares_tags = self._settings.mutate and self._settings.cache.shared_secrets and not pod.is_template
-        tagged = _by_tag(subjects) if shares_tags else ()  # evaluated only to store their lookups; the slice drops them
-        reports = (await evaluate((*subjects, *tagged)))[: len(subjects)]
-        return await RunningDigests(self._digests, Caller(source, pod.namespace, deadline), evaluate).corrected(pod, reports)
+    def _owner_label(self, pod: Pod) -> str:
+        """Return the value of the first of `owner_labels` that the Pod or its namespace has."""
+        snapshot = self._policies.current
+        namespace = snapshot.namespaces.get(pod.namespace) if snapshot else None
+        labels = dict(namespace.labels) if namespace else {}
+        if pod.subjects:
+            labels.update(pod.subjects[0].workload.labels)  # all subjects have the labels of the Pod
+        for name in self._settings.reverification.owner_labels:
+            if name in labels:
+                return labels[name]
+        return ""
 
     def _publish(self, namespaces: Collection[str] | None) -> None:
         """Export the present results, and update the reports of these namespaces, or all (None)."""
         self._probes.keep_only(self._tally.pods)
         self.running, self.outages = self._tally.running(self._clock()), self._probes.unavailable()
-        verdicts, failing, undecided = self._tally.verdicts(), self._tally.failing(), self._tally.undecided()
+        verdict_counts = Counter(self._tally.verdicts().values())
         for verdict in Verdict:
-            self._telemetry.running_images.labels(verdict).set(sum(result is verdict for result in verdicts.values()))
+            self._telemetry.running_images.labels(verdict).set(verdict_counts[verdict])
         workloads = failing_workloads.count(self.running.failures.values())
         self._telemetry.failing_workloads.set(workloads.failing)
         self._telemetry.blocked_workloads.set(workloads.cannot_start)
-        # Report new failures. An undecided image keeps its last known result, so that its failure is not reported twice.
-        known = self._known_failures
-        for (workload, image), report in failing.items():
-            if known is not None and (workload, image) not in known and not _is_known_by_tag(workload, image, report, known):
-                self._failing(workload, report)
-        self._known_failures = {key: report for key, report in (known or {}).items() if key in undecided} | failing
-        self._verified()
+        self._new_failures.update(self._tally.failing(), self._tally.undecided())
+        self._results_changed()
         if self._reports is not None:
             self._reports.update(namespaces)
         if self._history is not None:
             self._history.flush()
         if self._opinions is not None:
             self._opinions.publish(self._tally.pods)
-
-
-def _is_known_by_tag(workload: Regarding, image: str, report: Report, known: Mapping[WorkloadImage, Report]) -> bool:
-    """Whether this failure was reported before the kubelet had named the digest of the Pod."""
-    earlier = known.get((workload, image.partition("@")[0]))
-    return earlier is not None and earlier.digest == report.digest
-
-
-def _by_tag(subjects: Sequence[Subject]) -> list[Subject]:
-    """Return the pinned images without their digests, as the template of their Pod names them: `app:1`.
-
-    Looking these tags up stores their digests as shared evidence, with which replicas can admit new Pods during a registry
-    outage. The digest in the Pod cannot be stored instead: its author can write any tag beside any digest.
-    """
-    return [replace(subject, image=subject.image.partition("@")[0]) for subject in subjects if "@" in subject.image]

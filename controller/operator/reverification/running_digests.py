@@ -5,7 +5,7 @@ index, the manifest of the node's platform, or another index. So a digest in `im
 is compared with it by their configurations.
 
 For example, a spec names the signed index A, and the kubelet reports the unsigned digest B, its manifest for amd64. The
-configuration of B is among those of A, so the Pod runs the signed image, and the report about A replaces that about B.
+configuration of B is a configuration of A, so the Pod runs the signed image, and the report about A replaces B's report.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -43,26 +43,28 @@ class RunningDigests:
         self._evaluate = evaluate
 
     async def corrected(self, pod: Pod, reports: Sequence[Report]) -> tuple[Report, ...]:
-        """Return a report about the image that runs, for each report about `pod.subjects`."""
+        """Return the reports about `pod.subjects`, corrected to the images that really run."""
         corrected_reports = list(reports)
-        for number, (subject, image, report) in enumerate(zip(pod.subjects, pod.images, reports, strict=False)):
+        for index, (subject, image, report) in enumerate(zip(pod.subjects, pod.images, reports, strict=False)):
             # Nothing to correct for an image volume (None), an unreadable name, or an image that no policy matches.
             if image is None or report.reference is None or not report.policies:
                 continue
             repository = report.reference.repository
             if subject.image != image.written:  # the report is about the digest that the kubelet reported
-                corrected_reports[number] = await self._named_image(subject, image, repository, report)
+                corrected_reports[index] = await self._correct_to_spec_image(subject, image, repository, report)
             elif pod.is_mirror:  # a static Pod: its node runs a local file, which the spec need not match
-                corrected_reports[number] = await self._confirmed(image, repository, report)
+                corrected_reports[index] = await self._require_node_confirmation(image, repository, report)
             else:  # the report is about the image in the spec
-                corrected_reports[number] = await self._other_image(subject, image, repository, report)
+                corrected_reports[index] = await self._correct_to_reported_digest(subject, image, repository, report)
         return tuple(corrected_reports)
 
-    async def _named_image(self, subject: Subject, image: RunningImage, repository: Repository, report: Report) -> Report:
-        """Given a `report` about the kubelet's digest, return one about the spec's image if that is the same image.
+    async def _correct_to_spec_image(
+        self, subject: Subject, image: RunningImage, repository: Repository, report: Report
+    ) -> Report:
+        """Replace a report about the kubelet's digest with a report about the spec's image, if both are the same image.
 
         This helps a Pod whose spec names a tag of the signed index A, while the kubelet reports the unsigned digest B. If B
-        passes by itself, nothing needs correcting. If B is revoked, no other name may hide that.
+        passes by itself, nothing needs correcting. If B is revoked, a pass of A must not hide that.
         """
         is_revoked = any(result.reason and result.reason.code is Code.REVOKED for result in report.policies)
         if report.passed or is_revoked or image.reported is None:
@@ -70,38 +72,35 @@ class RunningDigests:
         (spec_report,) = await self._evaluate([replace(subject, image=image.written)])
         if spec_report.digest is None or spec_report.digest == image.reported:
             return report
-        running_configs, spec_configs = (
-            await self._configs(repository, image.reported),
-            await self._configs(repository, spec_report.digest),
-        )
-        return (
-            await self._with_digest(subject, image, spec_report.digest)
-            if running_configs and running_configs <= spec_configs
-            else report
-        )
+        running_configs = await self._read_configs(repository, image.reported)
+        spec_configs = await self._read_configs(repository, spec_report.digest)
+        if running_configs and running_configs <= spec_configs:
+            return await self._evaluate_digest(subject, image, spec_report.digest)
+        return report
 
-    async def _other_image(self, subject: Subject, image: RunningImage, repository: Repository, report: Report) -> Report:
-        """Given a `report` about the spec's image, return one about the kubelet's digest if that is a different image.
+    async def _correct_to_reported_digest(
+        self, subject: Subject, image: RunningImage, repository: Repository, report: Report
+    ) -> Report:
+        """Replace a report about the spec's image with a report about the kubelet's digest, if the images differ.
 
-        It is certainly different if the configurations of both digests are known, and they share none.
+        They certainly differ if the configurations of both digests are known, and they share none.
         """
         if image.reported is None or report.digest is None or report.digest == image.reported:
             return report
-        running_configs, spec_configs = (
-            await self._configs(repository, image.reported),
-            await self._configs(repository, report.digest),
-        )
-        is_other = running_configs and spec_configs and running_configs.isdisjoint(spec_configs)
-        return await self._with_digest(subject, image, image.reported) if is_other else report
+        running_configs = await self._read_configs(repository, image.reported)
+        spec_configs = await self._read_configs(repository, report.digest)
+        if running_configs and spec_configs and running_configs.isdisjoint(spec_configs):
+            return await self._evaluate_digest(subject, image, image.reported)
+        return report
 
-    async def _confirmed(self, image: RunningImage, repository: Repository, report: Report) -> Report:
+    async def _require_node_confirmation(self, image: RunningImage, repository: Repository, report: Report) -> Report:
         """Turn the passes of a static Pod into undecided results, unless its node runs the digest that was verified.
 
         The node confirms this by reporting that digest. Some runtimes report the digest of the image's configuration instead
         (`is_config`), which must then be a configuration of the verified image.
         """
         if report.digest is not None and image.reported is not None:
-            accepted_digests = await self._configs(repository, report.digest) if image.is_config else {report.digest}
+            accepted_digests = await self._read_configs(repository, report.digest) if image.is_config else {report.digest}
             if image.reported in accepted_digests:
                 return report
         policies = []
@@ -112,11 +111,11 @@ class RunningDigests:
                 policies.append(result)
         return replace(report, policies=tuple(policies))
 
-    async def _with_digest(self, subject: Subject, image: RunningImage, digest: Digest) -> Report:
+    async def _evaluate_digest(self, subject: Subject, image: RunningImage, digest: Digest) -> Report:
         (report,) = await self._evaluate([replace(subject, image=image.with_digest(digest))])
         return report
 
-    async def _configs(self, repository: Repository, digest: Digest) -> frozenset[Digest]:
+    async def _read_configs(self, repository: Repository, digest: Digest) -> frozenset[Digest]:
         """Return the configurations that can run under a digest; none if any of them is unknown."""
         reference = Reference(repository, None, digest)
         try:

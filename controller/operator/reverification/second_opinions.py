@@ -15,7 +15,7 @@ from controller.gate.decision.report import Report
 from controller.kube.events import Regarding
 from controller.kube.running_pods import PodKey
 
-Disagreeing = Callable[[Regarding, str], None]
+WarnOfDisagreement = Callable[[Regarding, str], None]
 """Receives a workload, and a sentence about a disagreement over one of its images."""
 
 
@@ -29,18 +29,18 @@ class _EvidenceOpinion(Struct, frozen=True):
 
 
 class RunningOpinions:
-    """Keeps the opinions by Pod. A disagreement is reported once for each workload, and again by a new leader."""
+    """Keeps the opinions by Pod. A disagreement is reported once per workload, and again by a new leader."""
 
-    def __init__(self, telemetry: Telemetry, disagreeing: Disagreeing) -> None:
+    def __init__(self, telemetry: Telemetry, warn: WarnOfDisagreement) -> None:
         self._telemetry = telemetry
-        self._disagreeing = disagreeing
+        self._warn = warn
         self._by_pod: dict[PodKey, tuple[_EvidenceOpinion, ...]] = {}
         self._reported: set[_EvidenceOpinion] = set()
 
     def add(self, pod: PodKey, workload: Regarding, reports: Sequence[Report]) -> None:
         """Replace the opinions of a Pod.
 
-        If one of its images is undecided, as in a registry outage, the earlier opinions are kept as well. Otherwise a
+        If any of its images is undecided, as in a registry outage, the earlier opinions are kept as well. Otherwise a
         disagreement would vanish from the metric, and its alert would end although nothing was resolved.
         """
         opinions = [opinion for report in reports for opinion in _opinions_in(report, workload)]
@@ -61,7 +61,7 @@ class RunningOpinions:
         disagreements = {entry for entry in all_opinions if entry.opinion.result is Agreement.DISAGREED}
         for disagreement in disagreements - self._reported:
             refused = f"Sigward accepts {disagreement.evidence}, but sigstore-python does not"
-            self._disagreeing(disagreement.workload, f"image {disagreement.image}: {refused}: {disagreement.opinion.detail}")
+            self._warn(disagreement.workload, f"image {disagreement.image}: {refused}: {disagreement.opinion.detail}")
         self._reported = disagreements
 
 

@@ -17,11 +17,11 @@ from controller.base.settings import Limits
 from controller.policy.api.history import RepositoryHistory, SeenImage, SeenSigner
 
 _DAY: Final = timedelta(days=1)
-_PRECISION: Final = timedelta(hours=12)
+_LAST_SEEN_STEP: Final = timedelta(hours=12)
 """`last_seen` moves in such steps, so that a round without news writes nothing."""
 _RECENT: Final = timedelta(days=30)
-"""The window for four rules: rollbacks, signer rotations, repeated reports, and which repository may be forgotten."""
-_MANY: Final = 5
+"""For this long, an image, a signer, a reported change or the last use of a repository is considered recent."""
+_SPREADING_MINIMUM: Final = 5
 """`SignerSpreading` needs at least this many repositories that a signer began to sign within a day."""
 
 SignerKey = tuple[str, str]
@@ -29,7 +29,7 @@ SignerKey = tuple[str, str]
 
 
 class Sighting(Struct, frozen=True):
-    """A running image with at least one signer. A cluster policy lists the `confirmed` ones in `knownSigners`."""
+    """A running image and its signers. `confirmed` has the signers in `knownSigners` of a cluster policy."""
 
     namespace: str
     repository: str
@@ -64,7 +64,7 @@ class Histories:
         self.full: set[str] = set()
 
     def add(self, sightings: Sequence[Sighting], now: datetime) -> Iterator[list[Change]]:
-        """Record images that were found together, and yield the changes of each.
+        """Record images that were found together, and yield a list of changes per image.
 
         The order in which they were started is unknown. So the predecessor of an image is taken from the history as it was
         before this call, and the signers of a repository that first appears in this call are no change.
@@ -76,7 +76,7 @@ class Histories:
                 last_images[namespace, repository] = history.images[-1]
         repositories = {repository for _, repository in last_images}
         for sighting in sorted(sightings, key=lambda seen: seen.image.date):
-            changes = list(self._signer_changes(sighting, now, has_past=sighting.repository in repositories))
+            changes = list(self._signer_changes(sighting, now, is_known_repository=sighting.repository in repositories))
             if predecessor := last_images.get((sighting.namespace, sighting.repository)):
                 changes += self._older_image(sighting, predecessor, now)
             self._store(sighting, now)
@@ -85,10 +85,10 @@ class Histories:
                 self._reported.update({(change.reason, *change.about): now for change in changes})
             yield changes
 
-    def _signer_changes(self, sighting: Sighting, now: datetime, *, has_past: bool) -> Iterator[Change]:
+    def _signer_changes(self, sighting: Sighting, now: datetime, *, is_known_repository: bool) -> Iterator[Change]:
         """Yield the changes for the signers that are new to the repository, and that no policy confirms.
 
-        `has_past` says whether the repository was in any history before this call of `add`.
+        `is_known_repository` says whether the repository was in any history before this call of `add`.
         """
         repository = sighting.repository
         earlier_signers: list[SeenSigner] = []
@@ -100,28 +100,12 @@ class Histories:
             if signer.key in known_keys:
                 continue
             first_seen = self._first_seen(signer.key)
-            if has_past and earlier_signers:
-                present_keys = {present.key for present in sighting.signers}
-                # The predecessor is the most recent signer, preferably one that has not signed this image.
-                predecessor = max(
-                    earlier_signers, key=lambda old: (old.key not in present_keys, old.last_seen, old.first_seen)
-                )
-                # A signer that the cluster first saw less than `_RECENT` ago is probably replacing its predecessor in many
-                # repositories. Then `about` names the two signers and no repository, so that this is reported only once.
-                is_rotation = now - min(first_seen.values(), default=now) < _RECENT
-                about = (*signer.key, *predecessor.key) if is_rotation else (*signer.key, repository)
-                predecessor_since = min(earlier.first_seen for earlier in earlier_signers if earlier.key == predecessor.key)
-                text = _sentence(
-                    repository,
-                    predecessor,
-                    signer,
-                    predecessor.last_seen - predecessor_since,
-                    also=predecessor.key in present_keys,
-                )
-                yield Change("SignerChanged", about, text, sighting)
+            if is_known_repository and earlier_signers:
+                is_recent_signer = now - min(first_seen.values(), default=now) < _RECENT
+                yield _signer_changed(sighting, signer, earlier_signers, is_recent_signer=is_recent_signer)
             yield from self._spreading(sighting, signer, first_seen.values(), now)
 
-    def _signers(self) -> Iterator[tuple[str, SeenSigner]]:
+    def _all_signers(self) -> Iterator[tuple[str, SeenSigner]]:
         """Yield every signer in the histories of all namespaces, with its repository."""
         for histories in self.namespaces.values():
             for repository, history in histories.items():
@@ -129,9 +113,9 @@ class Histories:
                     yield repository, signer
 
     def _first_seen(self, key: SignerKey) -> dict[str, datetime]:
-        """Return when a signer was first seen in each repository that it has signed."""
+        """Return when a signer was first seen in every repository that it has signed."""
         times: dict[str, datetime] = {}
-        for repository, signer in self._signers():
+        for repository, signer in self._all_signers():
             if signer.key == key:
                 times[repository] = min(signer.first_seen, times.get(repository, signer.first_seen))
         return times
@@ -139,20 +123,22 @@ class Histories:
     def _spreading(
         self, sighting: Sighting, signer: SeenSigner, first_seen: Collection[datetime], now: datetime
     ) -> Iterator[Change]:
-        """Yield a change if the signer has at least doubled its repositories within a day, by `_MANY` or more.
+        """Yield a change if the signer has doubled its repositories within a day, by at least `_SPREADING_MINIMUM`.
 
-        `first_seen` has a time for each repository that it has signed so far.
+        `first_seen` has a time for every repository that it has signed so far.
         """
-        established = sum(now - time >= _DAY for time in first_seen)
+        established = len([time for time in first_seen if now - time >= _DAY])
         added = len(first_seen) - established + 1  # with the repository of this sighting
-        # The second test requires that the history is at least a day old. On its first day every repository is new, and
-        # every signer would seem to spread.
-        if added >= max(_MANY, established) and any(now - other.first_seen >= _DAY for _, other in self._signers()):
+        if added < max(_SPREADING_MINIMUM, established):
+            return
+        # On the first day of the history every repository is new, and every signer would seem to spread.
+        is_history_a_day_old = any(now - entry.first_seen >= _DAY for _, entry in self._all_signers())
+        if is_history_a_day_old:
             text = f"{signer.label} began to sign {added} repositories within a day, and signed {established} before"
             yield Change("SignerSpreading", signer.key, text, sighting)
 
     def _older_image(self, sighting: Sighting, predecessor: SeenImage, now: datetime) -> Iterator[Change]:
-        """Yield a change if the image is over a day older than its predecessor. A rollback to a recent image is none."""
+        """Yield a change if the image is over a day older than its predecessor, and has not run recently."""
         image = sighting.image
         history = self.namespaces[sighting.namespace].get(sighting.repository)
         earlier_images = history.images if history else []
@@ -160,9 +146,11 @@ class Histories:
         if known and now - known.last_seen < _RECENT:
             return
         # If the history knows this image with an earlier date, that date counts: signing it again does not make it younger.
-        age = predecessor.date - min(image.date, (known or image).date)
+        date = min(image.date, known.date) if known else image.date
+        age = predecessor.date - date
         if age > _DAY:
-            text = f"{sighting.repository}@{image.digest} is {_days(age)} older than its predecessor {predecessor.digest}"
+            days = _format_days(age)
+            text = f"{sighting.repository}@{image.digest} is {days} older than its predecessor {predecessor.digest}"
             yield Change("OlderImage", (sighting.namespace, sighting.repository, image.digest), text, sighting)
 
     def _store(self, sighting: Sighting, now: datetime) -> None:
@@ -177,11 +165,15 @@ class Histories:
         for signer in sighting.signers:
             known = signers.setdefault(signer.key, signer)
             is_new_image = sighting.image.digest not in images
-            # The history names the builder of the last new image. An image that is known only fills a gap.
-            builder = (signer.builder or known.builder) if is_new_image else (known.builder or signer.builder)
-            signers[signer.key] = known.model_copy(update={"last_seen": _moved(known.last_seen, now), "builder": builder})
+            # The history names the builder of the last new image. A known image supplies the builder only if none is stored.
+            builder = known.builder
+            if signer.builder and (is_new_image or not builder):
+                builder = signer.builder
+            signers[signer.key] = known.model_copy(
+                update={"last_seen": _advance_last_seen(known.last_seen, now), "builder": builder}
+            )
         image = images.setdefault(sighting.image.digest, sighting.image)
-        images[image.digest] = image.model_copy(update={"last_seen": _moved(image.last_seen, now)})
+        images[image.digest] = image.model_copy(update={"last_seen": _advance_last_seen(image.last_seen, now)})
         while len(signers) > max(self._limits.history_signers, 1):
             del signers[min(signers.values(), key=lambda entry: entry.last_seen).key]
         while len(images) > max(self._limits.history_images, 1):
@@ -192,46 +184,74 @@ class Histories:
         if histories[repository] != old:
             self.unsaved.add(sighting.namespace)
 
-    def _make_room(self, held: dict[str, RepositoryHistory], now: datetime) -> bool:
-        """Return whether a namespace's histories (`held`) have room for another repository. Delete one if necessary.
+    def _make_room(self, histories: dict[str, RepositoryHistory], now: datetime) -> bool:
+        """Return whether a namespace has room for another repository. Delete a history if necessary.
 
         Only a repository that has not run for `_RECENT` is deleted. Otherwise a tenant could erase a history by running
         images of many repositories.
         """
-        if len(held) < self._limits.history_repositories:
+        if len(histories) < self._limits.history_repositories:
             return True
         last_uses = []
-        for repository, history in held.items():
+        for repository, history in histories.items():
             last_uses.append((max(image.last_seen for image in history.images), repository))
         last_used, least_used_repository = min(last_uses, default=(now, ""))
         if now - last_used < _RECENT:
             return False
-        del held[least_used_repository]
+        del histories[least_used_repository]
         return True
 
 
-def _moved(last_seen: datetime, now: datetime) -> datetime:
-    """Return the new value of `last_seen`, which moves only in steps of at least `_PRECISION`."""
-    return now if now - last_seen >= _PRECISION else last_seen
+def _signer_changed(
+    sighting: Sighting, signer: SeenSigner, earlier_signers: Sequence[SeenSigner], *, is_recent_signer: bool
+) -> Change:
+    """Return the change for a repository's new signer. `is_recent_signer`: the cluster first saw it within `_RECENT`."""
+    image_signer_keys = {image_signer.key for image_signer in sighting.signers}
+    # The predecessor is the most recent signer, preferably a signer that has not signed this image.
+    replaced_signers = [earlier for earlier in earlier_signers if earlier.key not in image_signer_keys]
+    predecessor = max(replaced_signers or earlier_signers, key=lambda earlier: (earlier.last_seen, earlier.first_seen))
+    predecessor_since = min(earlier.first_seen for earlier in earlier_signers if earlier.key == predecessor.key)
+    text = _describe_signer_change(
+        sighting.repository,
+        predecessor,
+        signer,
+        signed_for=predecessor.last_seen - predecessor_since,
+        still_signs=predecessor.key in image_signer_keys,
+    )
+    # A recent signer is probably replacing its predecessor in many repositories. Then `about` names the two signers and no
+    # repository, so that the rotation is reported only once.
+    about = (*signer.key, *predecessor.key) if is_recent_signer else (*signer.key, sighting.repository)
+    return Change("SignerChanged", about, text, sighting)
 
 
-def _sentence(repository: str, before: SeenSigner, signer: SeenSigner, time: timedelta, *, also: bool) -> str:
-    """Describe a change of the signer. `time` is how long `before` has signed; `also` says that it still does."""
-    old, new = before.label, signer.label
+def _advance_last_seen(last_seen: datetime, now: datetime) -> datetime:
+    """Return the new value of `last_seen`, which moves only in steps of at least `_LAST_SEEN_STEP`."""
+    return now if now - last_seen >= _LAST_SEEN_STEP else last_seen
+
+
+def _describe_signer_change(
+    repository: str, predecessor: SeenSigner, signer: SeenSigner, *, signed_for: timedelta, still_signs: bool
+) -> str:
+    """Describe a change of the signer. `signed_for` and `still_signs` refer to the predecessor."""
+    old, new = predecessor.label, signer.label
     # Labels such as `release.yml@main` are short, but would hide that the workflow belongs to another issuer or project. In
     # these cases, and if both labels are equal, use the full names.
-    if before.issuer and signer.issuer and before.issuer != signer.issuer:
-        old, new = (f"{party.signer} (issuer {party.issuer})" for party in (before, signer))
-    elif old == new or (signer.issuer and _folder(before) != _folder(signer)):
-        old, new = before.signer, signer.signer
-    return f"{repository} was signed by {old} for {_days(time)}, and since today {'also ' if also else ''}by {new}"
+    is_other_issuer = predecessor.issuer and signer.issuer and predecessor.issuer != signer.issuer
+    is_other_project = signer.issuer and _workflow_folder(predecessor) != _workflow_folder(signer)
+    if is_other_issuer:
+        old = f"{predecessor.signer} (issuer {predecessor.issuer})"
+        new = f"{signer.signer} (issuer {signer.issuer})"
+    elif is_other_project or old == new:
+        old, new = predecessor.signer, signer.signer
+    also = "also " if still_signs else ""
+    return f"{repository} was signed by {old} for {_format_days(signed_for)}, and since today {also}by {new}"
 
 
-def _folder(signer: SeenSigner) -> str:
+def _workflow_folder(signer: SeenSigner) -> str:
     """Return the name of a keyless signer without the file name and the ref of its workflow."""
     return signer.signer.partition("@")[0].rpartition("/")[0]
 
 
-def _days(time: timedelta) -> str:
+def _format_days(time: timedelta) -> str:
     days = round(time / _DAY)
     return {0: "less than a day", 1: "1 day"}.get(days, f"{days} days")

@@ -1,4 +1,4 @@
-"""Publishes the failing workloads: as a list in a ConfigMap, and as Events if only the mode Audit or Warn admits them."""
+"""Lists the failing workloads in a ConfigMap. Warns of admitted workloads that mode Enforce would refuse."""
 
 import asyncio
 import logging
@@ -27,9 +27,10 @@ class WorkloadPublisher:
 
     Args:
         writer: Sends the writes to the API server.
-        place: Namespace and name of the ConfigMap.
+        namespace: The namespace of the ConfigMap.
+        config_map_name: The name of the ConfigMap.
         policies: The policies in force.
-        running: Returns the results; None before the first round has finished.
+        get_results: Returns the results; None before the first round has finished.
         limits: `listed_images`.
         warn: Called for every image that `Enforce` would newly refuse, except in the first round of a leader.
 
@@ -40,28 +41,32 @@ class WorkloadPublisher:
     def __init__(
         self,
         writer: Writer,
-        place: tuple[str, str],
+        *,
+        namespace: str,
+        config_map_name: str,
         policies: PolicyWatch,
-        running: Callable[[], RunningCounts | None],
+        get_results: Callable[[], RunningCounts | None],
         limits: Limits,
         warn: Callable[[Regarding, FailingImage], None],
     ) -> None:
         self._writer = writer
-        self._place = place
+        self._namespace = namespace
+        self._config_map_name = config_map_name
         self._policies = policies
-        self._running = running
+        self._get_results = get_results
         self._limits = limits
         self._warn = warn
         self._written: dict[str, str] = {}  # the data of the ConfigMap as last written
         # The failures of the last results, by workload and image name. None before the first results.
-        self._known: set[tuple[Regarding, str]] | None = None
+        self._known_failures: set[tuple[Regarding, str]] | None = None
         self.changed = asyncio.Event()
 
     async def run(self) -> None:
         """Publish until cancelled."""
         while True:
             self.changed.clear()
-            running, pause = self._running(), _REWRITE
+            running = self._get_results()
+            pause = _REWRITE
             if running is not None:
                 self._warn_of_new(running)
             try:
@@ -78,8 +83,8 @@ class WorkloadPublisher:
 
     def _warn_of_new(self, running: RunningCounts) -> None:
         """Warn of the images that Enforce would newly refuse, and remember the present failures for the next call."""
-        is_first_round = self._known is None
-        known_before = self._known or set()
+        is_first_round = self._known_failures is None
+        known_before = self._known_failures or set()
         known_now = set()
         for key, image in running.failures.items():
             if not is_first_round and key not in known_before and image.state == "WouldBeRefused":
@@ -88,7 +93,7 @@ class WorkloadPublisher:
             # An undecided image keeps its last known result, so that an outage repeats no Event.
             if image.state != "Undecided" or key in known_before:
                 known_now.add(key)
-        self._known = known_now
+        self._known_failures = known_now
 
     async def _write(self, running: RunningCounts) -> None:
         current, images = self._policies.current, list(running.failures.values())
@@ -96,7 +101,7 @@ class WorkloadPublisher:
         complete = running.is_complete and current is not None and current.fingerprint == running.fingerprint
         data = await asyncio.to_thread(failing_workloads.encode, images, self._limits.listed_images, complete=complete)
         if data != self._written:
-            namespace, name = self._place
-            value = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": namespace}}
-            await self._writer.apply(resources.CONFIG_MAPS, {**value, "binaryData": data}, namespace)
+            metadata = {"name": self._config_map_name, "namespace": self._namespace}
+            config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data}
+            await self._writer.apply(resources.CONFIG_MAPS, config_map, self._namespace)
             self._written = data

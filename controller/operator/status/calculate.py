@@ -112,10 +112,12 @@ class State:
 def status_of(document: Document, state: State) -> dict[str, Any] | None:
     """Return the status of an object; None for a kind without a status."""
     if document.kind in POLICY_KINDS:
-        return _policy(document, state)
+        return _policy_status(document, state)
     if document.kind == TRUST_ROOT:
-        return _root(document, state)
-    return _exception(document, state) if document.kind == TRUST_EXCEPTION else None
+        return _trust_root_status(document, state)
+    if document.kind == TRUST_EXCEPTION:
+        return _exception_status(document, state)
+    return None
 
 
 def next_expiry(state: State) -> float:
@@ -138,26 +140,26 @@ def active_exceptions(snapshot: Snapshot, now: float) -> tuple[TrustException, .
     return tuple(exception for exception in snapshot.exceptions if exception.since <= now < exception.until)
 
 
-def _policy(document: Document, state: State) -> dict[str, Any]:
+def _policy_status(document: Document, state: State) -> dict[str, Any]:
     policy_id = PolicyId(document.kind, document.namespace if document.kind == "TrustPolicy" else "", document.name)
     policy = state.compiled.get(policy_id)
     if policy is None:  # the snapshot leaves out the policies above the limit on their number
         message = "there are too many policies; the images that this policy matches are refused"
         return {"conditions": [_condition(READY, "False", "LimitExceeded", message)]}
 
-    ready, expiry = _ready(policy, state), _expiring(policy, state)
-    counts = _counts(policy, state)
+    ready, expiry = _ready_condition(policy, state), _expiring_condition(policy, state)
+    counts = _count_fields(policy, state)
     status: dict[str, Any] = {
-        "conditions": [ready, expiry, *_outage(policy, state), *_no_images(policy, counts)],
+        "conditions": [ready, expiry, *_outage_condition(policy, state), *_no_images_warning(policy, counts)],
         "authorities": [
-            {"name": authority.verifier.name, "keys": [_key(key) for key in keys_of(authority)[:_LISTED_KEYS]]}
+            {"name": authority.verifier.name, "keys": [_key_entry(key) for key in keys_of(authority)[:_LISTED_KEYS]]}
             for authority in policy.authorities
         ],
     }
     return status | counts
 
 
-def _ready(policy: CompiledPolicy, state: State) -> dict[str, Any]:
+def _ready_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     """Return the condition `Ready` of a policy. Of several problems, it names the first."""
     ready = _condition(READY, "True", "InForce", "; ".join(map(str, policy.warnings)))
     verifiers = [authority.verifier for authority in policy.authorities]
@@ -179,7 +181,7 @@ def _ready(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     return ready
 
 
-def _expiring(policy: CompiledPolicy, state: State) -> dict[str, Any]:
+def _expiring_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     """Return the condition `Expiring`, which lists the keys that have expired or will within `warn_before`."""
     expiring = []
     for authority in policy.authorities:
@@ -199,37 +201,7 @@ def _expiring(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     return _condition(EXPIRING, "True", "KeyExpired" if first_expiry <= state.now else "KeyExpires", "; ".join(texts))
 
 
-def _no_images(policy: CompiledPolicy, counts: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return a warning if a valid policy matches no image. This is the only sign of a mistake in a pattern."""
-    if counts.get("matched") != 0 or policy.invalid_reason is not None:
-        return []
-    message = (
-        "the policy matches no running image. If it should, check spec.match: a pattern starts with the registry, * matches "
-        "one segment of the path, and ** several"
-    )
-    return [_condition(WARNING, "True", "NoImages", message)]
-
-
-def _listed(names: Sequence[str]) -> str:
-    return ", ".join(names[:_LISTED_NAMES]) + (" and others" if len(names) > _LISTED_NAMES else "")
-
-
-def _outage(policy: CompiledPolicy, state: State) -> list[dict[str, Any]]:
-    """Return the condition that names unavailable registries and the consequences, if there are any."""
-    hosts = state.outages.get(policy.id)
-    if not hosts:
-        return []
-    names = _listed(hosts)
-    fate_of_others = {Effect.DENY: "denied", Effect.WARN: "admitted with a warning"}.get(policy.on_unavailable, "admitted")
-    subject = f"registry {names} is" if len(hosts) == 1 else f"registries {names} are"
-    message = (
-        f"{subject} unavailable. Running Pods continue. Images with evidence that is younger than cache.maxStale can start "
-        f"again. Other images are {fate_of_others}"
-    )
-    return [_condition(REGISTRY_UNAVAILABLE, "True", "NoAnswer", message)]
-
-
-def _counts(policy: CompiledPolicy, state: State) -> dict[str, Any]:
+def _count_fields(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     """Return the fields of a policy's status that count running images.
 
     Administrators switch to Enforce when they see the top-level field `failing: 0`, so this zero must be certain. That field
@@ -237,9 +209,11 @@ def _counts(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     has a `failing` of its own, are still shown then.
     """
     running = state.running
-    # No counts until a round has evaluated this version of the policy. If the fingerprints differ, some policy has changed
-    # since the round began, but the counts still hold if it was not this one.
-    if running is None or (running.fingerprint != state.snapshot.fingerprint and running.evaluated.get(policy.id) != policy):
+    if running is None:
+        return {}
+    # The counts of the last round are valid for this policy if no policy has changed since, or at least not this policy.
+    are_counts_current = running.fingerprint == state.snapshot.fingerprint or running.evaluated.get(policy.id) == policy
+    if not are_counts_current:
         return {}
     counts = running.policies.get(policy.id, Counts())
     images = {"passing": counts.passing, "failing": counts.failing, "undecided": counts.undecided}
@@ -250,11 +224,40 @@ def _counts(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     return {"images": images, "matched": counts.matched, "failing": counts.failing, "failingWorkloads": counts.workloads}
 
 
-def _key(key: Trusted) -> dict[str, Any]:
-    return {"sha256": key.sha256, **({} if key.until is None else {"notAfter": format_time(key.until)})}
+def _outage_condition(policy: CompiledPolicy, state: State) -> list[dict[str, Any]]:
+    """Return the condition that names unavailable registries and the consequences, if there are any."""
+    hosts = state.outages.get(policy.id)
+    if not hosts:
+        return []
+    names = _join_names(hosts)
+    treatment = {Effect.DENY: "denied", Effect.WARN: "admitted with a warning"}.get(policy.on_unavailable, "admitted")
+    subject = f"registry {names} is" if len(hosts) == 1 else f"registries {names} are"
+    message = (
+        f"{subject} unavailable. Running Pods continue. Images with evidence that is younger than cache.maxStale can start "
+        f"again. Other images are {treatment}"
+    )
+    return [_condition(REGISTRY_UNAVAILABLE, "True", "NoAnswer", message)]
 
 
-def _root(document: Document, state: State) -> dict[str, Any]:
+def _no_images_warning(policy: CompiledPolicy, counts: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return a warning if a valid policy matches no image. This is the only sign of a mistake in a pattern."""
+    if counts.get("matched") != 0 or policy.invalid_reason is not None:
+        return []
+    message = (
+        "the policy matches no running image. If it should, check spec.match: a pattern starts with the registry, * matches "
+        "one segment of the path, and ** several"
+    )
+    return [_condition(WARNING, "True", "NoImages", message)]
+
+
+def _key_entry(key: Trusted) -> dict[str, Any]:
+    entry = {"sha256": key.sha256}
+    if key.until is not None:
+        entry["notAfter"] = format_time(key.until)
+    return entry
+
+
+def _trust_root_status(document: Document, state: State) -> dict[str, Any]:
     root = state.root_of(document)
     if root is None:
         return {"conditions": [_condition(READY, "Unknown", "NotUsed", "no policy names it, so it was not fetched")]}
@@ -264,7 +267,7 @@ def _root(document: Document, state: State) -> dict[str, Any]:
     return {"conditions": [_condition(READY, "True", "Loaded", f"fingerprint {root.fingerprint[:16]}")]}
 
 
-def _exception(document: Document, state: State) -> dict[str, Any]:
+def _exception_status(document: Document, state: State) -> dict[str, Any]:
     """Return the status of a TrustException: whether it has an effect, and to how many running images it applies."""
     for name, reason in state.snapshot.invalid_exceptions:
         if name == document.name:
@@ -281,44 +284,53 @@ def _exception(document: Document, state: State) -> dict[str, Any]:
         ready = _condition(READY, "False", "NoEffect", "spec.policies and spec.requirements name no existing requirement")
     elif unknown_namespaces and len(unknown_namespaces) == len(exception.namespaces or ()):  # all of them are unknown
         ready = _condition(
-            READY, "False", "NoEffect", f"spec.match.namespaces names no existing namespace: {_listed(unknown_namespaces)}"
+            READY,
+            "False",
+            "NoEffect",
+            f"spec.match.namespaces names no existing namespace: {_join_names(unknown_namespaces)}",
         )
     images = {} if state.running is None else {"images": state.running.exceptions.get(exception.name, 0)}
-    warnings = _missing_names(document, unknown_namespaces, state) if state.now < exception.until else []
+    warnings = _missing_objects_warning(document, unknown_namespaces, state) if state.now < exception.until else []
     return {"conditions": [ready, *warnings], **images}
 
 
-def _missing_names(document: Document, namespaces: Sequence[str], state: State) -> list[dict[str, Any]]:
-    """Return a warning about the objects that an exception names but that do not exist; an empty list if there are none.
-
-    `namespaces` are the missing namespaces. A missing SigningRequest is looked up in `state`.
-    """
+def _missing_objects_warning(document: Document, unknown_namespaces: Sequence[str], state: State) -> list[dict[str, Any]]:
+    """Return a warning about the namespaces and the SigningRequest that an exception names but that do not exist, if any."""
     messages = {}
-    if namespaces:
-        messages["UnknownNamespace"] = f"spec.match.namespaces: there is no namespace {_listed(namespaces)}"
+    if unknown_namespaces:
+        messages["UnknownNamespace"] = f"spec.match.namespaces: there is no namespace {_join_names(unknown_namespaces)}"
     if document.name in state.missing_requests:
         name = document.value["spec"].get("signingRequest")
         messages["UnknownSigningRequest"] = f"spec.signingRequest: there is no SigningRequest {name}"
+    if not messages:
+        return []
     # A status can have only one condition of type `Warning`. It gets the reason of the first problem, and all messages.
-    return [_condition(WARNING, "True", next(iter(messages)), "; ".join(messages.values()))] if messages else []
+    first_reason = next(iter(messages))
+    return [_condition(WARNING, "True", first_reason, "; ".join(messages.values()))]
+
+
+def _join_names(names: Sequence[str]) -> str:
+    return ", ".join(names[:_LISTED_NAMES]) + (" and others" if len(names) > _LISTED_NAMES else "")
 
 
 def _condition(kind: str, status: str, reason: str, message: str) -> dict[str, Any]:
     return {"type": kind, "status": status, "reason": reason, "message": message[:_LONGEST_MESSAGE]}
 
 
-def with_times(status: Mapping[str, Any], before: Mapping[str, Any], generation: int | None, now: float) -> dict[str, Any]:
-    """Add `lastTransitionTime` to the conditions: `now`, or the time in `before` if the condition has the same status."""
-    earlier = {condition.get("type"): condition for condition in _conditions(before)}
-    observed = {} if generation is None else {"observedGeneration": generation}
+def with_times(
+    status: Mapping[str, Any], old_status: Mapping[str, Any], generation: int | None, now: float
+) -> dict[str, Any]:
+    """Add `observedGeneration` and `lastTransitionTime` to the conditions. A condition keeps its time until it flips."""
+    old_conditions = {condition.get("type"): condition for condition in _read_conditions(old_status)}
+    generation_field = {} if generation is None else {"observedGeneration": generation}
     conditions = []
-    for condition in _conditions(status):
-        old = earlier.get(condition["type"], {})
+    for condition in _read_conditions(status):
+        old = old_conditions.get(condition["type"], {})
         since = old.get("lastTransitionTime") if old.get("status") == condition["status"] else None
-        conditions.append({**condition, **observed, "lastTransitionTime": since or format_time(now)})
+        conditions.append({**condition, **generation_field, "lastTransitionTime": since or format_time(now)})
     return {**status, "conditions": conditions}
 
 
-def _conditions(status: Mapping[str, Any]) -> Iterable[Mapping[str, Any]]:
+def _read_conditions(status: Mapping[str, Any]) -> Iterable[Mapping[str, Any]]:
     conditions = status.get("conditions")
     return [condition for condition in conditions if isinstance(condition, Mapping)] if isinstance(conditions, list) else []

@@ -55,15 +55,18 @@ class NamedRequests:
         """Read until cancelled."""
         while True:
             self._woken.clear()
-            missing = frozenset([name for name, request in self._named().items() if await self._is_missing(request)])
+            missing = set()
+            for exception_name, request in self._requests_by_exception().items():
+                if await self._is_missing(request):
+                    missing.add(exception_name)
             if missing != self.missing:
-                self.missing = missing
+                self.missing = frozenset(missing)
                 self._changed()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(_REPEAT):
                     await self._woken.wait()
 
-    def _named(self) -> dict[str, str]:
+    def _requests_by_exception(self) -> dict[str, str]:
         """Return `namespace/name` of the request, by the name of its active exception."""
         snapshot = self._policies.current
         active = {exception.name for exception in active_exceptions(snapshot, self._clock())} if snapshot else set()

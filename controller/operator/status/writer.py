@@ -39,8 +39,8 @@ _RETRY: Final = 15.0
 _LONGEST_WAIT: Final = 3600.0
 _NEWER_FIELDS: Final = frozenset({"matched", "failingWorkloads"})
 """Status fields that the CRDs of version 0.1 lack. Those CRDs are installed during a rollback, or before their upgrade."""
-_UNDECLARED: Final = "field not declared in schema"
-_BY_KIND: Final[Mapping[str, ApiResource]] = {resource.kind: resource for resource in SIGWARD_RESOURCES}
+_UNKNOWN_FIELD_ERROR: Final = "field not declared in schema"
+_RESOURCES_BY_KIND: Final[Mapping[str, ApiResource]] = {resource.kind: resource for resource in SIGWARD_RESOURCES}
 _LOG: Final = logging.getLogger("sigward.status")
 
 Warn = Callable[[Document, str, str], None]
@@ -84,7 +84,7 @@ class StatusWriter:
         self._telemetry = telemetry
         self._warn = warn
         self._clock = clock
-        self._exported: set[tuple[str, str]] = set()  # the labels (policy, authority) that the key expiry metric has
+        self._exported_labels: set[tuple[str, str]] = set()  # the labels (policy, authority) that the key expiry metric has
 
     async def run(self) -> None:
         """Write statuses until cancelled."""
@@ -106,23 +106,25 @@ class StatusWriter:
             return 1.0  # the policies are not loaded yet: try again in a second
         now = self._clock()
         state = self._state_of(snapshot, now)
-        self._export(snapshot, now)
+        self._export_metrics(snapshot, now)
         objects = self._objects_with_status()
         # Tell the observer which generations exist, so that it notices if its own watch has stalled.
         self._observer.expect({key: _generation(document) for key, (_, document) in objects.items()})
-        linted = await self._lint.of(self._policies.documents, snapshot, now)
+        lint_conditions = await self._lint.of(self._policies.documents, snapshot, now)
         failed = False
         for key, (resource, document) in objects.items():
-            present = self._observer.objects.get(key)
+            observed = self._observer.objects.get(key)
             status = status_of(document, state)
             generation = _generation(document)
-            if present is None or status is None or present["metadata"].get("generation") != generation:
+            if observed is None or status is None or observed["metadata"].get("generation") != generation:
                 continue  # one of the two watches is behind; when it catches up, this method runs again
-            if condition := linted.get(policy_id(document)):
+            if condition := lint_conditions.get(policy_id(document)):
                 status["conditions"].append(condition)
-            before = present["status"]
-            status = with_times(status, before, generation, now)
-            if status != before and not await self._write(key, resource, document, before, status):
+            old_status = observed["status"]
+            status = with_times(status, old_status, generation, now)
+            if status == old_status:
+                continue
+            if not await self._write(key, resource, document, old_status, status):
                 failed = True
         wait = min(next_expiry(state) - now + 0.5, _LONGEST_WAIT)  # wake up just after the next expiry
         return min(wait, _RETRY) if failed else wait
@@ -131,56 +133,61 @@ class StatusWriter:
         """Return the policies, trust roots and exceptions, without the Secrets and ConfigMaps that they refer to."""
         objects = {}
         for document in self._policies.documents:
-            if resource := _BY_KIND.get(document.kind):
+            if resource := _RESOURCES_BY_KIND.get(document.kind):
                 namespace = document.namespace if resource.namespaced else ""
                 objects[resource.plural, namespace, document.name] = resource, document
         return objects
 
     async def _write(
-        self, key: Key, resource: ApiResource, document: Document, before: Mapping[str, Any], status: Mapping[str, Any]
+        self, key: Key, resource: ApiResource, document: Document, old_status: Mapping[str, Any], status: Mapping[str, Any]
     ) -> bool:
         """Write a status, and return whether that succeeded or is no longer necessary."""
         _, namespace, name = key
-        metadata = {"name": name, **({"namespace": namespace} if namespace else {})}
+        metadata = {"name": name}
+        if namespace:
+            metadata["namespace"] = namespace
         value = {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, "status": status}
         try:
             await self._writer.apply(resource, value, namespace, "status")
         except SigwardError as error:
-            if _UNDECLARED in error.reason.found and status.keys() & _NEWER_FIELDS:
+            if _UNKNOWN_FIELD_ERROR in error.reason.found and status.keys() & _NEWER_FIELDS:
                 # The CRD is older than this operator: write the status without the fields that it rejects.
                 reduced_status = {field: part for field, part in status.items() if field not in _NEWER_FIELDS}
-                return reduced_status == before or await self._write(key, resource, document, before, reduced_status)
+                if reduced_status == old_status:
+                    return True
+                return await self._write(key, resource, document, old_status, reduced_status)
             if error.reason.code is Code.NOT_FOUND:  # deleted in the meantime
                 return True
             _LOG.warning("status of %s %s: %s", resource.kind, name, error.reason)
             return False
-        self._observer.note(key, status)
+        self._observer.store_status(key, status)
         self._telemetry.status_writes.labels(resource.plural).inc()
-        self._warn_of_new_problems(document, before, status)
+        self._warn_of_new_problems(document, old_status, status)
         return True
 
-    def _warn_of_new_problems(self, document: Document, before: Mapping[str, Any], status: Mapping[str, Any]) -> None:
-        """Call `warn` for each condition that shows a problem, unless it had the same reason in the status before."""
-        earlier_reasons = {earlier.get("type"): earlier.get("reason") for earlier in before.get("conditions") or ()}
+    def _warn_of_new_problems(self, document: Document, old_status: Mapping[str, Any], status: Mapping[str, Any]) -> None:
+        """Call `warn` for each condition that shows a problem, unless it had the same reason in `old_status`."""
+        earlier_reasons = {earlier.get("type"): earlier.get("reason") for earlier in old_status.get("conditions") or ()}
         for condition in status["conditions"]:
             # `Expiring` shows a problem by being True; `Ready` and `LintPassed` by being False.
             is_problem = condition["status"] == ("True" if condition["type"] == "Expiring" else "False")
-            # `kubectl apply` warns of likely mistakes, and a webhook that is skipped has an Event of its own.
+            # The user has seen lint findings as warnings of `kubectl apply`. `NOT_CHECKED` means that the API server skips
+            # the webhook, which the watch of the webhook configurations reports.
             is_reported_elsewhere = condition["type"] == LINT_PASSED or condition["reason"] == NOT_CHECKED
             if is_problem and not is_reported_elsewhere and earlier_reasons.get(condition["type"]) != condition["reason"]:
                 self._warn(document, condition["reason"], condition["message"])
 
-    def _export(self, snapshot: Snapshot, now: float) -> None:
+    def _export_metrics(self, snapshot: Snapshot, now: float) -> None:
         """Set the metrics of active exceptions and of key expiry. Remove the series of authorities that are gone."""
         self._telemetry.exceptions_open.set(len(active_exceptions(snapshot, now)))
         exported: set[tuple[str, str]] = set()
         for policy in snapshot.policies:
-            for name, end in next_ends(policy, now):
+            for name, expiry in next_key_expiries(policy, now):
                 exported.add((str(policy.id), name))
-                self._telemetry.key_expiry.labels(str(policy.id), name).set(end)
-        for labels in self._exported - exported:
+                self._telemetry.key_expiry.labels(str(policy.id), name).set(expiry)
+        for labels in self._exported_labels - exported:
             self._telemetry.key_expiry.remove(*labels)
-        self._exported = exported
+        self._exported_labels = exported
 
 
 def _generation(document: Document) -> int | None:
@@ -188,10 +195,10 @@ def _generation(document: Document) -> int | None:
     return generation if isinstance(generation, int) else None
 
 
-def next_ends(policy: CompiledPolicy, now: float) -> list[tuple[str, float]]:
+def next_key_expiries(policy: CompiledPolicy, now: float) -> list[tuple[str, float]]:
     """Return the name and the next expiry (POSIX seconds) of every authority with keys that expire.
 
-    A time in the past means that all keys have expired. An expired key beside a valid key is ignored, because that is the
+    A time in the past means that all keys have expired. An expired key is ignored while a valid key exists: that is the
     normal state after a key rotation.
     """
     next_expiries = []
@@ -200,7 +207,7 @@ def next_ends(policy: CompiledPolicy, now: float) -> list[tuple[str, float]]:
         if not expiries:
             continue
         upcoming = [expiry for expiry in expiries if expiry > now]
-        next_end = min(upcoming) if upcoming else max(expiries)
-        if next_end != math.inf:
-            next_expiries.append((authority.verifier.name, next_end))
+        next_key_expiry = min(upcoming) if upcoming else max(expiries)
+        if next_key_expiry != math.inf:
+            next_expiries.append((authority.verifier.name, next_key_expiry))
     return next_expiries

@@ -90,4 +90,7 @@ async def check_webhook(client: ClusterClient, namespace: str) -> Failure | None
 
 def likely_cause(message: str) -> str:
     """Return the likely cause of the API server's error `failed calling webhook`."""
-    return next((cause for pattern, cause in _CAUSES.items() if re.search(pattern, message)), _OTHER_CAUSE)
+    for pattern, cause in _CAUSES.items():
+        if re.search(pattern, message):
+            return cause
+    return _OTHER_CAUSE

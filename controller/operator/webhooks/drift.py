@@ -5,7 +5,7 @@ never restores it. It just sends nothing. So the configuration in the cluster is
 Differences that send more to Sigward are ignored.
 
 "Rendered" or `expected` is a webhook as the Helm chart wrote it, and `live` is the same webhook in the cluster. For example,
-a namespace that was added to the `NotIn` list of the live `namespaceSelector` is drift. One that was removed from it is not.
+a namespace that was added to the `NotIn` list of the live `namespaceSelector` is drift. A removed namespace is not.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -27,7 +27,10 @@ RenderedWebhooks = Mapping[str, tuple[Hook, ...]]
 Verifies = Callable[[str], bool]
 """Returns whether a `caBundle` (base64, or empty) verifies the serving certificate."""
 
-_TIMEOUT: Final = 10
+_Requirement = tuple[str, str, frozenset[str]]
+"""Label key, operator and values."""
+
+_DEFAULT_TIMEOUT: Final = 10
 """Default of `timeoutSeconds` (Kubernetes, ValidatingWebhook v1)."""
 _PODS: Final = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "scope": "Namespaced"}
 VALIDATING_WEBHOOK: Final = "validate.sigward.dev"
@@ -61,6 +64,16 @@ class Difference:
         return f"{self.webhook}: {self.description}"
 
 
+class _Request(NamedTuple):
+    """A kind of admission request, such as CREATE of `pods` in `v1`. In a rule, any part may be `*`."""
+
+    group: str
+    version: str
+    resource: str
+    operation: str
+    scope: str
+
+
 def read_rendered(path: Path) -> RenderedWebhooks:
     """Read the webhooks that the chart rendered from a YAML file.
 
@@ -70,7 +83,9 @@ def read_rendered(path: Path) -> RenderedWebhooks:
     try:
         return parse_rendered(path.read_text(encoding="utf-8"))
     except (OSError, ValueError) as error:
-        found = (error.strerror if isinstance(error, OSError) else "") or str(error).partition("\n")[0]
+        found = str(error).partition("\n")[0]
+        if isinstance(error, OSError) and error.strerror:
+            found = error.strerror
         expected = "webhooks by the kind of their configuration"
         raise Invalid(Code.INVALID_FILE, f"{path} cannot be used", expected=expected, found=found[:120]) from None
 
@@ -103,19 +118,21 @@ def find_drift(
         live: The configuration in the cluster; None if it does not exist.
         verifies: Checks a `caBundle`; None if that is impossible, or if the operator writes it.
     """
-    live_hooks = {entry.get("name"): entry for entry in (live or {}).get("webhooks") or () if isinstance(entry, dict)}
+    entries = (live or {}).get("webhooks") or ()
+    live_hooks = {entry.get("name"): entry for entry in entries if isinstance(entry, dict)}
     drift: list[Difference] = []
     for hook in expected:
         name, live_hook = str(hook["name"]), live_hooks.get(hook["name"])
         if live_hook is None:
-            where = "there is no configuration" if live is None else "the configuration does not list it"
-            drift.append(Difference(name, "missing", f"{where}: nothing is sent to it"))
+            cause = "there is no configuration" if live is None else "the configuration does not list it"
+            drift.append(Difference(name, "missing", f"{cause}: nothing is sent to it"))
             continue
-        differences = {"rules": _rules(hook, live_hook)}
+        differences = {"rules": _describe_missing_rules(hook, live_hook)}
         if "clientConfig" in hook:  # `MINIMUM` has none, and only its rules are compared
-            differences |= _fields(hook, _without_platform_exclusions(live_hook, hook.get("platformMayExclude") or ()))
+            comparable_hook = _without_platform_exclusions(live_hook, hook.get("platformMayExclude") or ())
+            differences |= _describe_changed_fields(hook, comparable_hook)
             if live_hook.get("failurePolicy") == "Ignore":  # with `Fail`, an error denies the object: nothing is missed
-                differences |= _causes_of_errors(hook, live_hook, verifies)
+                differences |= _describe_error_causes(hook, live_hook, verifies)
         drift += [Difference(name, setting, description) for setting, description in differences.items() if description]
     return tuple(drift)
 
@@ -144,9 +161,9 @@ def _matches_any(name: str, patterns: Sequence[str]) -> bool:
     return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
-def _rules(expected: Hook, live: Hook) -> str:
+def _describe_missing_rules(expected: Hook, live: Hook) -> str:
     """Describe the requests that the rendered rules match and the live rules do not; empty if there are none."""
-    missing = sorted(_requests(expected) - _covered(expected, live))
+    missing = sorted(_expand_rules(expected) - _covered_requests(expected, live))
     if not missing:
         return ""
     group, version, resource, operation, _ = missing[0]
@@ -155,7 +172,7 @@ def _rules(expected: Hook, live: Hook) -> str:
     return f"rules no longer have {operation} {kind}{more}"
 
 
-def _fields(expected: Hook, live: Hook) -> dict[str, str]:
+def _describe_changed_fields(expected: Hook, live: Hook) -> dict[str, str]:
     """Return a description for every field that differs."""
     descriptions: dict[str, str] = {}
     if live.get("failurePolicy", "Fail") != "Fail" and expected.get("failurePolicy", "Fail") == "Fail":
@@ -169,15 +186,15 @@ def _fields(expected: Hook, live: Hook) -> dict[str, str]:
         descriptions["matchPolicy"] = "matchPolicy is Exact: the same objects under another API version are not sent"
     if live.get("reinvocationPolicy", "Never") == "Never" and expected.get("reinvocationPolicy", "Never") != "Never":
         descriptions["reinvocationPolicy"] = "reinvocationPolicy is Never: changes by later webhooks are not sent"
-    if _service(live) != _service(expected):
-        descriptions["clientConfig"] = f"requests go to {_service(live)}, and were rendered for {_service(expected)}"
+    if _destination(live) != _destination(expected):
+        descriptions["clientConfig"] = f"requests go to {_destination(live)}, and were rendered for {_destination(expected)}"
     return descriptions
 
 
-def _causes_of_errors(expected: Hook, live: Hook, verifies: Verifies | None) -> dict[str, str]:
+def _describe_error_causes(expected: Hook, live: Hook, verifies: Verifies | None) -> dict[str, str]:
     """Return differences that cause errors. With `failurePolicy: Ignore`, an error admits the object unchecked."""
     descriptions: dict[str, str] = {}
-    seconds, rendered = live.get("timeoutSeconds") or _TIMEOUT, expected.get("timeoutSeconds") or _TIMEOUT
+    seconds, rendered = live.get("timeoutSeconds") or _DEFAULT_TIMEOUT, expected.get("timeoutSeconds") or _DEFAULT_TIMEOUT
     if seconds < rendered:
         descriptions["timeoutSeconds"] = f"timeoutSeconds is {seconds} and was rendered as {rendered}"
     versions = expected.get("admissionReviewVersions") or ()
@@ -189,17 +206,7 @@ def _causes_of_errors(expected: Hook, live: Hook, verifies: Verifies | None) -> 
     return descriptions
 
 
-class _Request(NamedTuple):
-    """A kind of admission request, such as CREATE of `pods` in `v1`. In a rule, each part may be `*`."""
-
-    group: str
-    version: str
-    resource: str
-    operation: str
-    scope: str
-
-
-def _requests(hook: Hook) -> set[_Request]:
+def _expand_rules(hook: Hook) -> set[_Request]:
     """Expand the rules of a webhook into all combinations of their lists."""
     requests = set()
     for rule in hook.get("rules") or ():
@@ -212,12 +219,12 @@ def _requests(hook: Hook) -> set[_Request]:
 def covers(hook: Hook, rules: Sequence[Any]) -> bool:
     """Return whether the webhook receives everything that these rules name."""
     expected = {"rules": rules}
-    return _requests(expected) <= _covered(expected, hook)
+    return _expand_rules(expected) <= _covered_requests(expected, hook)
 
 
-def _covered(expected: Hook, live: Hook) -> set[_Request]:
+def _covered_requests(expected: Hook, live: Hook) -> set[_Request]:
     """Return the requests of `expected` that the rules of `live` match."""
-    present = _requests(live)
+    live_rules = _expand_rules(live)
 
     def matches(rule: _Request, request: _Request) -> bool:
         return (
@@ -228,11 +235,11 @@ def _covered(expected: Hook, live: Hook) -> set[_Request]:
             and _has_resource(rule.resource, request.resource)
         )
 
-    return {request for request in _requests(expected) if any(matches(rule, request) for rule in present)}
+    return {request for request in _expand_rules(expected) if any(matches(rule, request) for rule in live_rules)}
 
 
 def _has_resource(rule: str, wanted: str) -> bool:
-    """Return whether the resource of a rule includes the wanted one.
+    """Return whether the resource of a rule includes the resource `wanted`.
 
     `*` includes no subresource, and `pods/*` only the subresources of Pods.
     """
@@ -251,11 +258,11 @@ def as_wide(live: Any, expected: Any) -> bool:
     from `team NotIn (a, b)`.
     """
     premises = list(_requirements(expected))
-    return all(any(_follows(needed, premise) for premise in premises) for needed in _requirements(live))
 
+    def is_implied(requirement: _Requirement) -> bool:
+        return any(_follows(requirement, premise) for premise in premises)
 
-_Requirement = tuple[str, str, frozenset[str]]
-"""Label key, operator and values."""
+    return all(is_implied(requirement) for requirement in _requirements(live))
 
 
 def _requirements(selector: Any) -> Iterator[_Requirement]:
@@ -274,9 +281,12 @@ def _follows(requirement: _Requirement, given: _Requirement) -> bool:
     if key != given_key:
         return False
     if given_operator == "In":
-        # The label has one of `given_values`. So `In` holds if it lists all of them, `NotIn` if it lists none of them, and
-        # `Exists` always.
-        return {"In": given_values <= values, "NotIn": not given_values & values, "Exists": True}.get(operator, False)
+        # The label exists, and has one of `given_values`.
+        if operator == "In":
+            return given_values <= values
+        if operator == "NotIn":
+            return given_values.isdisjoint(values)
+        return operator == "Exists"
     if given_operator == "NotIn":
         # The label is absent or has any other value. Only a `NotIn` that excludes the same values, or fewer, is certain.
         return operator == "NotIn" and values <= given_values
@@ -289,7 +299,7 @@ def expressions(conditions: Iterable[Any] | None) -> set[str]:
     return {str(condition.get("expression")).strip() for condition in conditions or ()}
 
 
-def _service(hook: Hook) -> str:
+def _destination(hook: Hook) -> str:
     """Return where a webhook sends its requests: a URL, or `namespace/name:port/path` of a Service."""
     config = hook.get("clientConfig") or {}
     if config.get("url"):

@@ -6,7 +6,7 @@ The switch is an RBAC grant. The webhooks for Pods have a match condition that s
 `<name>-start-open` is allowed the made-up verb `start-open`. `open_if_new` creates a RoleBinding that grants it. `run`
 repeats the check of `check.py`, and deletes the RoleBinding when the check passes.
 
-The RoleBinding is not part of the Helm release, so no upgrade, rollback or sync creates it again. Any other grant of the
+The RoleBinding is not part of the Helm release, so no upgrade, rollback or sync creates it again. Any further grant of the
 verb has the same effect, and is reported.
 """
 
@@ -29,8 +29,9 @@ from controller.operator.webhooks.drift import VALIDATING_WEBHOOK, Difference
 CONDITION: Final = "installation-is-checked"
 """The name of the match condition that reads the RoleBinding."""
 RETRY: Final = 1.0
-"""Seconds between two checks of an installation that waits for them."""
-_IDLE: Final = 30.0
+"""Seconds between two checks while the installation is open, or no check has had a result."""
+_IDLE_PAUSE: Final = 30.0
+"""Seconds between two checks at all other times."""
 _RBAC: Final = "rbac.authorization.k8s.io"
 _ROLES: Final = ApiResource(_RBAC, "v1", "roles", "Role", namespaced=True)
 _BINDINGS: Final = ApiResource(_RBAC, "v1", "rolebindings", "RoleBinding", namespaced=True)
@@ -41,14 +42,14 @@ _LOG: Final = logging.getLogger("sigward.webhooks")
 
 
 class _Progress(Struct):
-    """What `OpenStart.run` knows between two checks.
+    """The state of `OpenStart.run` between two checks.
 
     Attributes:
         quiet_until: Before this time of the event loop, failures are normal and are not reported.
         has_passed: Whether a check has ever passed.
         reported_cause: The cause of the last reported failure; empty after a success.
-        own_grant: Not empty while the RoleBinding of the first installation exists.
-        other_grant: Not empty while another binding keeps the installation open.
+        own_grant: The difference to report while the RoleBinding of the first installation exists; otherwise empty.
+        other_grant: The same for any further binding that grants `start-open`.
         is_enforced: Whether the log has said that enforcement is on.
     """
 
@@ -68,19 +69,22 @@ class _Progress(Struct):
         return bool(self.own_grant or self.other_grant)
 
     @property
-    def is_waiting(self) -> bool:
+    def should_retry_soon(self) -> bool:
         """Whether the next check should come soon: the installation is open, or no check has had a result."""
-        return self.is_open or not (self.has_passed or self.reported_cause)
+        has_result = self.has_passed or bool(self.reported_cause)
+        return self.is_open or not has_result
 
-    def passed(self) -> None:
+    def record_pass(self) -> None:
         """Note that the check has passed, now or earlier. `check_and_enforce` has then deleted the RoleBinding."""
         if self.own_grant:
             # The installation was open until this check. Resetting the flag makes `log_enforcement` announce the change.
             self.is_enforced = False
-        self.has_passed, self.reported_cause, self.own_grant = True, "", ()
+        self.has_passed = True
+        self.reported_cause = ""
+        self.own_grant = ()
 
-    def is_news(self, failure: Failure) -> bool:
-        """Whether to report a failure: a check is still needed, the quiet time is over, and the cause is a new one."""
+    def should_report(self, failure: Failure) -> bool:
+        """Whether to report a failure: a check is still needed, the quiet time is over, and the cause is new."""
         is_quiet = asyncio.get_running_loop().time() < self.quiet_until
         return self.needs_check and not is_quiet and failure.cause != self.reported_cause
 
@@ -93,14 +97,15 @@ class _Progress(Struct):
 
 
 class OpenStart(Struct, frozen=True):
-    """The open start of the installation in `namespace`, whose webhook configurations are called `name`."""
+    """The open start of the installation in `namespace`. `name` is the name of its webhook configurations."""
 
     client: ClusterClient
     namespace: str
     name: str
 
     @property
-    def _binding(self) -> str:
+    def _grant_name(self) -> str:
+        """The name of the ServiceAccount, the Role and the RoleBinding."""
         return f"{self.name}-start-open"
 
     async def drift(self) -> tuple[Difference, ...]:
@@ -117,7 +122,7 @@ class OpenStart(Struct, frozen=True):
         Raises:
             Undecided: The RoleBinding cannot be read.
         """
-        answer = await self.client.get(_BINDINGS.path(self.namespace, self._binding))
+        answer = await self.client.get(_BINDINGS.path(self.namespace, self._grant_name))
         if answer.status == NOT_FOUND or not answer.json().get("subjects"):
             return ()
         description = "no image is checked, because the first installation has not passed its check"
@@ -137,10 +142,11 @@ class OpenStart(Struct, frozen=True):
                 conditions += hook.get("matchConditions") or ()
         if not any(condition.get("name") == CONDITION for condition in conditions):
             return ()  # without the match condition, no grant has an effect
-        is_closed = not await self._allows("start-open") or await self._allows("any-other-verb")
-        if is_closed:
+        if not await self._allows("start-open"):
             return ()
-        description = f"no image is checked, because the ServiceAccount {self._binding} is granted the verb start-open"
+        if await self._allows("any-other-verb"):
+            return ()
+        description = f"no image is checked, because the ServiceAccount {self._grant_name} is granted the verb start-open"
         repair = (
             f"find the binding with kubectl get rolebindings,clusterrolebindings --namespace {self.namespace} -o wide "
             "and delete it, or set the chart value installCheck.startOpen to false"
@@ -151,7 +157,7 @@ class OpenStart(Struct, frozen=True):
         """Ask the API server whether the ServiceAccount of the match condition is allowed a verb."""
         # CEL's `authorizer.serviceAccount` has these two groups, and not `system:authenticated`.
         spec = {
-            "user": f"system:serviceaccount:{self.namespace}:{self._binding}",
+            "user": f"system:serviceaccount:{self.namespace}:{self._grant_name}",
             "groups": ["system:serviceaccounts", f"system:serviceaccounts:{self.namespace}"],
             "resourceAttributes": {
                 "namespace": self.namespace,
@@ -171,20 +177,25 @@ class OpenStart(Struct, frozen=True):
     async def open_if_new(self, writer: Writer, lease: str) -> None:
         """Open the installation if no operator has run before and nothing is enforced. After any error it stays closed."""
         try:
-            role = (await self.client.get(_ROLES.path(self.namespace, self._binding))).json()
+            role = (await self.client.get(_ROLES.path(self.namespace, self._grant_name))).json()
             if (await self.client.get(resources.LEASES.path(self.namespace, lease))).status != NOT_FOUND:
                 return  # an operator has run before: it created the Lease
             if await self._configurations():
                 return  # the webhook is registered already, and opening would turn its enforcement off
             # The Role owns the binding. A rollback to a chart without this Role then deletes the binding too, which would
             # otherwise open the installation again at the next upgrade.
-            owner = {"apiVersion": _ROLES.api_version, "kind": "Role", "name": self._binding, "uid": role["metadata"]["uid"]}
+            owner = {
+                "apiVersion": _ROLES.api_version,
+                "kind": "Role",
+                "name": self._grant_name,
+                "uid": role["metadata"]["uid"],
+            }
             binding = {
                 "apiVersion": _BINDINGS.api_version,
                 "kind": _BINDINGS.kind,
-                "metadata": {"name": self._binding, "ownerReferences": [owner]},
-                "roleRef": {"apiGroup": _RBAC, "kind": "Role", "name": self._binding},
-                "subjects": [{"kind": "ServiceAccount", "name": self._binding, "namespace": self.namespace}],
+                "metadata": {"name": self._grant_name, "ownerReferences": [owner]},
+                "roleRef": {"apiGroup": _RBAC, "kind": "Role", "name": self._grant_name},
+                "subjects": [{"kind": "ServiceAccount", "name": self._grant_name, "namespace": self.namespace}],
             }
             await writer.apply(_BINDINGS, binding, self.namespace)
             _LOG.info("first installation: no image is checked until the API server reaches the webhook")
@@ -199,7 +210,7 @@ class OpenStart(Struct, frozen=True):
         """
         failure = await check_webhook(self.client, self.namespace)
         if failure is None and await self.own_grant():
-            answer = await self.client.request("DELETE", _BINDINGS.path(self.namespace, self._binding))
+            answer = await self.client.request("DELETE", _BINDINGS.path(self.namespace, self._grant_name))
             if answer.status != NOT_FOUND:
                 answer.json()  # raises if the request failed
         return failure
@@ -216,14 +227,14 @@ class OpenStart(Struct, frozen=True):
         while True:
             failure = await self._check_if_needed(progress)
             if failure is None:
-                progress.passed()
-            elif progress.is_news(failure):
+                progress.record_pass()
+            elif progress.should_report(failure):
                 progress.reported_cause = failure.cause
                 warn(f"the installation check failed: {failure}")
             await self._look_for_other_grant(progress)
             progress.log_enforcement()
             export(progress.own_grant or progress.other_grant)
-            await asyncio.sleep(RETRY if progress.is_waiting else _IDLE)
+            await asyncio.sleep(RETRY if progress.should_retry_soon else _IDLE_PAUSE)
 
     async def _check_if_needed(self, progress: _Progress) -> Failure | None:
         """Run the check if it has never passed, or if the RoleBinding exists. None means passed, or not needed."""

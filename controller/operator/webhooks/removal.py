@@ -20,8 +20,9 @@ from controller.kube.resources import ApiResource
 from controller.kube.writer import Writer
 
 _MANAGER: Final = "sigward-uninstall"
-"""Our field manager. If we shared that of `caBundle`, server-side apply would drop `caBundle`, which we do not send."""
-_HELM: Final = "meta.helm.sh/release-name"
+"""A separate field manager. Server-side apply removes the fields that a manager wrote earlier and then omits. The operator's
+usual manager writes `caBundle`, which the requests in this file omit."""
+_HELM_ANNOTATION: Final = "meta.helm.sh/release-name"
 _LONGEST_PAUSE: Final = 300.0
 _LOG: Final = logging.getLogger("sigward.uninstall")
 
@@ -58,9 +59,10 @@ class WebhookRemoval:
         try:
             while True:
                 self._changed.clear()
-                succeeded = all(await asyncio.gather(*map(self._update, self._configurations)))
+                successes = await asyncio.gather(*(self._update(reflector) for reflector in self._configurations))
+                timeout = None if all(successes) else retry.next()
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(None if succeeded else retry.next()):
+                    async with asyncio.timeout(timeout):
                         await self._changed.wait()
                     retry.reset()
         finally:
@@ -94,7 +96,7 @@ class WebhookRemoval:
         """Let the garbage collector delete the configuration, in case no operator runs when the namespace is deleted."""
         # Only a configuration that Helm installed, and so annotated, gets an owner. Without the annotation it may come from
         # Argo CD, which would not delete an object with an owner when Sigward is uninstalled.
-        if _HELM not in (live.get("annotations") or {}):
+        if _HELM_ANNOTATION not in (live.get("annotations") or {}):
             return
         if any(reference.get("uid") == namespace["uid"] for reference in live.get("ownerReferences") or ()):
             return
@@ -106,4 +108,8 @@ class WebhookRemoval:
 
 def _called_namespaces(configuration: Mapping[str, Any]) -> set[str]:
     """Return the namespaces of the Services that the webhooks call."""
-    return {(hook["clientConfig"].get("service") or {}).get("namespace", "") for hook in configuration.get("webhooks") or ()}
+    namespaces = set()
+    for hook in configuration.get("webhooks") or ():
+        service = hook["clientConfig"].get("service") or {}
+        namespaces.add(service.get("namespace", ""))
+    return namespaces

@@ -8,7 +8,6 @@ Event is written only for drift that has lasted for `limits.webhook_grace`. If t
 import asyncio
 import contextlib
 import logging
-import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -28,8 +27,9 @@ _CERTIFICATE_CHECK: Final = 30.0
 _LONGEST_NOTE: Final = 900
 """Bytes for our text in an Event. Its note holds 1,024, and the `warn` callback puts a few words in front."""
 _SKIPS_ALL: Final = frozenset({"missing", "startOpen", "clientConfig"})
-"""Values of `Difference.setting` with which no Pod reaches the webhook. With those in `_SKIPS_SOME`, some Pods may not."""
+"""Values of `Difference.setting` with which no Pod reaches the webhook."""
 _SKIPS_SOME: Final = frozenset({"rules", "namespaceSelector", "objectSelector", "matchConditions"})
+"""Values of `Difference.setting` with which some Pods may not reach the webhook."""
 _LOG: Final = logging.getLogger("sigward.webhooks")
 
 Warn = Callable[[ApiResource, str], None]
@@ -48,7 +48,7 @@ class Bypass:
 class _Drift:
     """The drift of a configuration, its start (loop time), and the part of it that was reported."""
 
-    found: tuple[Difference, ...] = ()
+    differences: tuple[Difference, ...] = ()
     since: float = 0.0
     reported: frozenset[Difference] = frozenset()
 
@@ -130,41 +130,64 @@ class WebhookWatch:
             The seconds until the next check is due; None if only a change requires one.
         """
         now = asyncio.get_running_loop().time()
-        # The seconds until each check that will be due without a change. Infinity stands for none.
-        waits = [math.inf if self._verifies is None else _CERTIFICATE_CHECK]
+        waits = [] if self._verifies is None else [_CERTIFICATE_CHECK]
         self._telemetry.webhook_gaps.clear()
         self._telemetry.webhook_repairs.clear()
         for reflector in self._reflectors:
             if reflector.objects is None:  # not read yet: nothing is known
                 continue
-            resource, live = reflector.wanted.resource, next(iter(reflector.objects.values()), None)
-            expected = self._expected[resource.kind]
-            differences = with_repairs(find_drift(expected, live, self._verifies), resource.kind, self._name, expected, live)
-            if resource is resources.VALIDATING_WEBHOOKS:
-                differences += self._open_start
-            for difference in differences:
-                self._telemetry.webhook_gaps.labels(difference.webhook, difference.setting).set(1)
-                self._telemetry.webhook_repairs.labels(difference.webhook, difference.setting, difference.repair).set(1)
-            drift = self._drift[resource]
-            if differences != drift.found:
-                # If one difference merely follows another, the drift goes on, and the grace period is not restarted.
-                drift_begins_or_ends = not drift.found or not differences
-                if drift_begins_or_ends:
-                    drift.since, drift.reported = now, frozenset()
-                drift.found = differences
-                _log_change(resource, differences, exists=live is not None)
-            grace_left = drift.since + self._grace - now
-            unreported = frozenset(differences) - drift.reported
-            if unreported and grace_left <= 0:
-                # Restart the grace period, so that the next Event comes at least `webhook_grace` after this one.
-                drift.reported, drift.since = drift.reported | unreported, now
-                self._warn(resource, _note(differences))
-            elif unreported:
+            resource = reflector.wanted.resource
+            live = next(iter(reflector.objects.values()), None)
+            differences = self._find_differences(resource, live)
+            self._export(differences)
+            self._store_drift(resource, differences, now, exists=live is not None)
+            grace_left = self._report_lasting_drift(resource, differences, now)
+            if grace_left is not None:
                 waits.append(grace_left)
         if (bypass := self._find_bypass()) != self.bypass:
             self.bypass = bypass
             self._bypass_changed()
-        return None if min(waits) == math.inf else min(waits)
+        return min(waits, default=None)
+
+    def _find_differences(self, resource: ApiResource, live: Mapping[str, Any] | None) -> tuple[Difference, ...]:
+        """Return the differences of a configuration with their repairs. `live` is None if it does not exist."""
+        expected = self._expected[resource.kind]
+        differences = with_repairs(find_drift(expected, live, self._verifies), resource.kind, self._name, expected, live)
+        if resource is resources.VALIDATING_WEBHOOKS:
+            differences += self._open_start
+        return differences
+
+    def _export(self, differences: Iterable[Difference]) -> None:
+        for difference in differences:
+            self._telemetry.webhook_gaps.labels(difference.webhook, difference.setting).set(1)
+            self._telemetry.webhook_repairs.labels(difference.webhook, difference.setting, difference.repair).set(1)
+
+    def _store_drift(self, resource: ApiResource, differences: tuple[Difference, ...], now: float, *, exists: bool) -> None:
+        """Store and log the differences of a configuration if they have changed."""
+        drift = self._drift[resource]
+        if differences == drift.differences:
+            return
+        # If one difference merely follows another, the drift goes on, and the grace period is not restarted.
+        drift_begins_or_ends = not drift.differences or not differences
+        if drift_begins_or_ends:
+            drift.since = now
+            drift.reported = frozenset()
+        drift.differences = differences
+        _log_change(resource, differences, exists=exists)
+
+    def _report_lasting_drift(self, resource: ApiResource, differences: Sequence[Difference], now: float) -> float | None:
+        """Warn of unreported differences after the grace period. While they have to wait, return the seconds left."""
+        drift = self._drift[resource]
+        unreported = frozenset(differences) - drift.reported
+        if not unreported:
+            return None
+        grace_left = drift.since + self._grace - now
+        if grace_left > 0:
+            return grace_left
+        drift.reported |= unreported
+        drift.since = now  # so that the next Event comes at least `webhook_grace` after this Event
+        self._warn(resource, _event_text(differences))
+        return None
 
     def _find_bypass(self) -> Bypass | None:
         """Return why Pods skip the validating webhook; None if they do not.
@@ -173,38 +196,40 @@ class WebhookWatch:
         upgrade would rewrite the status of every policy.
         """
         drift = self._drift.get(resources.VALIDATING_WEBHOOKS, _Drift())
-        differences = [difference for difference in drift.found if difference.webhook == VALIDATING_WEBHOOK]
-        skipping_all = [difference for difference in differences if difference.setting in _SKIPS_ALL]
-        causes = skipping_all or [
-            difference for difference in differences if difference.setting in _SKIPS_SOME and difference in drift.reported
-        ]
-        return Bypass(str(causes[0]), is_total=bool(skipping_all)) if causes else None
+        differences = [difference for difference in drift.differences if difference.webhook == VALIDATING_WEBHOOK]
+        for difference in differences:
+            if difference.setting in _SKIPS_ALL:
+                return Bypass(str(difference), is_total=True)
+        for difference in differences:
+            if difference.setting in _SKIPS_SOME and difference in drift.reported:
+                return Bypass(str(difference), is_total=False)
+        return None
 
 
-def _log_change(resource: ApiResource, found: Sequence[Difference], *, exists: bool) -> None:
+def _log_change(resource: ApiResource, differences: Sequence[Difference], *, exists: bool) -> None:
     """Log a change of the drift at once.
 
     Only an edit is a warning. A missing configuration or an open first installation is normal for a while. If it lasts,
     `_check` reports it after the grace period.
     """
-    if not found:
+    if not differences:
         _LOG.info("%s: it is as the chart rendered it", resource.kind)
     elif not exists:
         _LOG.info("%s: it does not exist, as during an installation or an uninstall", resource.kind)
-    elif all(difference.setting == "startOpen" for difference in found):
-        _LOG.info("%s: %s", resource.kind, found[0])
+    elif all(difference.setting == "startOpen" for difference in differences):
+        _LOG.info("%s: %s", resource.kind, differences[0])
     else:
-        _LOG.warning("%s: %s", resource.kind, _lines(found))
+        _LOG.warning("%s: %s", resource.kind, _describe_with_repairs(differences))
 
 
-def _lines(found: Iterable[Difference]) -> str:
+def _describe_with_repairs(differences: Iterable[Difference]) -> str:
     """Return a line for every difference with its repair."""
-    return "\n".join(f"{difference}. To undo it: {difference.repair}" for difference in found)
+    return "\n".join(f"{difference}. To undo it: {difference.repair}" for difference in differences)
 
 
-def _note(found: Sequence[Difference]) -> str:
+def _event_text(differences: Sequence[Difference]) -> str:
     """Return the text of an Event. If the commands do not fit, it refers to `sigward status`, which prints them."""
-    text = _lines(found)
+    text = _describe_with_repairs(differences)
     if len(text.encode()) <= _LONGEST_NOTE:
         return text
-    return f"kubectl sigward status prints the commands that undo this: {'; '.join(map(str, found))}"
+    return f"kubectl sigward status prints the commands that undo this: {'; '.join(map(str, differences))}"

@@ -43,7 +43,7 @@ def test_incremental_updates_equal_a_new_count(
         counted.add(observed_pod(key), found)
     assert known(followed) == known(counted)
     for key in left:
-        assert followed.knows(key, 1, 0)
-        assert not followed.knows(key, 2, 99)
+        assert followed.can_skip(key, 1, 0)
+        assert not followed.can_skip(key, 2, 99)
         followed.remove(key)
     assert known(followed) == known(Tally()), "nothing is left of what went"

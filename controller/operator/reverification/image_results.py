@@ -1,0 +1,135 @@
+"""Reduces the report about an image to a stored result, to entries of a PolicyReport, and to a failure. No I/O."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from controller.base.errors import Code
+from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.kube.events import Regarding
+from controller.kube.running_pods import Pod
+from controller.operator.reverification.policy_reports import ReportResult
+from controller.policy.compile.compiled import PolicyId
+from controller.policy.compile.effect import Effect
+from controller.report.enforcement import describe, enforced_refusal
+from controller.report.findings import settled
+from controller.report.sanitize import clip
+from controller.report.status_models import FailingImage, WorkloadState
+
+_LONGEST_TEXT: Final = 512
+_STATIC_POD_NOTE: Final = " (a static Pod, which its node starts without admission)"
+
+
+class WorkloadImageResult(Struct, frozen=True):
+    """The result for an image of a workload.
+
+    Attributes:
+        workload: The object that users know, such as a Deployment in place of its ReplicaSet.
+        refusing: The policies that refuse the image, or would in mode Enforce.
+        verdict: The answer that an admission request would get.
+        undecided: Whether the evaluation had no result.
+        outcomes: The matching policies with their outcomes.
+        exceptions: The names of the exceptions that apply.
+        results: The entries for the PolicyReport.
+        failure: The whole report if the image would be refused; otherwise None.
+    """
+
+    workload: Regarding
+    refusing: tuple[PolicyId, ...]
+    verdict: Verdict
+    undecided: bool
+    outcomes: tuple[tuple[PolicyId, Outcome], ...]
+    exceptions: tuple[str, ...]
+    results: tuple[ReportResult, ...]
+    failure: Report | None
+
+    def severity(self) -> tuple[bool, int]:
+        """Return a sort key, the worst result last."""
+        return self.failure is not None, tuple(Verdict).index(self.verdict)
+
+
+def summarize_report(workload: Regarding, report: Report) -> WorkloadImageResult:
+    """Reduce the report about an image to the fields that re-verification needs."""
+    is_refused = report.verdict is Verdict.DENY and not report.undecided
+    refusing = []
+    exceptions: list[str] = []
+    for result in report.policies:
+        if result.enforced is Effect.DENY and result.outcome is not Outcome.UNDECIDED:
+            refusing.append(result.policy)
+        exceptions += [exception.name for exception in result.exceptions]
+    return WorkloadImageResult(
+        workload=workload,
+        refusing=tuple(refusing),
+        verdict=report.verdict,
+        undecided=report.undecided,
+        outcomes=tuple((result.policy, result.outcome) for result in report.policies),
+        exceptions=tuple(exceptions),
+        results=tuple(_report_entry(result, workload, report.named.image) for result in report.policies),
+        failure=report if is_refused else None,
+    )
+
+
+def _report_entry(result: PolicyResult, workload: Regarding, image: str) -> ReportResult:
+    """Return the entry of a PolicyReport."""
+    requirement = _requirement_to_report(result)
+    reason = result.reason
+    if not reason and requirement:
+        reason = requirement.reason
+    if result.outcome is Outcome.UNDECIDED:
+        report_result = "error"
+    elif result.outcome is Outcome.PASS:
+        report_result = "warn" if requirement else "pass"
+    else:
+        report_result = "fail" if result.effect is Effect.DENY else "warn"
+    return ReportResult(
+        policy=str(result.policy),
+        rule=requirement.name if requirement else "",
+        result=report_result,
+        message=str(reason or ""),
+        image=image,
+        workload=workload,
+    )
+
+
+def _requirement_to_report(result: PolicyResult) -> RequirementResult | None:
+    """Return the first unmet requirement, or else the first requirement that notes a new signer."""
+    for requirement in result.requirements:
+        if requirement.outcome is not Outcome.PASS:
+            return requirement
+    for requirement in result.requirements:
+        if requirement.reason and requirement.reason.code is Code.NEW_SIGNER:
+            return requirement
+    return None
+
+
+def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, owner: str) -> Iterator[FailingImage]:
+    """Yield the images that `Enforce` would refuse, and the undecided images."""
+
+    def failure(image: str, state: WorkloadState, code: str, reason: str) -> FailingImage:
+        note = _STATIC_POD_NOTE if pod.is_mirror else ""
+        return FailingImage(
+            namespace=pod.namespace,
+            workload=clip(f"{workload.kind}/{workload.name}", _LONGEST_TEXT),
+            image=clip(image, _LONGEST_TEXT),
+            state=state,
+            owner=owner,
+            code=code,
+            reason=clip(reason, _LONGEST_TEXT) + note,
+        )
+
+    for report in reports:
+        finding = enforced_refusal(report)
+        if finding is not None:
+            # "Settled" means that another attempt would have the same result, unlike with an unreachable registry.
+            state: WorkloadState = "WouldBeRefused" if finding.settled else "Undecided"
+            # The present mode denies the image already. `pod.refusal` is a denial that the owner's status has recorded.
+            if report.verdict is Verdict.DENY and (settled(report) or pod.refusal):
+                state = "CannotStart" if pod.waiting else "CannotRestart"
+            yield failure(report.named.image, state, finding.reason.code, describe(finding))
+        elif unknown := report.undecided_reason:
+            yield failure(report.named.image, "Undecided", unknown.code, str(unknown))
+    # The owner's status shows that Sigward denied its Pod, but no image here explains it. So the entry has no image and no
+    # code.
+    if pod.refusal and not any(report.verdict is Verdict.DENY for report in reports):
+        yield failure(image="", state="CannotStart", code="", reason=pod.refusal)

@@ -1,0 +1,76 @@
+"""Evaluates the images of a running Pod or a template, as an admission request would."""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from controller.base.model.source import Source
+from controller.base.settings import Settings
+from controller.base.structs import replace
+from controller.gate.admission.subject import Subject
+from controller.gate.decision.report import Report
+from controller.gate.pipeline.digests import DigestResolver
+from controller.gate.pipeline.gate import Gate
+from controller.gate.pipeline.lookups import Caller
+from controller.kube.policies import PolicyWatch
+from controller.kube.pull_secrets import PullSecretSources
+from controller.kube.running_pods import Pod
+from controller.operator.reverification.running_digests import RunningDigests
+
+
+class PodEvaluator:
+    """Evaluates Pods with the policies in force.
+
+    Args:
+        policies: The policies in force.
+        gate: Evaluates images.
+        source: Registry access with the controller's credentials.
+        pull_secret_sources: Registry access with the pull secrets of a Pod.
+        settings: `mutate`, `cache` and limits.
+        clock: POSIX seconds.
+    """
+
+    def __init__(
+        self,
+        policies: PolicyWatch,
+        gate: Gate,
+        source: Source,
+        pull_secret_sources: PullSecretSources,
+        settings: Settings,
+        clock: Callable[[], float],
+    ) -> None:
+        self._policies = policies
+        self._gate = gate
+        self._source = source
+        self._pull_secret_sources = pull_secret_sources
+        self._settings = settings
+        self._digests = DigestResolver(settings, clock, lambda _cache, _result: None)  # its cache hits are not counted
+
+    async def evaluate(self, pod: Pod, deadline: float) -> tuple[Report, ...]:
+        """Return a report for every image in `pod.subjects`; no reports before the policies are loaded."""
+        snapshot, subjects = self._policies.current, pod.subjects
+        if snapshot is None or not subjects:
+            return ()
+        source = self._source
+        if self._gate.has_policy_for(subjects, snapshot):  # otherwise no registry is contacted, and no pull secret is needed
+            source = await self._pull_secret_sources.of(subjects[0].workload, deadline)
+        evaluate = partial(self._gate.evaluate, snapshot=snapshot, source=source, deadline=deadline)
+        all_reports = await evaluate((*subjects, *self._tags_to_share(pod)))
+        reports = all_reports[: len(subjects)]  # the tags are evaluated only to store their lookups
+        running_digests = RunningDigests(self._digests, Caller(source, pod.namespace, deadline), evaluate)
+        return await running_digests.corrected(pod, reports)
+
+    def _tags_to_share(self, pod: Pod) -> Sequence[Subject]:
+        """Return the pinned images of a Pod without their digests: `app:1` for `app:1@sha256:...`.
+
+        With the setting `mutate`, the webhook adds a digest to the tag that a template names. To admit new Pods during a
+        registry outage, it reads that digest from Secrets that the operator fills with its lookups. So the operator must
+        look up the tag. It cannot store the digest in the Pod, because a user can combine any tag with any digest.
+        """
+        if pod.is_template or not self._settings.mutate or not self._settings.cache.shared_secrets:
+            return ()
+        pinned_subjects = [subject for subject in pod.subjects if "@" in subject.image]
+        return [replace(subject, image=subject.image.partition("@")[0]) for subject in pinned_subjects]
+
+    async def close(self) -> None:
+        """Stop the lookups of manifests."""
+        await self._digests.close()
