@@ -1,6 +1,6 @@
 """The command line: it reads flags and files, calls the other packages, and prints their results.
 
-`commands` has one module for each command. `inputs`, `evaluation`, `cluster` and `output` hold what commands share.
+`commands` has a module per command. `inputs`, `evaluation`, `cluster` and `output` hold the shared code.
 No verdict is decided here: commands use the same gate as the webhook.
 
 Start with `main` below, then `commands/verify.py`. Only the chosen command is imported, so `--help` is quick.
@@ -66,9 +66,9 @@ COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
 }
 """The commands as the help lists them. The module of each in `commands/` has the same name, with `_` instead of `-`."""
 COMMANDS: Final[Mapping[str, str]] = {name: summary for group in COMMAND_GROUPS.values() for name, summary in group.items()}
-_PACKAGES: Final = frozenset({"batch", "demo", "find", "report", "status", "suggest", "test", "tree"})
+_PACKAGE_COMMANDS: Final = frozenset({"batch", "demo", "find", "report", "status", "suggest", "test", "tree"})
 """The commands that are packages. They start in `command.py`."""
-_CANNOT_WRITE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+_NO_SPACE_ERRORS: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 """A full disk, a used-up quota, and a limit for the size of files."""
 
 
@@ -87,8 +87,8 @@ class Command(Protocol):
 
 
 def load_command(name: str) -> Command:
-    """Import the module of one of `COMMANDS`."""
-    module = f"{name}.command" if name in _PACKAGES else name.replace("-", "_")
+    """Import the module of a command in `COMMANDS`."""
+    module = f"{name}.command" if name in _PACKAGE_COMMANDS else name.replace("-", "_")
     return cast("Command", importlib.import_module(f"controller.cli.commands.{module}"))
 
 
@@ -114,9 +114,10 @@ def main(arguments: Sequence[str] | None = None, before_run: Callable[[], None] 
 
     Wrong arguments raise `SystemExit(2)`, and `--help` and `--version` raise `SystemExit(0)`.
     """
+    words = sys.argv[1:] if arguments is None else arguments
     try:
         try:
-            return _run(_with_flags_for_words(sys.argv[1:] if arguments is None else arguments), before_run)
+            return _run(_translate_help_and_version(words), before_run)
         finally:
             sys.stdout.flush()  # inside the outer `try`, so that a failure to write is handled below
     except KeyboardInterrupt:
@@ -125,7 +126,7 @@ def main(arguments: Sequence[str] | None = None, before_run: Callable[[], None] 
         _discard_output()
         return exit_codes.BROKEN_PIPE
     except OSError as error:
-        if error.errno not in _CANNOT_WRITE:
+        if error.errno not in _NO_SPACE_ERRORS:
             raise
         with suppress(OSError):
             print(f"sigward: error: the output cannot be written: {error.strerror}", file=sys.stderr, flush=True)
@@ -133,12 +134,25 @@ def main(arguments: Sequence[str] | None = None, before_run: Callable[[], None] 
         return exit_codes.USAGE
 
 
-def _run(given: Sequence[str], before_run: Callable[[], None]) -> int:
+def _translate_help_and_version(words: Sequence[str]) -> list[str]:
+    """Replace `help [COMMAND]` and `version` by the flags that do the same."""
+    match words:
+        case ["help", "help" | "version"]:  # `sigward help help` and `sigward help version` show the general help
+            return ["--help"]
+        case ["help", *command]:
+            return [*command, "--help"]
+        case ["version", *rest]:
+            return ["--version", *rest]
+        case _:
+            return list(words)
+
+
+def _run(words: Sequence[str], before_run: Callable[[], None]) -> int:
     """Parse the arguments, run the command, and print its error if it fails."""
-    parser = command_line(given)
-    if not given:
+    parser = command_line(words)
+    if not words:
         parser.exit(exit_codes.USAGE, parser.format_help())
-    parsed = parser.parse_args(given)
+    parsed = parser.parse_args(words)
     before_run()
     try:
         if not getattr(parsed, "verbose", False):
@@ -156,31 +170,40 @@ def _run(given: Sequence[str], before_run: Callable[[], None]) -> int:
     return int(importlib.import_module("controller.cli.output.messages").print_error(failure, parsed))
 
 
-def _discard_output() -> None:
-    """Drop the output that cannot be written. Otherwise Python tries again at the exit, and reports the error."""
-    for stream in (sys.stdout, sys.stderr):
-        try:
-            stream.flush()
-        except OSError:
-            # Point the stream at /dev/null, where the last attempt succeeds.
-            os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
-
-
-def _with_flags_for_words(given: Sequence[str]) -> list[str]:
-    """Replace `help [COMMAND]` and `version` by the flags that do the same."""
-    match given:
-        case ["help", "help" | "version"]:  # these two are no commands, and have no help of their own
-            return ["--help"]
-        case ["help", *command]:
-            return [*command, "--help"]
-        case ["version", *rest]:
-            return ["--version", *rest]
-        case _:
-            return list(given)
+def command_line(words: Sequence[str]) -> argparse.ArgumentParser:
+    """Return the parser for the arguments `words`. Only the command that they name is imported and gets its flags."""
+    chosen = next((word for word in words if not word.startswith("-")), "")
+    parser = Parser(
+        prog="kubectl sigward" if Path(sys.argv[0]).name == "kubectl-sigward" else "sigward",
+        usage="%(prog)s COMMAND [ARGUMENTS]",
+        description=_description(),
+        epilog=_EPILOG,
+        formatter_class=HelpFormatter,
+    )
+    parser.as_json = _asks_for_json(words)
+    parser.add_argument("--version", action="version", version=f"sigward {__version__}")
+    commands = parser.add_subparsers(
+        dest="command", metavar="COMMAND", required=True, prog=parser.prog, help=argparse.SUPPRESS
+    )
+    starts_with_chosen = bool(words) and words[0] == chosen  # false if a flag, such as --help, comes first
+    if starts_with_chosen and chosen in COMMANDS:
+        subparser_names = [chosen]
+    else:
+        subparser_names = list(COMMANDS)  # so that argparse can list all commands in its error
+        if starts_with_chosen and (suggestion := argument_parser.suggest(chosen, COMMANDS)):
+            parser.error(f"argument COMMAND: there is no {chosen!r}{suggestion}")
+    for name in subparser_names:
+        subparser = commands.add_parser(name, description=COMMANDS[name])
+        subparser.as_json = parser.as_json
+        if name == chosen:
+            command = load_command(name)
+            command.configure(subparser)
+            subparser.set_defaults(run=command.run)
+    return parser
 
 
 def _description() -> str:
-    """Return the start of the help, with the commands in their groups. argparse can only list them in one."""
+    """Return the start of the help, with the commands in their groups. argparse cannot group commands."""
     paragraphs = ["Verify the signatures and attestations of container images, on the command line and in a cluster."]
     width = max(map(len, COMMANDS))
     for title, commands in COMMAND_GROUPS.items():
@@ -189,37 +212,17 @@ def _description() -> str:
     return "\n\n".join(paragraphs)
 
 
-def _asks_for_json(given: Sequence[str]) -> bool:
+def _asks_for_json(words: Sequence[str]) -> bool:
     """Whether the unparsed arguments have `--output json`. An error in the arguments is then printed as JSON too."""
-    in_two_words = any(pair in {("-o", "json"), ("--output", "json")} for pair in pairwise(given))
-    return in_two_words or any(word in {"-ojson", "--output=json"} for word in given)
+    in_two_words = any(pair in {("-o", "json"), ("--output", "json")} for pair in pairwise(words))
+    return in_two_words or any(word in {"-ojson", "--output=json"} for word in words)
 
 
-def command_line(given: Sequence[str]) -> argparse.ArgumentParser:
-    """Return the parser for the words `given`. Only the command that they name is imported and gets its flags."""
-    chosen = next((word for word in given if not word.startswith("-")), "")
-    parser = Parser(
-        prog="kubectl sigward" if Path(sys.argv[0]).name == "kubectl-sigward" else "sigward",
-        usage="%(prog)s COMMAND [ARGUMENTS]",
-        description=_description(),
-        epilog=_EPILOG,
-        formatter_class=HelpFormatter,
-    )
-    parser.as_json = _asks_for_json(given)
-    parser.add_argument("--version", action="version", version=f"sigward {__version__}")
-    commands = parser.add_subparsers(
-        dest="command", metavar="COMMAND", required=True, prog=parser.prog, help=argparse.SUPPRESS
-    )
-    # A misspelt command gets a suggestion. `given[:1] == [chosen]` means that no flag, such as --help, comes before it.
-    if given[:1] == [chosen] and chosen not in COMMANDS and (suggestion := argument_parser.suggest(chosen, COMMANDS)):
-        parser.error(f"argument COMMAND: there is no {chosen!r}{suggestion}")
-    # Usually only the chosen command gets a subparser. Otherwise all do, so that argparse can name them in its error.
-    starts_with_command = given[:1] == [chosen] and chosen in COMMANDS
-    for name in [chosen] if starts_with_command else COMMANDS:
-        subparser = commands.add_parser(name, description=COMMANDS[name])
-        subparser.as_json = parser.as_json
-        if name == chosen:
-            command = load_command(name)
-            command.configure(subparser)
-            subparser.set_defaults(run=command.run)
-    return parser
+def _discard_output() -> None:
+    """Drop the output that cannot be written. Otherwise Python tries again at the exit, and reports the error."""
+    for stream in (sys.stdout, sys.stderr):
+        try:
+            stream.flush()
+        except OSError:
+            # Point the stream at /dev/null, where the last attempt succeeds.
+            os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())

@@ -26,22 +26,26 @@ from controller.report import output_models
 if TYPE_CHECKING:
     from controller.kube.client import ClusterClient
 
-_FLAGS: Final = f"--policy DIR, --key FILE, {IDENTITY} … with {ISSUER} …"
+_FLAGS_WITHOUT_CLUSTER: Final = f"--policy DIR, --key FILE, {IDENTITY} … with {ISSUER} …"
+_SNAPSHOT_NUMBER: Final = 1
+"""Compiled policies are numbered so that a cache can tell their versions apart. A command reads only one version."""
 
 
 def kubeconfig(given: Path | None, context: str = "") -> Path | None:
     """Return the path that kubectl would use; None without a kubeconfig: in a Pod, the ServiceAccount is used.
 
-    If KUBECONFIG lists several files, only the first is read. A `context` is looked up in all of them: the result is
-    then the whole list, which the reader of kubeconfigs merges.
+    KUBECONFIG may list several files (`a.yaml:b.yaml`). Without a `context`, the result is the first file. With a `context`,
+    the result is the whole list as a single `Path`: the client splits it and looks for the context in all files.
     """
     if given is not None:
         return given
-    listed = os.environ.get("KUBECONFIG", "")
+    from_environment = os.environ.get("KUBECONFIG", "")
     if not context:
-        listed = listed.split(os.pathsep)[0]
-    path = Path(listed) if listed else Path.home() / ".kube" / "config"
-    return path if listed or path.is_file() else None
+        from_environment = from_environment.split(os.pathsep)[0]
+    if from_environment:
+        return Path(from_environment)
+    default_path = Path.home() / ".kube" / "config"
+    return default_path if default_path.is_file() else None
 
 
 def is_configured(arguments: argparse.Namespace) -> bool:
@@ -61,8 +65,8 @@ async def connect(limits: Limits, arguments: argparse.Namespace) -> "ClusterClie
         import controller.kube.kubeconfig  # noqa: F401, PLC0415 - checks the extra, also in a Pod
         from controller.kube.client import ClusterClient  # noqa: PLC0415 - an extra
     except ImportError:
-        what, expected = "the extra `cluster` (kubernetes) is not installed", INSTALL_CLUSTER
-        raise Invalid(Code.NOT_INSTALLED, what, expected=expected) from None
+        problem = "the extra `cluster` (kubernetes) is not installed"
+        raise Invalid(Code.NOT_INSTALLED, problem, expected=INSTALL_CLUSTER) from None
     path = kubeconfig(arguments.kubeconfig, arguments.context)
     return await ClusterClient.connect(limits, path, context=arguments.context)
 
@@ -74,7 +78,7 @@ class LiveCluster(Struct, frozen=True):
         client: The client.
         settings: The settings of the command line and of the installation.
         has_settings: Whether the settings of the installation could be read.
-        unread: A message for each part of the policies that could not be read. `note_unread` adds them.
+        unread: A message per part of the policies that could not be read. `note_unread` adds them.
     """
 
     client: "ClusterClient"
@@ -103,12 +107,12 @@ class LiveCluster(Struct, frozen=True):
             self.note_unread(part, reason)
         documents = [*cluster_objects.documents, *new_namespaces(added, cluster_objects.documents)]
         roots = CommandRoots(self.settings)
-        # 1 is the number of the snapshot. It only has to tell apart several snapshots of one process.
-        return compile_policies(roots.kms_keys.add_to(documents), 1, self.settings.limits, roots.built_in, roots.mirrored)
+        with_kms_keys = roots.kms_keys.add_to(documents)
+        return compile_policies(with_kms_keys, _SNAPSHOT_NUMBER, self.settings.limits, roots.built_in, roots.mirrored)
 
-    def note_unread(self, what: str, reason: Reason) -> None:
+    def note_unread(self, part: str, reason: Reason) -> None:
         """Print that a part of the policies could not be read, and add it to `unread`."""
-        text = f"the cluster may decide differently, because this could not be read: {what}: {reason}"
+        text = f"the cluster may decide differently, because this could not be read: {part}: {reason}"
         self.unread.append(text)
         note(text)
 
@@ -127,7 +131,7 @@ async def open_cluster(arguments: argparse.Namespace) -> AsyncIterator[LiveClust
         Invalid: No cluster is configured, or the kubeconfig cannot be used. The message names the flags that replace it.
     """
     if not is_configured(arguments):
-        expected = f"{_FLAGS}, or a cluster's kubeconfig (--kubeconfig, $KUBECONFIG, ~/.kube/config)"
+        expected = f"{_FLAGS_WITHOUT_CLUSTER}, or a cluster's kubeconfig (--kubeconfig, $KUBECONFIG, ~/.kube/config)"
         raise Invalid(Code.INVALID_POLICY, NO_SIGNER, expected=expected, found="none of them")
     async with AsyncExitStack() as stack:
         with _suggesting_flags():
@@ -147,7 +151,7 @@ async def open_configured(arguments: argparse.Namespace) -> AsyncIterator[LiveCl
         with sign_of_life(client.server):
             # The file of `--config` replaces the settings of the installation, so these are not read then.
             installed = None if arguments.config else await _installed_settings(client)
-        yield LiveCluster(client, options.settings(arguments, installed), installed is not None)
+        yield LiveCluster(client, options.settings(arguments, installed), has_settings=installed is not None)
 
 
 async def _installed_settings(client: "ClusterClient") -> Settings | None:
@@ -180,10 +184,14 @@ def _for_this_machine(settings: Settings) -> Settings:
         # Keep only the value "none", which turns the cloud login off. Any other value becomes None: not set.
         cloud_identity = "none" if registry.cloud_identity == "none" else None
         registries[host] = registry.model_copy(update={"ca_file": ca_file, "cloud_identity": cloud_identity})
-    proxy = settings.proxy and ProxySettings(from_environment=True, trusted_registries=settings.proxy.trusted_registries)
+    proxy = None
+    if settings.proxy:
+        proxy = ProxySettings(from_environment=True, trusted_registries=settings.proxy.trusted_registries)
     mirrors = {name: url for name, url in settings.roots.mirrors.items() if not url.startswith("file:")}
     roots = settings.roots.model_copy(update={"folder": None, "mirrors": mirrors})
-    vault = settings.kms.vault and settings.kms.vault.model_copy(update={"token_file": None})
+    vault = None
+    if settings.kms.vault:
+        vault = settings.kms.vault.model_copy(update={"token_file": None})
     kms = settings.kms.model_copy(update={"vault": vault})
     changes = {"registries": registries, "docker_config": None, "proxy": proxy, "roots": roots, "kms": kms}
     return settings.model_copy(update=changes)
@@ -196,7 +204,9 @@ def _suggesting_flags() -> Iterator[None]:
         yield
     except SigwardError as error:
         reason = error.reason
-        expected = f"{reason.expected}, or without the cluster {_FLAGS}" if reason.expected else _FLAGS
+        expected = _FLAGS_WITHOUT_CLUSTER
+        if reason.expected:
+            expected = f"{reason.expected}, or without the cluster {_FLAGS_WITHOUT_CLUSTER}"
         if isinstance(error, Undecided):
             raise Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found) from None
         raise Invalid(reason.code, reason.message, expected=expected, found=reason.found) from None

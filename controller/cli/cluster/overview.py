@@ -12,11 +12,18 @@ from typing import Any, Final
 import yaml
 from msgspec import Struct
 
-from controller.base.errors import API_SERVER, Code, Reason, SigwardError, Undecided
+from controller.base.errors import Code, Reason, SigwardError
 from controller.base.net.webhook_ca import read_bundle
 from controller.base.parsing.strict_json import kubernetes_bytes
 from controller.base.settings import Limits
 from controller.cli.cluster import signing_overview
+from controller.cli.cluster.installation import (
+    COMPONENT_LABEL,
+    REPLICA_LABELS,
+    SIGWARD_LABEL,
+    Installation,
+    find_installation,
+)
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_all
@@ -25,29 +32,29 @@ from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
 from controller.operator.reverification import failing_workloads
 from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
-from controller.operator.webhooks.drift import MINIMUM, VALIDATING_WEBHOOK, Difference, find_drift, parse_rendered
+from controller.operator.webhooks.drift import MINIMUM, Difference, find_drift, parse_rendered
 from controller.operator.webhooks.first_install import CONDITION, OpenStart
 from controller.operator.webhooks.repairs import with_repairs
 from controller.policy.api.status import READY, REGISTRY_UNAVAILABLE, WARNING
 from controller.report.status_models import SigningService
 
-_DEPLOYMENTS: Final = ApiResource("apps", "v1", "deployments", "Deployment", namespaced=True)
-_SIGWARD_LABEL: Final = "app.kubernetes.io/name=sigward"
-_COMPONENT: Final = "app.kubernetes.io/component"
-_REPLICA_LABELS: Final = f"{_SIGWARD_LABEL},{_COMPONENT}=webhook"
-_TLS_SECRET: Final = "--tls-secret="  # noqa: S105 - an argument's name
-_SNAPSHOT: Final = "sigward_policy_snapshot_hash"
-_METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _SNAPSHOT)
-_WEBHOOKS: Final = {api.kind: api for api in (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)}
+__all__ = ["Overview", "PodState", "ResourceState", "find_installation", "read_overview", "unready_replicas"]
+
+_POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
+_METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _POLICY_HASH_METRIC)
+_WEBHOOK_RESOURCES: Final = {api.kind: api for api in (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)}
 _NOT_FOUND: Final = 404
-_METRICS_BYTES: Final = 1024 * 1024
-_PODS: Final = 64
-"""Pods whose metrics are read."""
-_NAMESPACES_SHOWN: Final = 4
+_MAX_METRICS_BYTES: Final = 1024 * 1024
+_MAX_PODS: Final = 64
+_DEFAULT_METRICS_PORT: Final = 9090
 
 
 class ResourceState(Struct, frozen=True):
-    """A policy, exception or trusted root with its condition `Ready`. `mode` is empty for kinds without a mode."""
+    """A policy, exception or trusted root with its condition `Ready`. `mode` is empty for kinds without a mode.
+
+    `ready`, `reason` and `message` come from that condition. The reason is "NotSeenYet" if the operator has not checked
+    the current version of the resource.
+    """
 
     kind: str
     namespace: str
@@ -61,21 +68,24 @@ class ResourceState(Struct, frozen=True):
     @property
     def evaluated(self) -> bool:
         """Whether the operator has seen this version and, for a policy, evaluated the running images with it."""
-        is_policy = bool(self.mode)
-        # An evaluated policy has `images` in its status. With `LimitExceeded` it never gets them, so do not wait for them.
-        return self.reason != "NotSeenYet" and (not is_policy or "images" in self.status or self.reason == "LimitExceeded")
+        if self.reason == "NotSeenYet":
+            return False
+        if not self.mode:  # only policies have a mode
+            return True
+        # After the evaluation, the status has `images`. A policy with `LimitExceeded` never gets that field.
+        return "images" in self.status or self.reason == "LimitExceeded"
 
     @property
     def outage(self) -> str:
         """The unavailable registries of a policy's running images, and the consequences; empty if there are none."""
-        return self._message(REGISTRY_UNAVAILABLE)
+        return self._condition_message(REGISTRY_UNAVAILABLE)
 
     @property
     def warning(self) -> str:
         """The message of the condition Warning for this version of the resource; empty without a warning."""
-        return "" if self.reason == "NotSeenYet" else self._message(WARNING)
+        return "" if self.reason == "NotSeenYet" else self._condition_message(WARNING)
 
-    def _message(self, kind: str) -> str:
+    def _condition_message(self, kind: str) -> str:
         for condition in self.status.get("conditions") or ():
             if condition.get("type") == kind:
                 return str(condition.get("message"))
@@ -84,8 +94,11 @@ class ResourceState(Struct, frozen=True):
     @property
     def healthy(self) -> bool:
         """Whether it is ready, an expired exception or an unused root. Without a current status it is not healthy."""
-        expired = self.kind == "TrustException" and self.reason == "Expired"
-        return expired or (self.ready == "True" and not self.outage) or self.reason == "NotUsed"
+        if self.kind == "TrustException" and self.reason == "Expired":
+            return True
+        if self.reason == "NotUsed":
+            return True
+        return self.ready == "True" and not self.outage
 
 
 class PodState(Struct, frozen=True):
@@ -101,14 +114,6 @@ class PodState(Struct, frozen=True):
     def ready(self) -> bool:
         """Whether the Pod is ready."""
         return self.problem is None
-
-
-class Installation(Struct, frozen=True):
-    """The names of an installation's objects. `tls_secret` holds the serving certificate."""
-
-    namespace: str
-    name: str = "sigward"
-    tls_secret: str = "sigward-tls"  # noqa: S105 - a name
 
 
 @dataclass
@@ -155,12 +160,17 @@ class Overview:
     @property
     def healthy(self) -> bool:
         """Whether everything that could be read is in order, and all replicas have the same policies."""
-        replicas = self.replicas
-        policy_hashes = {pod.metrics[_SNAPSHOT] for pod in replicas if len(pod.metrics) == len(_METRICS)}
-        ready = all(state.healthy for state in self.resources) and all(pod.ready for pod in replicas)
-        blocked = self.workloads is not None and any(count.cannot_start for count in self.workloads.counts.values())
-        intact = self.is_installed is not False and not self.drift and self.failure is None
-        return ready and not blocked and len(policy_hashes) <= 1 and intact and not signing_overview.problems(self.signing)
+        if self.is_installed is False or self.drift or self.failure is not None:
+            return False
+        if not all(state.healthy for state in self.resources) or not all(pod.ready for pod in self.replicas):
+            return False
+        if self.workloads is not None and any(count.cannot_start for count in self.workloads.counts.values()):
+            return False
+        if signing_overview.problems(self.signing):
+            return False
+        replicas_with_metrics = [pod for pod in self.replicas if len(pod.metrics) == len(_METRICS)]
+        policy_hashes = {pod.metrics[_POLICY_HASH_METRIC] for pod in replicas_with_metrics}
+        return len(policy_hashes) <= 1
 
     @contextmanager
     def part(self, name: str) -> Iterator[None]:
@@ -185,23 +195,27 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
             items = await read_all(client, resource.path(), {}, limits)
             overview.resources += [_resource_state(resource, item) for item in items]
 
+    # If the user names a namespace but no Deployment is found there, continue with the chart's default names.
     installation = Installation(namespace) if namespace else None
     with overview.part("deployments"):
-        found = await find_installation(client, limits, namespace)
-        installation, overview.is_installed = found or installation, found is not None
+        deployed = await find_installation(client, limits, namespace)
+        overview.is_installed = deployed is not None
+        if deployed is not None:
+            installation = deployed
     if installation is None:
         return overview
     overview.namespace = installation.namespace
 
     with overview.part("pods"):
-        path, query = resources.PODS.path(installation.namespace), {"labelSelector": _SIGWARD_LABEL}
+        path, query = resources.PODS.path(installation.namespace), {"labelSelector": SIGWARD_LABEL}
         pods = await read_all(client, path, query, limits)
         # Leave out the Pods of the chart's installation check: they are neither replicas nor the operator.
-        pods = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get(_COMPONENT) != "check"]
-        overview.pods += await asyncio.gather(*(_pod_state(client, installation.namespace, pod) for pod in pods[:_PODS]))
+        pods = [pod for pod in pods if (pod["metadata"].get("labels") or {}).get(COMPONENT_LABEL) != "check"]
+        overview.pods += await asyncio.gather(*(_pod_state(client, installation.namespace, pod) for pod in pods[:_MAX_PODS]))
     with overview.part("lease"):
         lease = await _get(client, resources.LEASES.path(installation.namespace, f"{installation.name}-operator"))
-        overview.leader = str((lease.get("spec") or {}).get("holderIdentity") or "").partition("_")[0]  # "<pod>_<uuid>"
+        holder = str((lease.get("spec") or {}).get("holderIdentity") or "")  # "<pod>_<uuid>"
+        overview.leader = holder.partition("_")[0]
     with overview.part("workloads"):
         name = failing_workloads.config_map_name(f"{installation.name}-operator")
         answer = await client.get(resources.CONFIG_MAPS.path(installation.namespace, name), limit=limits.cluster_list_bytes)
@@ -220,115 +234,74 @@ async def unready_replicas(client: ClusterClient, namespace: str, limits: Limits
     Raises:
         Undecided: The Pods could not be listed.
     """
-    pods = await read_all(client, resources.PODS.path(namespace), {"labelSelector": _REPLICA_LABELS}, limits)
-    return {str(pod["metadata"]["name"]): problem for pod in pods[:_PODS] if (problem := not_ready(pod))}
-
-
-async def find_installation(
-    client: ClusterClient, limits: Limits, namespace: str = "", *, certain: bool = False
-) -> Installation | None:
-    """Find the installation by the Deployment of its replicas; None if there is none.
-
-    A tenant can create a Deployment with Sigward's labels. Of several, the one that the API server calls is chosen. With
-    `certain`, even a single Deployment is checked in this way, because Sigward may not be installed at all.
-
-    Raises:
-        Undecided: The Deployments may not be read, or it is unknown which of them is Sigward.
-    """
-    path = _DEPLOYMENTS.path(checked_name(namespace) if namespace else "")
-    query = {"labelSelector": _REPLICA_LABELS, "limit": str(limits.cluster_page)}
-    listing = (await client.get(path, query, limit=limits.cluster_list_bytes)).json()
-    deployments = {str(item["metadata"].get("namespace")): item for item in listing.get("items") or ()}
-    # Only the first page is read. A tenant could fill it with Deployments, so the real one may be on a further page.
-    has_more = bool((listing.get("metadata") or {}).get("continue"))
-    if not deployments and not has_more:
-        return None
-    if len(deployments) > 1 or has_more or certain:
-        deployment = await _called_deployment(client, deployments, limits, has_more=has_more)
-    else:
-        (deployment,) = deployments.values()
-
-    metadata = deployment["metadata"]
-    pod_spec = ((deployment.get("spec") or {}).get("template") or {}).get("spec") or {}
-    arguments = [str(text) for container in pod_spec.get("containers") or () for text in container.get("args") or ()]
-    secrets = [text.removeprefix(_TLS_SECRET) for text in arguments if text.startswith(_TLS_SECRET)]
-    name = str(metadata["name"])
-    return Installation(str(metadata.get("namespace")), name, secrets[0] if secrets else f"{name}-tls")
-
-
-async def _called_deployment(
-    client: ClusterClient, deployments: Mapping[str, dict[str, Any]], limits: Limits, *, has_more: bool
-) -> dict[str, Any]:
-    """Return the Deployment that the API server calls, according to the webhook configurations.
-
-    A tenant can choose the labels of a Deployment, but not which service the API server calls. The settings of the
-    installation decide where commands send credentials, so a tenant must not be able to replace them.
-    If the user may not read the webhook configurations, a single Deployment is accepted.
-    """
-    try:
-        configurations = await read_all(client, resources.VALIDATING_WEBHOOKS.path(), {}, limits)
-    except SigwardError as error:
-        if error.reason.code is Code.UNREACHABLE:
-            raise
-        if len(deployments) == 1 and not has_more:
-            return next(iter(deployments.values()))
-        configurations = []
-    hooks = [hook for configuration in configurations for hook in configuration.get("webhooks") or ()]
-    sigward_hooks = [hook for hook in hooks if hook.get("name") == VALIDATING_WEBHOOK]
-    services = [(hook.get("clientConfig") or {}).get("service") or {} for hook in sigward_hooks]
-    called = {(service.get("namespace"), service.get("name")) for service in services}
-    matching = [item for namespace, item in deployments.items() if (namespace, item["metadata"]["name"]) in called]
-    if len(matching) == 1:
-        return matching[0]
-    namespaces = sorted(deployments)
-    shown = ", ".join(namespaces[:_NAMESPACES_SHOWN])
-    raise Undecided(
-        Code.AMBIGUOUS,
-        "it is unknown which Deployment with Sigward's labels is Sigward",
-        source=API_SERVER,
-        expected="one that a ValidatingWebhookConfiguration names, and the right to read it",
-        found=f"namespaces {shown}{' and others' if len(namespaces) > _NAMESPACES_SHOWN else ''}",
-    )
+    pods = await read_all(client, resources.PODS.path(namespace), {"labelSelector": REPLICA_LABELS}, limits)
+    problems = {}
+    for pod in pods[:_MAX_PODS]:
+        if problem := not_ready(pod):
+            problems[str(pod["metadata"]["name"])] = problem
+    return problems
 
 
 def _resource_state(resource: ApiResource, value: Mapping[str, Any]) -> ResourceState:
-    """Return the state of an object. Its condition Ready counts only if it is about the current generation."""
+    """Return the state of an object. Its condition Ready is ignored unless it describes the current generation."""
     metadata, spec, status = value["metadata"], value.get("spec") or {}, value.get("status") or {}
     conditions = status.get("conditions") or ()
     ready: Mapping[str, Any] = next((condition for condition in conditions if condition.get("type") == READY), {})
-    is_current = ready.get("observedGeneration") == metadata.get("generation")
+    if ready.get("observedGeneration") == metadata.get("generation"):
+        ready_status = str(ready.get("status") or "Unknown")
+        reason = str(ready.get("reason") or "")
+    else:
+        ready_status, reason = "Unknown", "NotSeenYet"
     default_mode = "Enforce" if "Policy" in resource.kind else ""
     return ResourceState(
         kind=resource.kind,
         namespace=str(metadata.get("namespace") or ""),
         name=str(metadata["name"]),
         mode=str(spec.get("mode") or default_mode),
-        ready=str(ready.get("status") or "Unknown") if is_current else "Unknown",
-        reason=str(ready.get("reason") or "") if is_current else "NotSeenYet",
+        ready=ready_status,
+        reason=reason,
         message=str(ready.get("message") or ""),
         status=status,
     )
 
 
 async def _pod_state(client: ClusterClient, namespace: str, pod: Mapping[str, Any]) -> PodState:
-    """Read a Pod's metrics through the proxy of the API server. If that fails, the state has no metrics."""
     metadata, spec = pod["metadata"], pod.get("spec") or {}
-    node, problem = str(spec.get("nodeName") or ""), not_ready(pod)
-    name, component = str(metadata["name"]), str((metadata.get("labels") or {}).get(_COMPONENT) or "")
-    ports = [entry for container in spec.get("containers") or () for entry in container.get("ports") or ()]
-    port = next((int(entry["containerPort"]) for entry in ports if entry.get("name") == "metrics"), 9090)
-    path = f"{resources.PODS.path(namespace)}/{checked_name(name)}:{port}/proxy/metrics"
-    metrics: dict[str, float] = {}
+    name = str(metadata["name"])
+    labels = metadata.get("labels") or {}
+    return PodState(
+        name=name,
+        component=str(labels.get(COMPONENT_LABEL) or ""),
+        node=str(spec.get("nodeName") or ""),
+        problem=not_ready(pod),
+        metrics=await _read_metrics(client, namespace, name, _metrics_port(spec)),
+    )
+
+
+def _metrics_port(pod_spec: Mapping[str, Any]) -> int:
+    for container in pod_spec.get("containers") or ():
+        for port in container.get("ports") or ():
+            if port.get("name") == "metrics":
+                return int(port["containerPort"])
+    return _DEFAULT_METRICS_PORT
+
+
+async def _read_metrics(client: ClusterClient, namespace: str, pod_name: str, port: int) -> dict[str, float]:
+    """Read a Pod's metrics through the proxy of the API server; empty if that fails."""
+    path = f"{resources.PODS.path(namespace)}/{checked_name(pod_name)}:{port}/proxy/metrics"
     try:
-        answer = await client.get(path, accept="text/plain", limit=_METRICS_BYTES)
+        answer = await client.get(path, accept="text/plain", limit=_MAX_METRICS_BYTES)
     except SigwardError:
-        return PodState(name, component, node, problem, metrics)
-    for line in answer.body.decode(errors="replace").splitlines() if answer.ok else ():
+        return {}
+    if not answer.ok:
+        return {}
+    metrics: dict[str, float] = {}
+    for line in answer.body.decode(errors="replace").splitlines():
         metric, _, value = line.partition(" ")
         if metric in _METRICS:
             with suppress(ValueError):
                 metrics[metric] = float(value.partition(" ")[0])
-    return PodState(name, component, node, problem, metrics)
+    return metrics
 
 
 async def _read_certificate(client: ClusterClient, installation: Installation, overview: Overview) -> None:
@@ -349,18 +322,19 @@ async def _read_certificate(client: ClusterClient, installation: Installation, o
 
 
 async def _read_drift(client: ClusterClient, installation: Installation, overview: Overview) -> None:
-    """Note in `overview` where the webhook configurations admit more than those that the chart rendered.
+    """Note in `overview` where the webhook configurations admit more than the chart's rendered configurations.
 
     If the user may not read the rendered configurations, only check that the API server sends Pods to Sigward.
     """
-    expected = MINIMUM
+    expected = MINIMUM  # the least that sends Pods to Sigward
     with overview.part("configmap"):
-        rendered = await _get(client, resources.CONFIG_MAPS.path(installation.namespace, installation.name))
-        overview.reverifies = _reverifies(str((rendered.get("data") or {}).get("config.yaml") or ""))
+        config_map = await _get(client, resources.CONFIG_MAPS.path(installation.namespace, installation.name))
+        files = config_map.get("data") or {}
+        overview.reverifies = _is_reverification_enabled(str(files.get("config.yaml") or ""))
         with suppress(ValueError):
-            expected = parse_rendered(str((rendered.get("data") or {}).get("webhooks.yaml") or ""))
+            expected = parse_rendered(str(files.get("webhooks.yaml") or ""))
     for kind, hooks in expected.items():
-        resource = _WEBHOOKS.get(kind)
+        resource = _WEBHOOK_RESOURCES.get(kind)
         if resource is not None:
             with overview.part(resource.plural):
                 answer = await client.get(resource.path(name=installation.name))
@@ -370,8 +344,8 @@ async def _read_drift(client: ClusterClient, installation: Installation, overvie
                     await _check_installation(client, installation, live.get("webhooks") or [], overview)
 
 
-def _reverifies(settings: str) -> bool:
-    """Read `reverification.enabled` alone: the settings may belong to another version."""
+def _is_reverification_enabled(settings: str) -> bool:
+    """Read only `reverification.enabled`. Settings of another version of Sigward might fail a full validation."""
     try:
         return yaml.safe_load(settings)["reverification"]["enabled"] is not False
     except (yaml.YAMLError, KeyError, TypeError):
@@ -381,7 +355,11 @@ def _reverifies(settings: str) -> bool:
 async def _check_installation(
     client: ClusterClient, installation: Installation, hooks: list[dict[str, Any]], overview: Overview
 ) -> None:
-    """Note in `overview` whether the webhooks still skip Pods after the first installation, and whether they answer."""
+    """Note in `overview` whether the webhooks still skip Pods after the first installation, and whether they answer.
+
+    A first installation has an "open start": the match condition named `CONDITION` makes the webhooks skip Pods while a
+    certain RoleBinding exists. That RoleBinding is deleted once the API server reaches the webhook.
+    """
     if any(entry.get("name") == CONDITION for hook in hooks for entry in hook.get("matchConditions") or ()):
         with overview.part("open start"):
             overview.drift += await OpenStart(client, installation.namespace, installation.name).drift()

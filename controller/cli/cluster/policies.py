@@ -1,8 +1,8 @@
 """Read the policies and settings of a cluster once, with the rights of the user's kubeconfig.
 
-A replica watches all policies and may read the Secrets and ConfigMaps that they name. A command reads the cluster policies,
-the policies of the requested namespaces, and by name the objects that these refer to. For an object that the user may not
-read, the documents hold the reason: the result of its authority is then unknown, neither pass nor fail.
+A command reads the cluster policies, the policies of the requested namespaces, and the Secrets and ConfigMaps that these
+policies name. If the user may not read such a Secret, its document holds a `Reason` in place of the public key. The result
+for the signer with that key is then unknown, neither pass nor fail.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from controller.base.errors import API_SERVER, Code, Invalid, Reason, Undecided
 from controller.base.settings import Limits
-from controller.cli.cluster.overview import find_installation
+from controller.cli.cluster.installation import find_installation
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.object_limits import ReferencedObject
@@ -26,11 +26,14 @@ from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 from controller.policy.api.files import SECRET, Document
 from controller.policy.compile.references import Keys, ObjectRef, find_references, keep_referenced_texts
 
-_SETTINGS: Final = "config.yaml"
-_PAGES: Final = 10_000
+_SETTINGS_KEY: Final = "config.yaml"
+_MAX_PAGES: Final = 10_000
 """The maximum number of pages of a listing, so that a server that always offers another page cannot hang the command."""
 _READS_AT_ONCE: Final = 8
 _NOT_FOUND: Final = 404
+_ALL_NAMESPACES: Final = ""
+_OBJECT_METADATA_TYPE: Final = METADATA_MEDIA_TYPE.format("")
+"""Asks for the metadata of a single object: `PartialObjectMetadata` without the suffix `List`."""
 
 
 class ClusterPolicies(Struct, frozen=True):
@@ -56,7 +59,7 @@ async def read_policies(client: ClusterClient, namespaces: Collection[str], limi
     documents: list[Document] = []
     unreadable: list[tuple[str, Reason]] = []
     for resource in (resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS):
-        documents += await _list(client, resource, "", limits)
+        documents += await _list(client, resource, _ALL_NAMESPACES, limits)
     for namespace in sorted(namespaces):
         documents += await _list(client, resources.TRUST_POLICIES, namespace, limits)
         try:
@@ -65,8 +68,8 @@ async def read_policies(client: ClusterClient, namespaces: Collection[str], limi
             unreadable.append((f"namespace {namespace}", error.reason))
     documents += await _referenced_objects(client, documents, limits)
     try:
-        documents += await _list(client, resources.TRUST_EXCEPTIONS, "", limits)
-    except Undecided as error:  # few users may read exceptions; without them the result is stricter
+        documents += await _list(client, resources.TRUST_EXCEPTIONS, _ALL_NAMESPACES, limits)
+    except Undecided as error:  # an exception can only admit an image, so it is safe to continue without them
         unreadable.append(("exceptions", error.reason))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
 
@@ -77,8 +80,7 @@ async def read_namespace(client: ClusterClient, name: str) -> Document:
     Raises:
         Undecided: It could not be read.
     """
-    # Ask only for the metadata. The empty text selects the media type of one object, and not that of a list.
-    answer = await client.get(resources.NAMESPACES.path(name=name), accept=METADATA_MEDIA_TYPE.format(""))
+    answer = await client.get(resources.NAMESPACES.path(name=name), accept=_OBJECT_METADATA_TYPE)
     metadata = answer.json().get("metadata")
     if not isinstance(metadata, dict) or metadata.get("name") != name:
         raise unexpected_response(answer.what, "an object that was not requested")
@@ -89,19 +91,19 @@ async def with_cluster_objects(client: ClusterClient, given: Sequence[Document],
     """Add the cluster's trust roots, exceptions and keys to policies from files. An object in the files has priority."""
     documents = list(given)
     unreadable: list[tuple[str, Reason]] = []
-    known = {(document.kind, document.namespace, document.name) for document in given}
+    in_files = {(document.kind, document.namespace, document.name) for document in given}
 
-    def add(found: Sequence[Document]) -> None:
-        documents.extend(new for new in found if (new.kind, new.namespace, new.name) not in known)
+    def add_unless_in_files(cluster_objects: Sequence[Document]) -> None:
+        documents.extend(item for item in cluster_objects if (item.kind, item.namespace, item.name) not in in_files)
 
     for resource in (resources.TRUST_ROOTS, resources.TRUST_EXCEPTIONS):
         try:
-            add(await _list(client, resource, "", limits))
+            add_unless_in_files(await _list(client, resource, _ALL_NAMESPACES, limits))
         except Invalid:  # Sigward is not installed yet
             continue
         except Undecided as error:
             unreadable.append((resource.plural, error.reason))
-    add(await _referenced_objects(client, documents, limits))
+    add_unless_in_files(await _referenced_objects(client, documents, limits))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
 
 
@@ -112,26 +114,27 @@ async def read_settings(client: ClusterClient, limits: Limits) -> str:
         Undecided: The installation or its settings may not be read.
     """
     try:
-        # `certain` checks that the API server calls this Deployment. A tenant could have created one with Sigward's labels.
-        installation = await find_installation(client, limits, certain=True)
+        # `always_confirm` checks that the API server calls this Deployment: a tenant can copy Sigward's labels.
+        installation = await find_installation(client, limits, always_confirm=True)
         location = None if installation is None else (installation.namespace, installation.name)
     except Undecided as error:
         if error.reason.code is not Code.UNAUTHORIZED:
             raise
         # The user may not list Deployments. The webhook's Service has the same namespace and name as the ConfigMap.
-        location = await _called_service(client, limits)
+        location = await _find_webhook_service(client, limits)
         if location is None:
             raise
     if location is None:
         return ""
-    answer = await client.get(resources.CONFIG_MAPS.path(*location))
+    namespace, name = location
+    answer = await client.get(resources.CONFIG_MAPS.path(namespace, name))
     data = answer.json().get("data")
-    return str(data.get(_SETTINGS) or "") if isinstance(data, dict) else ""
+    return str(data.get(_SETTINGS_KEY) or "") if isinstance(data, dict) else ""
 
 
-async def _called_service(client: ClusterClient, limits: Limits) -> tuple[str, str] | None:
-    """Return namespace and name of the webhook's Service, for users who may not list Deployments; None if unknown."""
-    configurations = await _list(client, resources.VALIDATING_WEBHOOKS, "", limits)
+async def _find_webhook_service(client: ClusterClient, limits: Limits) -> tuple[str, str] | None:
+    """Return namespace and name of the Service that the webhook configurations name; None unless there is exactly one."""
+    configurations = await _list(client, resources.VALIDATING_WEBHOOKS, _ALL_NAMESPACES, limits)
     hooks = (hook for configuration in configurations for hook in configuration.value.get("webhooks") or ())
     services = (hook["clientConfig"].get("service") for hook in hooks if hook["name"] == VALIDATING_WEBHOOK)
     called = {(service["namespace"], service["name"]) for service in services if service}
@@ -139,14 +142,15 @@ async def _called_service(client: ClusterClient, limits: Limits) -> tuple[str, s
 
 
 async def _list(client: ClusterClient, resource: ApiResource, namespace: str, limits: Limits) -> list[Document]:
-    """Return all objects of a resource, page by page. An empty `namespace` means the whole cluster."""
+    """Return all objects of a resource, page by page."""
     documents: list[Document] = []
-    token, size = "", limits.cluster_page
-    for _ in range(_PAGES):
+    token = ""
+    page_size = limits.cluster_page
+    for _ in range(_MAX_PAGES):
         query = {"continue": token} if token else {}
         # `read_page` asks for fewer objects if a page is too long, and returns the page size to continue with.
-        answer, size = await read_page(
-            client, resource.path(namespace), query, size, limits, longest=limits.cluster_page_bytes
+        answer, page_size = await read_page(
+            client, resource.path(namespace), query, page_size, limits, longest=limits.cluster_page_bytes
         )
         if answer.status == _NOT_FOUND:
             problem = f"Sigward is not installed in the cluster at {client.server}"
@@ -169,24 +173,29 @@ async def _list(client: ClusterClient, resource: ApiResource, namespace: str, li
 async def _referenced_objects(client: ClusterClient, documents: Sequence[Document], limits: Limits) -> list[Document]:
     """Read the Secrets and ConfigMaps that the documents name. A command reads them by name and never lists them."""
     references = find_references(documents, limits)
-    # For each object: the keys of its `data` that any policy names, each with the largest length that a policy allows.
-    keys: dict[ObjectRef, dict[str, int]] = {}
-    for part in (references.cluster, *references.namespaces.values()):
-        for ref, lengths in part.items():
-            longest = keys.setdefault(ref, {})
-            longest.update({key: max(length, longest.get(key, 0)) for key, length in lengths.items()})
+    # By object: the keys of its `data` that any policy names, with the largest length that a policy allows for the key.
+    max_lengths: dict[ObjectRef, dict[str, int]] = {}
+    for scope_references in (references.cluster, *references.namespaces.values()):
+        for ref, lengths in scope_references.items():
+            merged = max_lengths.setdefault(ref, {})
+            for key, length in lengths.items():
+                merged[key] = max(length, merged.get(key, 0))
     at_once = asyncio.Semaphore(_READS_AT_ONCE)
 
     async def read(ref: ObjectRef) -> Document | None:
         async with at_once:
-            return await _read_object(client, ref, keys[ref])
+            return await _read_object(client, ref, max_lengths[ref])
 
-    valid_refs = (ref for ref in keys if resources.is_name(ref.name) and resources.is_name(ref.namespace))
-    return [document for document in await asyncio.gather(*map(read, valid_refs)) if document is not None]
+    valid_refs = (ref for ref in max_lengths if resources.is_name(ref.name) and resources.is_name(ref.namespace))
+    objects = await asyncio.gather(*map(read, valid_refs))
+    return [document for document in objects if document is not None]
 
 
 async def _read_object(client: ClusterClient, ref: ObjectRef, keys: Keys) -> Document | None:
-    """Return the object with only these keys; None if it does not exist. If it is unreadable, its keys hold the reason."""
+    """Return the object with only these keys of its `data`; None if it does not exist.
+
+    If the object cannot be read, the value of every key is a `Reason` that says why.
+    """
     try:
         # The `ReferencedObject` is built only to get the API path, which does not depend on its first argument.
         answer = await client.get(ReferencedObject("", ref, keys).path)
@@ -196,7 +205,7 @@ async def _read_object(client: ClusterClient, ref: ObjectRef, keys: Keys) -> Doc
     except Undecided as error:
         reason = error.reason
     if reason.code is Code.UNAUTHORIZED:
-        # `typed_step` in report/command_advice.py recognises this text.
+        # Keep this wording: report/command_advice.py matches it to choose the next step that the user is shown.
         expected = f"a user who may get {ref.kind}s in namespace {ref.namespace}, as Sigward itself may"
         problem = Reason(Code.KEY_UNAVAILABLE, "may not be read by you", expected=expected, found=reason.found)
     else:

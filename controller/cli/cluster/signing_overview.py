@@ -1,9 +1,9 @@
 """The part of `sigward status` about the signing service: its replicas and webhooks, Signers and waiting requests.
 
 The optional signing service signs an image after several people have approved a SigningRequest. A Signer is the resource
-that configures such signing. The service's own admission webhooks record who created a request, and guard its status.
-If somebody weakens these webhooks, for example with `failurePolicy: Ignore`, requests can bypass them. Each such difference
-from the chart is reported as a `LetPast`, in `SigningService.let_past`.
+that configures such signing. The service's own admission webhooks record the creator of a request, and guard its status.
+If these webhooks are weakened, for example with `failurePolicy: Ignore`, requests can bypass them. Every such difference
+from the chart is reported as a `LetPast` (a setting that lets requests past a webhook), in `SigningService.let_past`.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from controller.kube.client import ClusterClient
 
 _DEPLOYMENTS: Final = ApiResource("apps", "v1", "deployments", "Deployment", namespaced=True)
-_SHOWN_REQUESTS: Final = 20
-_RECORD: Final = "record.signing.sigward.dev"
+_MAX_LISTED_REQUESTS: Final = 20
+_RECORDING_WEBHOOK: Final = "record.signing.sigward.dev"
 """The webhook that records who created a request. While it is bypassed, the creator can write any name there."""
 _FALSE_REQUESTER: Final = "a request may name a false requester, so delete those that were created meanwhile"
 
@@ -72,26 +72,32 @@ async def read_signing(
     from controller.tools.signing.cluster import REQUESTS, SIGNERS, list_all  # noqa: PLC0415 - an extra
 
     name = f"{installation}-signing"
-    deployment, expected = _DEPLOYMENTS.path(namespace, name), expected_webhooks(namespace, name)
-    if not await _any_exists(client, deployment, *(resource.path(name=name) for resource in expected)):
+    deployment_path = _DEPLOYMENTS.path(namespace, name)
+    expected = expected_webhooks(namespace, name)
+    webhook_paths = [resource.path(name=name) for resource in expected]
+    if not await _any_exists(client, deployment_path, *webhook_paths):
         return None
     replicas = None
     drift: list[LetPast] = []
     signers: list[SignerState] = []
     waiting: list[WaitingRequest] = []
     with part(f"deployment {name}"):
-        status = (await _get(client, deployment) or {}).get("status") or {}
+        deployment = await _get_if_exists(client, deployment_path) or {}
+        status = deployment.get("status") or {}
         replicas = int(status.get("readyReplicas") or 0)
     for resource, hooks in expected.items():
         with part(f"{resource.plural} {name}"):
-            live = await _get(client, resource.path(name=name))
-            for change in with_repairs(find_drift(hooks, live), resource.kind, name, hooks, live):
-                message = f"{change.description}; {_FALSE_REQUESTER}" if change.webhook == _RECORD else change.description
+            live = await _get_if_exists(client, resource.path(name=name))
+            differences = find_drift(hooks, live)
+            for change in with_repairs(differences, resource.kind, name, hooks, live):
+                message = change.description
+                if change.webhook == _RECORDING_WEBHOOK:
+                    message += f"; {_FALSE_REQUESTER}"
                 drift.append(LetPast(change.webhook, change.setting, message, change.repair))
     with part(SIGNERS.plural):
-        signers = [_signer(signer) async for signer in list_all(client, SIGNERS, limits)]
+        signers = [_signer_state(signer) async for signer in list_all(client, SIGNERS, limits)]
     with part(REQUESTS.plural):
-        waiting = [_request(request) async for request in list_all(client, REQUESTS, limits) if is_waiting(request)]
+        waiting = [_waiting_request(request) async for request in list_all(client, REQUESTS, limits) if is_waiting(request)]
     return SigningService(replicas, drift, signers, waiting)
 
 
@@ -103,22 +109,22 @@ async def _any_exists(client: "ClusterClient", *paths: str) -> bool:
     return False
 
 
-async def _get(client: "ClusterClient", path: str) -> dict[str, Any] | None:
+async def _get_if_exists(client: "ClusterClient", path: str) -> dict[str, Any] | None:
     answer = await client.get(path)
     return None if answer.status == HTTPStatus.NOT_FOUND else answer.json()
 
 
-def _signer(value: Object) -> SignerState:
-    """Return the state of a Signer. Its condition Ready counts only if it is about the current generation."""
-    metadata, conditions = value["metadata"], (value.get("status") or {}).get("conditions") or ()
-    for condition in conditions:
+def _signer_state(value: Object) -> SignerState:
+    """Return the state of a Signer. Its condition Ready is ignored unless it describes the current generation."""
+    metadata, status = value["metadata"], value.get("status") or {}
+    for condition in status.get("conditions") or ():
         if condition.get("type") == READY and condition.get("observedGeneration") == metadata.get("generation"):
             ready: Literal["True", "False"] = "True" if condition["status"] == "True" else "False"
             return SignerState(metadata["name"], ready, condition["reason"], condition["message"])
     return SignerState(metadata["name"], "Unknown", "NotSeenYet", "the signing service has not checked this version")
 
 
-def _request(value: Object) -> WaitingRequest:
+def _waiting_request(value: Object) -> WaitingRequest:
     metadata, spec, status = value["metadata"], value["spec"], value.get("status") or {}
     return WaitingRequest(
         namespace=metadata["namespace"],
@@ -136,7 +142,7 @@ def problems(service: SigningService | None) -> dict[str, int]:
     if service is None:
         return {}
     counts = {
-        "signing service without a ready replica": int(service.ready_replicas == 0),
+        "signing service without a ready replica": 1 if service.ready_replicas == 0 else 0,
         "weakened webhooks of the signing service": len(service.let_past),
         "Signers not ready, or without a current status": sum(signer.ready != "True" for signer in service.signers),
     }
@@ -144,28 +150,30 @@ def problems(service: SigningService | None) -> dict[str, int]:
 
 
 def branch(service: SigningService) -> Branch:
-    """Return the text for people."""
+    """Return the tree that the text output shows for the service."""
     replicas = "unknown" if service.ready_replicas is None else f"{service.ready_replicas} ready"
     fields = (Field("replicas", replicas), Field("requests", f"{len(service.waiting)} waiting"))
-    return Branch("Signing service", Mark.BAD if service.ready_replicas == 0 else Mark.NONE, fields, (*_children(service),))
+    mark = Mark.BAD if service.ready_replicas == 0 else Mark.NONE
+    return Branch("Signing service", mark, fields, tuple(_children(service)))
 
 
 def _children(service: SigningService) -> Iterator[Branch]:
-    for gap in service.let_past:
-        why = (Field("why", gap.message), Field("repair", gap.repair, whole=True))
-        yield Branch(f"the API server does not send everything to {gap.webhook}", Mark.BAD, why)
+    for weakness in service.let_past:
+        why = (Field("why", weakness.message), Field("repair", weakness.repair, whole=True))
+        yield Branch(f"the API server does not send everything to {weakness.webhook}", Mark.BAD, why)
     for signer in service.signers:
         mark = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}[signer.ready]
         yield Branch(f"Signer {signer.name}", mark, (Field("state", f"{signer.reason}: {signer.message}"),))
     # Requests with an error come first, then those that expire soonest.
-    for request in sorted(service.waiting, key=lambda request: (not request.error, request.expires))[:_SHOWN_REQUESTS]:
+    by_urgency = sorted(service.waiting, key=lambda request: (not request.error, request.expires))
+    for request in by_urgency[:_MAX_LISTED_REQUESTS]:
         texts = {
             "image": request.image,
-            "missing": "; ".join(request.missing[:1]),
+            "missing": request.missing[0] if request.missing else "",
             "error": request.error,
             "expires": request.expires,
         }
         fields = tuple(Field(name, text) for name, text in texts.items() if text)
         yield Branch(f"request {request.namespace}/{request.name}", Mark.WARN if request.error else Mark.NOTE, fields)
-    if (more := len(service.waiting) - _SHOWN_REQUESTS) > 0:
+    if (more := len(service.waiting) - _MAX_LISTED_REQUESTS) > 0:
         yield Branch(f"{more} more (list: kubectl get signingrequests -A)", Mark.NOTE)

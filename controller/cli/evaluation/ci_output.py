@@ -1,4 +1,4 @@
-"""`--output sarif`, `github` and `gitlab`: find the line of each finding in the user's repository, and print it."""
+"""`--output sarif`, `github` and `gitlab`: find the line of a finding in the user's repository, and print it."""
 
 import argparse
 import re
@@ -15,7 +15,7 @@ from controller.cli.output.messages import note
 from controller.cli.output.tree import write
 from controller.gate.decision.report import Report
 
-_ORIGIN: Final = re.compile(r"(.*):(\d+)(?:, item \d+)*", re.DOTALL)
+_ORIGIN: Final = re.compile(r"(?P<file>.*):(?P<line>\d+)(?:, item \d+)*", re.DOTALL)
 """Matches `deploy.yaml:12`, and `deploy.yaml:12, item 3` for an object in a List."""
 _IMAGE_KEY: Final = re.compile(rb"[\s-]*image:")
 
@@ -24,13 +24,13 @@ def add_chart(parser: argparse.ArgumentParser) -> None:
     """Add `--chart`."""
     parser.add_argument(
         "--chart",
-        type=_chart,
+        type=_parse_chart,
         metavar="DIR",
         help="the Helm chart that rendered the manifests of -f; sarif, github and gitlab then name its templates",
     )
 
 
-def _chart(text: str) -> Path:
+def _parse_chart(text: str) -> Path:
     try:
         Path(text, "Chart.yaml").stat()
     except OSError:
@@ -53,23 +53,23 @@ def print_annotations(annotations: Iterable[Annotation], summary: str, output: s
 def of_images(
     groups: Iterable[tuple[ManifestWorkload | None, Sequence[Report]]], chart: Path | None
 ) -> Iterator[Annotation]:
-    """Yield the findings of all images, each at the line that names the image."""
+    """Yield the findings of all images, at the line that names the image."""
     for workload, reports in groups:
         for report in reports:
             if workload is None:
-                # An image without a manifest has no workload and no file. Line 1 is a placeholder.
-                yield from of_report(report, "", "", 1)
+                yield from of_report(report)
                 continue
             origin = workload.origins.get(report.named.pointer, workload.file)
             if chart and workload.template:
-                origin = _in_chart(chart, workload.template)
-            yield from of_report(report, f"{workload.kind} {workload.namespace}/{workload.name}", *location(origin))
+                origin = _origin_in_chart(chart, workload.template)
+            file, line = location(origin)
+            yield from of_report(report, f"{workload.kind} {workload.namespace}/{workload.name}", file, line)
 
 
 def of_unread_policies(paths: Sequence[Path]) -> Iterator[Annotation]:
-    """Yield a warning for each policy file in a subfolder, which `--policy DIR` does not read.
+    """Yield a warning for every policy file in a subfolder, which `--policy DIR` does not read.
 
-    A note in the log would not suffice, because nobody reads the log of a job that passes.
+    A note in the log would not suffice, because the log of a passing job is rarely read.
     """
     for file in find_unread(paths):
         message = (
@@ -80,18 +80,23 @@ def of_unread_policies(paths: Sequence[Path]) -> Iterator[Annotation]:
 
 def location(origin: str) -> tuple[str, int]:
     """Split `FILE:LINE`. A file below the working directory becomes relative, as CI systems expect."""
-    parts = _ORIGIN.fullmatch(origin)
-    path, line = (Path(parts[1]), int(parts[2])) if parts else (Path(origin), 1)
-    return (path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path).as_posix(), line
+    path, line = Path(origin), 1
+    if match := _ORIGIN.fullmatch(origin):
+        path, line = Path(match["file"]), int(match["line"])
+    if path.is_relative_to(Path.cwd()):
+        path = path.relative_to(Path.cwd())
+    return path.as_posix(), line
 
 
-def _in_chart(chart: Path, template: str) -> str:
-    """Return the template's only `image:` line, or else its first line. Helm does not report the lines of templates."""
+def _origin_in_chart(chart: Path, template: str) -> str:
+    """Return `FILE:LINE` of a template. Helm reports no lines, so use the `image:` line if it is unique, or else line 1."""
     # Helm writes `shop/templates/web.yaml`. Drop `shop`, the chart's name: the chart's folder may have another name.
     parts = Path(template).parts[1:]
     file = chart.joinpath(*parts)
     # The template is outside the chart or is no file, for example in the archive of a subchart. Point to Chart.yaml.
     if ".." in parts or not file.is_file():
         return f"{chart / 'Chart.yaml'}:1"
-    lines = [number for number, line in enumerate(read_file(file, limit=MIB).splitlines(), 1) if _IMAGE_KEY.match(line)]
-    return f"{file}:{lines[0] if len(lines) == 1 else 1}"
+    lines = read_file(file, limit=MIB).splitlines()
+    image_line_numbers = [number for number, line in enumerate(lines, start=1) if _IMAGE_KEY.match(line)]
+    line_number = image_line_numbers[0] if len(image_line_numbers) == 1 else 1
+    return f"{file}:{line_number}"

@@ -60,7 +60,7 @@ def add_inventory(parser: argparse.ArgumentParser) -> None:
 
 
 async def read_inventory(arguments: argparse.Namespace, *, with_excluded: bool = False) -> Inventory:
-    """Read the workloads and policies that the flags name. The cluster supplies those that no flag names.
+    """Read the workloads and policies that the flags name. The cluster supplies the part that no flag names.
 
     `with_excluded` adds the namespaces that the settings exclude from re-verification.
 
@@ -68,31 +68,31 @@ async def read_inventory(arguments: argparse.Namespace, *, with_excluded: bool =
         SigwardError: A file or the cluster cannot be used, or there is no workload.
     """
     if arguments.filename and arguments.policy:
-        settings = _for_unknown_cluster(options.settings(arguments), arguments)
+        settings = _allow_unmatched_by_default(options.settings(arguments), arguments)
         workloads = read_files(arguments.filename, arguments.namespace, settings)
-        return Inventory(
-            workloads, session.compile_files(arguments.policy, CommandRoots(settings), workloads.namespaces), settings
-        )
+        policies = session.compile_files(arguments.policy, CommandRoots(settings), workloads.namespaces)
+        return Inventory(workloads, policies, settings)
     if not live_cluster.is_configured(arguments):
         expected = "a kubeconfig (--kubeconfig, $KUBECONFIG, ~/.kube/config), or both -f MANIFESTS and --policy DIR"
         raise Invalid(Code.INVALID_USAGE, "there is no cluster to read", expected=expected)
     if arguments.filename:
-        return await _files_in_cluster(arguments)
-    return await _running(arguments, with_excluded=with_excluded)
+        return await _read_files_with_cluster_policies(arguments)
+    return await _read_running_workloads(arguments, with_excluded=with_excluded)
 
 
-async def _files_in_cluster(arguments: argparse.Namespace) -> Inventory:
+async def _read_files_with_cluster_policies(arguments: argparse.Namespace) -> Inventory:
     """Combine the workloads in the files of `-f` with the policies of the cluster."""
     async with live_cluster.open_configured(arguments) as cluster:
         workloads = read_files(arguments.filename, arguments.namespace or cluster.namespace, cluster.settings)
         namespaces = {workload.namespace for workload in workloads.items} - {""}
         policies = await cluster.policies(namespaces, workloads.namespaces)
-        settings = cluster.settings if cluster.has_settings else _for_unknown_cluster(cluster.settings, arguments)
-        return Inventory(workloads, policies, settings, cluster.document(namespaces), _doubts(cluster, arguments))
+        settings = cluster.settings if cluster.has_settings else _allow_unmatched_by_default(cluster.settings, arguments)
+        doubts = _reasons_for_different_verdict(cluster, arguments)
+        return Inventory(workloads, policies, settings, cluster.document(namespaces), doubts)
 
 
-async def _running(arguments: argparse.Namespace, *, with_excluded: bool) -> Inventory:
-    """Combine the running workloads with the policies of `--policy`, or else with those of the cluster."""
+async def _read_running_workloads(arguments: argparse.Namespace, *, with_excluded: bool) -> Inventory:
+    """Combine the running workloads with the policies of `--policy`, or else with the cluster's policies."""
     wanted_namespaces = [arguments.namespace] if arguments.namespace else []
     async with running.open_running(arguments, wanted_namespaces, with_excluded=with_excluded) as (cluster, workloads):
         namespaces = {workload.namespace for workload in workloads.items}
@@ -104,11 +104,12 @@ async def _running(arguments: argparse.Namespace, *, with_excluded: bool) -> Inv
         # Do not report an image as denied only because no policy matches it. With `--policy`, another policy of the cluster
         # may match it. Without the cluster's settings, we do not know whether it denies such images.
         if arguments.policy or not cluster.has_settings:
-            settings = _for_unknown_cluster(settings, arguments)
-        return Inventory(workloads, policies, settings, cluster.document(namespaces), _doubts(cluster, arguments))
+            settings = _allow_unmatched_by_default(settings, arguments)
+        doubts = _reasons_for_different_verdict(cluster, arguments)
+        return Inventory(workloads, policies, settings, cluster.document(namespaces), doubts)
 
 
-def _doubts(cluster: live_cluster.LiveCluster, arguments: argparse.Namespace) -> tuple[str, ...]:
+def _reasons_for_different_verdict(cluster: live_cluster.LiveCluster, arguments: argparse.Namespace) -> tuple[str, ...]:
     """Return the reasons why the webhook of the cluster may decide differently than this command."""
     doubts = list(cluster.unread)
     if arguments.policy:
@@ -118,7 +119,7 @@ def _doubts(cluster: live_cluster.LiveCluster, arguments: argparse.Namespace) ->
     return tuple(doubts)
 
 
-def _for_unknown_cluster(settings: Settings, arguments: argparse.Namespace) -> Settings:
+def _allow_unmatched_by_default(settings: Settings, arguments: argparse.Namespace) -> Settings:
     """Return the settings with `unmatchedImages: Allow`, unless `--config` or `--unmatched` decides that.
 
     Commands deny an image that no policy matches by default, but a cluster admits it by default. Use this when the result

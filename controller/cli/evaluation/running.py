@@ -48,7 +48,9 @@ def add_running(parser: argparse.ArgumentParser) -> None:
 async def open_running(
     arguments: argparse.Namespace, namespaces: Sequence[str], *, with_excluded: bool = False
 ) -> AsyncIterator[tuple[LiveCluster, Workloads]]:
-    """Open the cluster of the kubeconfig, and read its workloads; `with_excluded` also those that the settings exclude.
+    """Open the cluster of the kubeconfig, and read its workloads.
+
+    `with_excluded` adds the namespaces that the settings exclude from re-verification.
 
     Raises:
         SigwardError: There is no cluster, or its workloads could not be read.
@@ -69,6 +71,19 @@ def run(arguments: argparse.Namespace, *, brief: bool) -> int:
     Raises:
         SigwardError: The flags, the policies or the cluster cannot be used.
     """
+    _reject_conflicting_flags(arguments)
+    result = asyncio.run(_evaluate(arguments))
+    document = result.document()
+    if getattr(arguments, "junit", None):
+        junit.write(arguments.junit, "running workloads", result.junit_cases())
+    if arguments.output == "html":
+        write(result.page(time.time()))
+    else:
+        print_result(document, result.text(style(), brief=brief), arguments)
+    return document.exit_code
+
+
+def _reject_conflicting_flags(arguments: argparse.Namespace) -> None:
     conflicting_flags = {
         "image": "IMAGE",
         "manifest": "MANIFEST",
@@ -81,30 +96,21 @@ def run(arguments: argparse.Namespace, *, brief: bool) -> int:
             raise Invalid(Code.INVALID_USAGE, "does not work with --running", field=flag, expected="one of them")
     if arguments.output not in {"text", "json", "html"}:
         raise Invalid(Code.INVALID_USAGE, "does not work with --running", field="--output", expected="text, json or html")
-    result = asyncio.run(_evaluate(arguments))
-    document = result.document()
-    if getattr(arguments, "junit", None):
-        junit.write(arguments.junit, "running workloads", result.junit_cases())
-    if arguments.output == "html":
-        write(result.page(time.time()))
-    else:
-        print_result(document, result.text(style(), brief=brief), arguments)
-    return document.exit_code
 
 
 async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
     async with open_running(arguments, [arguments.namespace] if arguments.namespace else []) as (cluster, workloads):
         settings, namespaces = cluster.settings, {workload.namespace for workload in workloads.items}
-        policies = await _given_policies(arguments, cluster, workloads)
+        policies = await _compile_flag_policies(arguments, cluster, workloads)
         if policies is None:
             policies = await cluster.policies(namespaces)
-            knows_unmatched = cluster.has_settings
+            uses_cluster_setting = cluster.has_settings  # the setting `unmatchedImages`
         else:
             # Only the policies of the flags are evaluated. In the cluster, another policy may match an image that they do
             # not, so the cluster's setting `unmatchedImages` need not apply to it.
-            knows_unmatched = False
+            uses_cluster_setting = False
     # An image that no policy matches is admitted, unless a flag or the cluster's settings say otherwise.
-    if not (knows_unmatched or arguments.unmatched or arguments.config):
+    if not (uses_cluster_setting or arguments.unmatched or arguments.config):
         settings = settings.model_copy(update={"unmatched_images": Unmatched.ALLOW})
     for name, reason in policies.invalid_exceptions:
         note(f"exception {name} is invalid and has no effect: {reason}")
@@ -112,24 +118,31 @@ async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
     return impact.ClusterImpact(cluster.document(namespaces), evaluated, workloads.gaps)
 
 
+async def _compile_flag_policies(
+    arguments: argparse.Namespace, cluster: LiveCluster, workloads: Workloads
+) -> Snapshot | None:
+    """Return the policies of the flags; None if there are no such flags."""
+    limits = cluster.settings.limits
+    if not arguments.policy and not trust_flags.names_signer(arguments):
+        return None
+    if flag_policy := trust_flags.read_flag_policy(arguments, limits):
+        return session.compile_flags(flag_policy, images=(), roots=CommandRoots(cluster.settings))
+    return await compile_for_cluster(arguments.policy, cluster, workloads)
+
+
 async def evaluate_workloads(
     workloads: Sequence[OwnedWorkload], policies: Snapshot, settings: Settings, arguments: argparse.Namespace
 ) -> list[impact.Evaluated]:
-    """Return the reports of each workload, within `--timeout` and `--parallel`."""
-    # The lambda stands in for the webhook's cache metrics, which a command does not record.
-    digests = DigestResolver(settings, time.time, lambda _cache, _result: None)
+    """Return the reports by workload, within `--timeout` and `--parallel`."""
+    digests = DigestResolver(settings, time.time, _ignore_cache_metric)
     async with session.open_session(settings, arguments.timeout, policies.named_registries) as gate_session:
 
         async def evaluate(workload: OwnedWorkload) -> impact.Evaluated:
-            # Every Pod is evaluated, because labels and expressions may tell the Pods of a workload apart.
-            distinct: list[Report] = []
-            for report in await _running_reports(workload, policies, gate_session, digests):
-                # Keep each distinct report once. Reset `cached_until`, in which otherwise equal reports may differ.
-                if (comparable := replace(report, cached_until=0.0)) not in distinct:
-                    distinct.append(comparable)
-            # The empty text is the file, which a running workload does not have.
-            where = output_models.Object("", workload.kind, workload.namespace, workload.name)
-            return impact.Evaluated(where, workload.owner, tuple(distinct))
+            reports = await _evaluate_pods(workload, policies, gate_session, digests)
+            workload_object = output_models.Object(
+                file="", kind=workload.kind, namespace=workload.namespace, name=workload.name
+            )
+            return impact.Evaluated(workload_object, workload.owner, _distinct_reports(reports))
 
         try:
             return await map_parallel(evaluate, workloads, arguments.parallel, "workloads")
@@ -137,21 +150,24 @@ async def evaluate_workloads(
             await digests.close()
 
 
-async def _running_reports(
-    workload: OwnedWorkload, policies: Snapshot, opened: session.Session, digests: DigestResolver
+async def _evaluate_pods(
+    workload: OwnedWorkload, policies: Snapshot, gate_session: session.Session, digests: DigestResolver
 ) -> list["Report"]:
     """Return the reports about the digests that the Pods run, as the operator evaluates them.
 
-    A tag may have moved since a Pod started. `RunningDigests` returns the report about the image that really runs.
+    Every Pod is evaluated, because policies may tell the Pods of a workload apart by labels and expressions.
+    A tag may have moved since a Pod started. `RunningDigests.corrected` then evaluates the digest that really runs.
     """
     if not workload.pods:  # it is from a file
-        return list(await opened.evaluate(workload.subjects, policies))
+        return list(await gate_session.evaluate(workload.subjects, policies))
 
     from controller.operator.reverification.running_digests import RunningDigests  # noqa: PLC0415 - an extra
 
-    reports = iter(await opened.evaluate(workload.subjects, policies))
-    caller = Caller(opened.source, workload.namespace, asyncio.get_running_loop().time() + opened.time_limit)
-    running = RunningDigests(digests, caller, partial(opened.evaluate, snapshot=policies))
+    reports = iter(await gate_session.evaluate(workload.subjects, policies))
+    deadline = asyncio.get_running_loop().time() + gate_session.time_limit
+    caller = Caller(gate_session.source, workload.namespace, deadline)
+    evaluate_subjects = partial(gate_session.evaluate, snapshot=policies)
+    running = RunningDigests(digests, caller, evaluate_subjects)
     corrected: list[Report] = []
     for pod in workload.pods:  # the subjects of a workload are those of its Pods, in this order
         pod_reports = list(islice(reports, len(pod.subjects)))
@@ -159,14 +175,18 @@ async def _running_reports(
     return corrected
 
 
-async def _given_policies(arguments: argparse.Namespace, cluster: LiveCluster, workloads: Workloads) -> Snapshot | None:
-    """Return the policies of the flags; None if there are no such flags."""
-    limits = cluster.settings.limits
-    if not arguments.policy and not trust_flags.names_signer(arguments):
-        return None
-    if flag_policy := trust_flags.read_flag_policy(arguments, limits):
-        return session.compile_flags(flag_policy, (), CommandRoots(cluster.settings))
-    return await compile_for_cluster(arguments.policy, cluster, workloads)
+def _distinct_reports(reports: Sequence["Report"]) -> tuple["Report", ...]:
+    """Remove duplicates. `cached_until` is reset, because otherwise equal reports may differ in it."""
+    distinct: list[Report] = []
+    for report in reports:
+        comparable = replace(report, cached_until=0.0)
+        if comparable not in distinct:
+            distinct.append(comparable)
+    return tuple(distinct)
+
+
+def _ignore_cache_metric(_cache: object, _result: object) -> None:
+    """Do nothing: only the webhook records metrics of its caches."""
 
 
 async def compile_for_cluster(paths: Sequence[Path], cluster: LiveCluster, workloads: Workloads) -> Snapshot:
@@ -184,5 +204,6 @@ async def compile_for_cluster(paths: Sequence[Path], cluster: LiveCluster, workl
     for part, reason in combined.unreadable:
         cluster.note_unread(part, reason)
     # Policy files may contain Namespaces as examples for tests. Replace them with the cluster's, whose labels decide.
-    documents = [*(document for document in combined.documents if document.kind != "Namespace"), *workloads.namespaces]
+    documents = [document for document in combined.documents if document.kind != "Namespace"]
+    documents += workloads.namespaces
     return session.compile_all(documents, limits, only=given, roots=CommandRoots(cluster.settings))

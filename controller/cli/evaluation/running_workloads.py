@@ -6,7 +6,7 @@ Pod template is read too. A "gap" is a message about a part of the cluster that 
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
-from typing import Any
+from typing import Any, Final
 
 from controller.base.errors import Code, Invalid, Undecided
 from controller.cli.cluster.connection import LiveCluster
@@ -18,6 +18,8 @@ from controller.kube import resources, running_pods, waiting_workloads
 from controller.kube.owners import Owners
 from controller.kube.running_pods import Pod
 from controller.policy.api.files import Document
+
+_ALL_NAMESPACES: Final = ""
 
 
 async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded: Sequence[str]) -> Workloads:
@@ -51,9 +53,11 @@ async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded
             note(f"the labels of namespace {name} are unknown: {error.reason}")
     labels = labels_of(namespace_objects)
     items = []
-    for key in sorted(pods_by_owner):
-        subjects = tuple(subject for pod in pods_by_owner[key] for subject in pod.subjects)
-        items.append(OwnedWorkload(*key, owner_of(subjects[0], labels, settings), subjects, tuple(pods_by_owner[key])))
+    for namespace, kind, name in sorted(pods_by_owner):
+        workload_pods = tuple(pods_by_owner[namespace, kind, name])
+        subjects = tuple(subject for pod in workload_pods for subject in pod.subjects)
+        team = owner_of(subjects[0], labels, settings)
+        items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods))
     return Workloads(items, namespace_objects, gaps)
 
 
@@ -67,19 +71,20 @@ async def _read_pods(
     for resource in (resources.PODS, *waiting_workloads.RESOURCES):
         is_pod = resource is resources.PODS
         try:
-            async for listed in _list(cluster, resource, namespaces, excluded):
+            async for api_object in _list_objects(cluster, resource, namespaces, excluded):
                 # A workload that has all its Pods is already covered by them. Only a waiting one adds its template.
-                if not is_pod and not waiting_workloads.is_waiting(resource.kind, listed):
+                if not is_pod and not waiting_workloads.is_waiting(resource.kind, api_object):
                     continue
                 if len(pods) >= pod_limit:
                     return pods, [*gaps, f"only {pod_limit} Pods were read (limits.scannedPods)"]
-                pod = (
-                    running_pods.pod_of(listed, table) if is_pod else waiting_workloads.template_of(resource, listed, table)
-                )
+                if is_pod:
+                    pod = running_pods.pod_of(api_object, table)
+                else:
+                    pod = waiting_workloads.template_of(resource, api_object, table)
                 if pod:
                     pods.append(pod)
                 else:
-                    document = Document(listed)
+                    document = Document(api_object)
                     gaps.append(f"the images of {resource.kind} {document.namespace}/{document.name} could not be read")
         except Undecided as error:
             # A user may be allowed to list Pods but not, say, CronJobs. That is only a gap. Every other error is fatal.
@@ -89,16 +94,19 @@ async def _read_pods(
     return pods, gaps
 
 
-async def _list(
+async def _list_objects(
     cluster: LiveCluster, resource: resources.ApiResource, namespaces: Sequence[str], excluded: Sequence[str]
 ) -> AsyncIterator[Any]:
-    """Yield the objects of `namespaces`, or of all but the `excluded` ones. Finished Pods are left out."""
+    """Yield the objects of `namespaces`, or of all namespaces but the `excluded`. Finished Pods are left out."""
     settings = cluster.settings
     selector = running_pods.NOT_FINISHED if resource is resources.PODS else {}
-    # The empty name lists all namespaces at once. Only then does `excluded` apply.
-    for namespace in dict.fromkeys(namespaces or [""]):
-        async for value in running_pods.list_objects(
-            cluster.client, resource, selector, settings.limits, lambda _: None, namespace
-        ):
-            if namespace or Document(value).namespace not in excluded:
-                yield value
+    for namespace in dict.fromkeys(namespaces or [_ALL_NAMESPACES]):
+        objects = running_pods.list_objects(cluster.client, resource, selector, settings.limits, _ignore_version, namespace)
+        async for api_object in objects:
+            is_excluded = namespace == _ALL_NAMESPACES and Document(api_object).namespace in excluded
+            if not is_excluded:
+                yield api_object
+
+
+def _ignore_version(_resource_version: str) -> None:
+    """Do nothing: a command starts no watch, so it does not need the `resourceVersion` of a listing."""

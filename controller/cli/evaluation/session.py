@@ -80,7 +80,7 @@ def credentials(settings: Settings) -> Credentials | None:
 def compile_flags(policy: FlagPolicy, images: Sequence[str], roots: CommandRoots, number: int = 1) -> Snapshot:
     """Compile the policy that flags describe, for images with these patterns.
 
-    `number` identifies the snapshot, as in `compile_all`.
+    Without `images`, the policy matches every image. `number` identifies the snapshot, as in `compile_all`.
 
     Raises:
         Invalid: A flag or its file cannot be used.
@@ -125,9 +125,11 @@ def compile_all(
         Invalid: The first policy that is invalid, with file and line.
         Undecided: A trusted root that it names could not be fetched.
     """
-    built_in, mirrored = (roots.built_in, roots.mirrored) if roots else (None, None)
+    built_in = roots.built_in if roots else None
+    mirrored = roots.mirrored if roots else None
     for document, error in invalid_documents(documents, limits, built_in, mirrored):
-        if only is None or document in only:
+        must_be_valid = only is None or document in only
+        if must_be_valid:
             # A policy also looks invalid if its trusted root could not be fetched. Then report that failure instead.
             fetch_error = roots.cause_of(error) if roots else None
             raise fetch_error or error
@@ -144,8 +146,8 @@ def invalid_documents(
 ) -> Iterator[tuple[Document, Invalid]]:
     """Yield the invalid policies and trusted roots with their errors.
 
-    `built_in` returns the built-in trusted roots; by default those of this version. `mirrored` returns the roots of
-    TUF repositories; by default there are none.
+    `built_in` looks up a built-in trusted root by name; by default the copy shipped with Sigward is used. `mirrored` looks
+    up the root in a TUF repository; by default no such root is available.
 
     Raises:
         Invalid: There is no policy.
@@ -186,8 +188,8 @@ def subjects_of(images: Sequence[str], namespace: str, labels: Sequence[tuple[st
         Invalid: `InvalidReference`: a wrong name on the command line is wrong usage, and not a denied image.
     """
     for image in images:
-        Reference.parse(image)
-    return tuple(Subject(image, "", Workload(namespace, dict(labels))) for image in images)
+        Reference.parse(image)  # only validates
+    return tuple(Subject(image, pointer="", workload=Workload(namespace, dict(labels))) for image in images)
 
 
 def registries_of(images: Iterable[str]) -> frozenset[str]:

@@ -12,6 +12,7 @@ from controller.base.settings import Settings
 from controller.cli.evaluation import session
 from controller.cli.inputs import image_lists, manifests
 from controller.cli.inputs.files import STANDARD_INPUT, file_errors, read_file
+from controller.cli.inputs.manifest_files import MAX_MANIFEST_BYTES
 from controller.cli.output.messages import note
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.subject import Subject
@@ -43,8 +44,8 @@ class OwnedWorkload(Struct, frozen=True):
 class Workloads(Struct, frozen=True):
     """Workloads and their Namespaces.
 
-    `gaps` describes objects of a cluster that could not be read. `skipped` describes objects in files whose images are
-    not known.
+    `gaps` describes objects of a cluster that could not be read. `skipped` describes objects in files with unknown
+    images.
     """
 
     items: Sequence[OwnedWorkload]
@@ -64,10 +65,13 @@ def labels_of(namespaces: Iterable[Document]) -> dict[str, Mapping[str, str]]:
 def owner_of(subject: Subject, namespaces: Mapping[str, Mapping[str, str]], settings: Settings) -> str:
     """Return the team that owns a workload: the value of the first label in the setting `ownerLabels` that it has.
 
-    `namespaces` has the labels of each namespace. A label of the Pod overrides that of its namespace.
+    `namespaces` has the labels by namespace. A label of the Pod overrides the same label of its namespace.
     """
     labels = {**namespaces.get(subject.workload.namespace, {}), **subject.workload.labels}
-    return next((str(labels[name]) for name in settings.reverification.owner_labels if name in labels), "")
+    for name in settings.reverification.owner_labels:
+        if name in labels:
+            return str(labels[name])
+    return ""
 
 
 def read_files(paths: Sequence[Path], namespace: str, settings: Settings) -> Workloads:
@@ -77,8 +81,11 @@ def read_files(paths: Sequence[Path], namespace: str, settings: Settings) -> Wor
         Invalid: A file cannot be used, or no file names an image.
     """
     contents = {path: read_content(path) for path in dict.fromkeys(paths) if not path.is_dir()}
-    lists = {path: image_list for path, raw in contents.items() if (image_list := _image_list(path, raw))}
-    items = [listed for listed in lists.values() if listed.subjects]
+    lists: dict[Path, OwnedWorkload] = {}
+    for path, raw in contents.items():
+        if image_list := _parse_image_list(path, raw):
+            lists[path] = image_list
+    items = [image_list for image_list in lists.values() if image_list.subjects]
     namespaces: Sequence[Document] = ()
     skipped: list[str] = []
     if manifest_paths := [path for path in paths if path not in lists]:
@@ -89,7 +96,7 @@ def read_files(paths: Sequence[Path], namespace: str, settings: Settings) -> Wor
             if workload.subjects:
                 owner = owner_of(workload.subjects[0], labels, settings)
                 items.append(OwnedWorkload(workload.namespace, workload.kind, workload.name, owner, workload.subjects))
-        namespaces, skipped = parsed.namespaces, _skipped(parsed)
+        namespaces, skipped = parsed.namespaces, _describe_skipped(parsed)
         for text in parsed.notes:
             note(text)
         if parsed.skipped:
@@ -97,17 +104,6 @@ def read_files(paths: Sequence[Path], namespace: str, settings: Settings) -> Wor
     if not items:
         raise Invalid(Code.INVALID_MANIFEST, "no file names an image", expected="manifests, or an image on each line")
     return Workloads(items, namespaces, skipped=skipped)
-
-
-def _skipped(read: manifests.Manifests) -> list[str]:
-    """Describe the objects whose images are not checked: unknown kinds, and placeholders that a program fills in later."""
-    texts = []
-    for kind, count in sorted(read.skipped.items()):
-        texts.append(f"skipped {count} {kind}: the kind may run images, but imagePaths in the settings does not name it")
-    for workload in read.workloads:
-        title = f"{workload.kind} {workload.namespace}/{workload.name}"
-        texts += [f"skipped the placeholder in {pointer} of {title}" for pointer in workload.placeholders]
-    return texts
 
 
 def read_content(path: Path, for_one_image: str = "echo IMAGE | sigward suggest -") -> bytes:
@@ -122,17 +118,28 @@ def read_content(path: Path, for_one_image: str = "echo IMAGE | sigward suggest 
         if ":" in path.name and not path.exists():  # probably an image, as for `verify`
             expected = f"manifests or a list of images; for one image: {for_one_image}"
             raise Invalid(Code.INVALID_FILE, f"{path} is not a file", expected=expected)
-    limit = manifests.FILE_BYTES
+    limit = MAX_MANIFEST_BYTES
     raw = sys.stdin.buffer.read(limit + 1) if str(path) == STANDARD_INPUT else read_file(path, limit=limit)
     if len(raw) > limit:
         raise Invalid(Code.LIMIT_EXCEEDED, f"{path} is too long", expected=f"at most {limit} bytes")
     return raw
 
 
-def _image_list(path: Path, raw: bytes) -> OwnedWorkload | None:
-    """Return the images of a list; None for a manifest."""
+def _parse_image_list(path: Path, raw: bytes) -> OwnedWorkload | None:
+    """Return a list of images as a workload that is named after the file; None for a manifest."""
     name = "stdin" if str(path) == STANDARD_INPUT else str(path)
     images = image_lists.read(raw, name)
+    if images is None:
+        return None
+    return OwnedWorkload(namespace="", kind="", name=name, owner="", subjects=session.subjects_of(images, namespace=""))
 
-    # A list becomes one workload that is named after the file, without a namespace, kind or owner.
-    return None if images is None else OwnedWorkload("", "", name, "", session.subjects_of(images, ""))
+
+def _describe_skipped(parsed: manifests.Manifests) -> list[str]:
+    """Describe the objects with unchecked images: unknown kinds, and placeholders that a program fills in later."""
+    texts = []
+    for kind, count in sorted(parsed.skipped.items()):
+        texts.append(f"skipped {count} {kind}: the kind may run images, but imagePaths in the settings does not name it")
+    for workload in parsed.workloads:
+        title = f"{workload.kind} {workload.namespace}/{workload.name}"
+        texts += [f"skipped the placeholder in {pointer} of {title}" for pointer in workload.placeholders]
+    return texts

@@ -8,11 +8,14 @@ import sys
 import textwrap
 from collections.abc import Iterable, Sequence
 from itertools import takewhile
-from typing import Any, NoReturn
+from typing import Any, Final, NoReturn
 
 from controller.base.errors import Code, Invalid
 from controller.cli import exit_codes
 from controller.cli.inputs import cosign_usage
+
+_SHELL_WORD: Final = re.compile(r""" *(?:'[^']*'|"[^"]*"|\S)+""")
+"""Matches a word with its leading spaces. A quoted text is part of a single word."""
 
 
 class HelpFormatter(argparse.RawDescriptionHelpFormatter):
@@ -47,15 +50,14 @@ def _fit_example(line: str, width: int) -> str:
     # An example is a command, then optionally three or more spaces and a remark.
     command, *remark = re.split(r"(?<=\S) {3,}", line, maxsplit=1)
     comment = textwrap.wrap("".join(remark), width, initial_indent="  # ", subsequent_indent="  # ")
-    parts = [""]
-    # Each word has its leading spaces, and a quoted text is never split.
-    for word in re.findall(r""" *(?:'[^']*'|"[^"]*"|\S)+""", command):
-        # `parts` are the output lines. Start a new one if the word and a closing backslash do not fit. A backslash that the
-        # example already has stays on its line.
-        if parts[-1] and word != " \\" and len(f"{parts[-1]}{word} \\") > width:
-            parts.append("   ")
-        parts[-1] += word
-    return "\n".join([*comment, " \\\n".join(parts)])
+    lines = [""]
+    for word in _SHELL_WORD.findall(command):
+        fits = len(f"{lines[-1]}{word} \\") <= width  # with the backslash that would continue the line
+        is_backslash = word == " \\"  # the example continues on its next line; keep that backslash at the end
+        if lines[-1] and not fits and not is_backslash:
+            lines.append("   ")
+        lines[-1] += word
+    return "\n".join([*comment, " \\\n".join(lines)])
 
 
 class Parser(argparse.ArgumentParser):
@@ -74,23 +76,27 @@ class Parser(argparse.ArgumentParser):
 
         Plain argparse reports missing arguments first, and an unknown flag only with the name of the whole program.
         """
+        is_top_level = bool(self._subparsers)
         words = args or ()
-        # Only the top-level parser has subparsers.
-        if self._subparsers:  # the flags after the name of a command belong to the command
+        if is_top_level:  # the flags after the name of a command belong to the command
             words = list(takewhile(lambda word: word.startswith("-"), words))
+        self._reject_unknown_flags(words)
+        parsed, unrecognized = super().parse_known_args(args, namespace)
+        if unrecognized and not is_top_level:  # only the parser of a command reports these, so the error names the command
+            self.error(f"unrecognized arguments: {' '.join(unrecognized)}")
+        return parsed, unrecognized
+
+    def _reject_unknown_flags(self, words: Sequence[str]) -> None:
         for word in words:
             if word == "--":  # only positional arguments follow
                 break
-            if not word.startswith("--") or " " in word:
+            is_long_flag = word.startswith("--") and " " not in word  # for argparse, a word with a space is a value
+            if not is_long_flag:
                 continue
             name = word.partition("=")[0]
             # argparse accepts abbreviations, such as `--pol` for `--policy`. `_option_string_actions` has all its flags.
             if not any(flag.startswith(name) for flag in self._option_string_actions):
                 self.error(f"argument {name}: no such flag{suggest(name, self._option_string_actions)}")
-        known, rest = super().parse_known_args(args, namespace)
-        if rest and not self._subparsers:  # otherwise the command's own parser has reported them
-            self.error(f"unrecognized arguments: {' '.join(rest)}")
-        return known, rest
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         """Replace argparse's check of `choices`, to suggest a similar choice."""
@@ -100,14 +106,15 @@ class Parser(argparse.ArgumentParser):
             raise argparse.ArgumentError(action, f"there is no {value!r}{advice}")
 
     def error(self, message: str) -> NoReturn:
-        """Report wrong usage in one line, and exit."""
+        """Report wrong usage in a single line, and exit."""
         if not self.as_json:
             # A message with a semicolon already ends with advice, such as "; did you mean --key?".
             advice = "" if "; " in message else f"; see `{self.prog} --help`"
             self.exit(exit_codes.USAGE, f"{self.prog}: error: {message}{advice}\n")
         # argparse writes "argument --key: expected one argument".
-        field, _, reason = message.removeprefix("argument ").partition(": ")
-        if not message.startswith("argument "):
+        if message.startswith("argument "):
+            field, _, reason = message.removeprefix("argument ").partition(": ")
+        else:
             field, reason = "", message
         messages = importlib.import_module("controller.cli.output.messages")
         messages.print_error(Invalid(Code.INVALID_USAGE, reason, field=field), argparse.Namespace(output="json"))

@@ -6,13 +6,13 @@ See https://github.com/sigstore/cosign/blob/main/doc/cosign_verify.md.
 from collections.abc import Mapping
 from typing import Final
 
-_POLICY: Final = "in a policy (`sigward verify --print-policy` writes one to start from)"
-_ADVICE: Final = {
+_IN_A_POLICY: Final = "in a policy (`sigward verify --print-policy` writes one to start from)"
+_ADVICE_BY_WORDS: Final = {
     ("verify-blob", "verify-blob-attestation"): "use verify-bundle, or batch for a detached signature",
     ("sign", "sign-blob", "attest", "attest-blob", "generate-key-pair"): "Sigward only verifies; sign with cosign",
     ("download", "triangulate"): "use tree to list the attachments of an image, or record to store them",
     ("--insecure-ignore-tlog", "--private-infrastructure"): (
-        f"leave it out: --key needs no transparency log. For an identity, set transparencyLog: Optional {_POLICY}"
+        f"leave it out: --key needs no transparency log. For an identity, set transparencyLog: Optional {_IN_A_POLICY}"
     ),
     ("--insecure-ignore-sct", "--timestamp-certificate-chain"): "describe your Sigstore instance with --trusted-root FILE",
     ("--allow-http-registry",): "use --insecure-registry HOST",
@@ -32,8 +32,8 @@ _ADVICE: Final = {
         "--certificate-chain",
     ): "use --policy with an x509 authority",
     tuple(f"--certificate-github-workflow-{name}" for name in ("name", "ref", "repository", "sha", "trigger")): (
-        f"set the claims of the identity {_POLICY}"
+        f"set the claims of the identity {_IN_A_POLICY}"
     ),
 }
-ADVICE: Final[Mapping[str, str]] = {word: advice for words, advice in _ADVICE.items() for word in words}
+ADVICE: Final[Mapping[str, str]] = {word: advice for words, advice in _ADVICE_BY_WORDS.items() for word in words}
 """The advice for each single command or flag. The argument parser appends it to the error for an unknown word."""

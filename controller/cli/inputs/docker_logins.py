@@ -25,42 +25,44 @@ from controller.registry.http.endpoints import Credential
 _HELPER_NAME: Final = re.compile(r"[a-z0-9-]+")
 _DOCKER_HUB: Final = "https://index.docker.io/v1/"
 """The name of Docker Hub in `docker login`."""
-_TOKEN_USER: Final = "<token>"  # noqa: S105 - a helper returns this user name with an identity token
+_IDENTITY_TOKEN_USER: Final = "<token>"  # noqa: S105 - a helper returns this user name with an identity token
 _NOT_FOUND: Final = "credentials not found"
 """Every helper starts its answer with this text if it has no login."""
 _TIMEOUT: Final = 30.0
 """Seconds: a helper may ask the user for a password."""
-_ANSWER_BYTES: Final = 64 * KIB
-_SHOWN_CHARACTERS: Final = 120
+_MAX_ANSWER_BYTES: Final = 64 * KIB
+_MAX_MESSAGE_CHARACTERS: Final = 120
 
 
 def user_logins() -> "DockerLogins | SeveralLoginFiles | None":
     """Return the user's logins; None without a file of logins.
 
-    Docker's file comes first. Podman's places are in
-    https://github.com/containers/image/blob/main/docs/containers-auth.json.5.md. They are skipped if
-    `REGISTRY_AUTH_FILE` or `DOCKER_CONFIG` is set. So a user who points `DOCKER_CONFIG` at an empty folder sends no login.
-
     Raises:
         Invalid: A file cannot be read.
     """
-    environment, paths = os.environ, []
-    if folder := environment.get("DOCKER_CONFIG"):
-        paths.append(Path(folder, "config.json"))
-    else:
-        paths.append(Path.home() / ".docker/config.json")
-    if file := environment.get("REGISTRY_AUTH_FILE"):
-        paths.append(Path(file))
-    elif not folder:
-        bases = (environment.get("XDG_RUNTIME_DIR"), environment.get("XDG_CONFIG_HOME") or Path.home() / ".config")
-        paths += [Path(base, "containers/auth.json") for base in bases if base]
-
     # After `su`, XDG_RUNTIME_DIR may still name another user's folder. `Path.is_file` would raise a permission error there;
     # `os.path.isfile` returns False.
-    files = [DockerLogins(DockerConfigFile(path)) for path in paths if os.path.isfile(path)]  # noqa: PTH113
-    if len(files) > 1:
-        return SeveralLoginFiles(files)
-    return next(iter(files), None)
+    files = [DockerLogins(DockerConfigFile(path)) for path in _login_paths() if os.path.isfile(path)]  # noqa: PTH113
+    if not files:
+        return None
+    return files[0] if len(files) == 1 else SeveralLoginFiles(files)
+
+
+def _login_paths() -> list[Path]:
+    """Return the path of Docker's file, and then the paths of Podman's files.
+
+    Podman's paths are in https://github.com/containers/image/blob/main/docs/containers-auth.json.5.md.
+    """
+    docker_folder = os.environ.get("DOCKER_CONFIG")
+    docker_file = Path(docker_folder, "config.json") if docker_folder else Path.home() / ".docker/config.json"
+    if podman_file := os.environ.get("REGISTRY_AUTH_FILE"):
+        return [docker_file, Path(podman_file)]
+    if docker_folder:  # skip Podman's default paths, so that an empty `DOCKER_CONFIG` folder means "send no login"
+        return [docker_file]
+    runtime_folder = os.environ.get("XDG_RUNTIME_DIR")
+    config_folder = os.environ.get("XDG_CONFIG_HOME") or Path.home() / ".config"
+    podman_files = [Path(folder, "containers/auth.json") for folder in (runtime_folder, config_folder) if folder]
+    return [docker_file, *podman_files]
 
 
 class SeveralLoginFiles:
@@ -78,10 +80,11 @@ class SeveralLoginFiles:
         return None
 
     async def logins(self, repository: Repository) -> credentials.Logins:
-        """Return the logins of all files, and last the attempt without a login."""
+        """Return the logins of all files, without duplicates. The last entry is None: the attempt without a login."""
         all_logins: list[Credential] = []
         for file in self._files:
-            all_logins += filter(None, (await file.logins(repository)).tried)
+            file_logins = await file.logins(repository)
+            all_logins += [login for login in file_logins.tried if login]
         return credentials.Logins((*dict.fromkeys(all_logins), None))
 
     def note(self, repository: Repository) -> str:
@@ -99,7 +102,7 @@ class DockerLogins:
         """Read Docker's `config.json`. A helper may take `timeout` seconds."""
         self._file = file
         self._timeout = timeout
-        self._one_helper = asyncio.Lock()
+        self._helper_lock = asyncio.Lock()
         self._answers: dict[str, Credential | str] = {}  # by registry: the helper's login, or why it gave none
         self.scope = file.scope
 
@@ -107,16 +110,16 @@ class DockerLogins:
         """Return the credential for a repository, or None."""
         helper, registry = self._file.helper(repository), repository.registry
         if helper:
-            async with self._one_helper:  # several helpers at once could each ask the user for a password
+            async with self._helper_lock:  # several helpers at once could each ask the user for a password
                 if registry not in self._answers:
-                    self._answers[registry] = await self._ask(helper, registry)
+                    self._answers[registry] = await self._ask_helper(helper, registry)
             answer = self._answers[registry]
             if isinstance(answer, Credential):
                 return answer
         return await self._file.find(repository)
 
     async def logins(self, repository: Repository) -> credentials.Logins:
-        """Return all logins for a repository: the login of the helper comes first, then those of the file."""
+        """Return all logins for a repository: the login of the helper comes before the logins in the file."""
         first = await self.find(repository)
         in_file = (await self._file.logins(repository)).tried
         logins = (first, *in_file) if first else in_file
@@ -129,7 +132,7 @@ class DockerLogins:
             return ""
         return "; ".join(filter(None, (answer, self._file.problem(repository))))
 
-    async def _ask(self, helper: str, registry: str) -> Credential | str:
+    async def _ask_helper(self, helper: str, registry: str) -> Credential | str:
         """Return the helper's login for a registry, or an error message."""
         program = f"docker-credential-{helper}"
         if not _HELPER_NAME.fullmatch(helper):
@@ -137,20 +140,21 @@ class DockerLogins:
         path = shutil.which(program)
         if path is None:
             return f"docker's config names the credential helper {program}, which is not on PATH"
+        server = _DOCKER_HUB if registry == DEFAULT_REGISTRY else registry
         try:
-            status, answer = await _run(path, _DOCKER_HUB if registry == DEFAULT_REGISTRY else registry, self._timeout)
+            status, answer = await _run_helper(path, server, self._timeout)
         except TimeoutError:
             return f"{program} did not answer within {self._timeout:g}s"
         except OSError as error:
             return f"{program} cannot be run: {error.strerror or error}"
         if status != 0:
-            message = answer.decode(errors="replace").strip()[:_SHOWN_CHARACTERS]
+            message = answer.decode(errors="replace").strip()[:_MAX_MESSAGE_CHARACTERS]
             is_absent = message.startswith(_NOT_FOUND)
             return f"{program} has no login for it" if is_absent else f"{program} failed: {message or status}"
-        return _parse(answer, program)
+        return _parse_answer(answer, program)
 
 
-async def _run(path: str, server: str, time_limit: float) -> tuple[int, bytes]:
+async def _run_helper(path: str, server: str, time_limit: float) -> tuple[int, bytes]:
     """Return the exit status and the output of a helper.
 
     The helper gets its own process group, so that after the time limit the programs that it started end too.
@@ -170,13 +174,14 @@ async def _run(path: str, server: str, time_limit: float) -> tuple[int, bytes]:
     return process.returncode or 0, answer
 
 
-def _parse(answer: bytes, program: str) -> Credential | str:
+def _parse_answer(answer: bytes, program: str) -> Credential | str:
     """Return the login, or an error message. The answer is a secret: no part of it may appear in the message."""
     try:
-        document = strict_json.read_object(answer, program, limit=_ANSWER_BYTES, fold_names=False)
-        username, secret = (strict_json.optional_string_member(document, name, program) for name in ("Username", "Secret"))
+        document = strict_json.read_object(answer, program, limit=_MAX_ANSWER_BYTES, fold_names=False)
+        username = strict_json.optional_string_member(document, "Username", program)
+        secret = strict_json.optional_string_member(document, "Secret", program)
     except Refused:
         username = secret = ""
     if not secret:
         return f"{program} returned no login"
-    return Credential(identity_token=secret) if username == _TOKEN_USER else Credential(username, secret)
+    return Credential(identity_token=secret) if username == _IDENTITY_TOKEN_USER else Credential(username, secret)

@@ -16,16 +16,16 @@ from controller.cli.output.messages import note
 from controller.policy.api.files import POLICY_KINDS, SUFFIXES, Document, read_directory, read_text
 
 STANDARD_INPUT: Final = "-"
-_FOLDERS_NAMED: Final = 8
+_MAX_LISTED_PATHS: Final = 8
 
 
 def read_file(path: Path, kind: str = "", *, limit: int, field: str = "", code: Code = Code.INVALID_FILE) -> bytes:
-    """Read a file for a parser that checks the length itself. Other callers use `read_whole`.
+    """Read a file for a parser that checks the length itself. Otherwise use `read_whole`.
 
     Args:
         path: The file.
         kind: Kind of the file (`key`), for the error message.
-        limit: Bytes. One byte more is read, so that the parser of a longer file can reject it.
+        limit: Bytes. An extra byte is read, so that the parser can notice and reject a longer file.
         field: The flag or field that names the file, for the error message.
         code: The code of the error.
 
@@ -50,7 +50,7 @@ def read_whole(path: Path, limit: int, kind: str = "", *, field: str = "") -> by
 
 
 def read_root_json(path: Path, limits: Limits, field: str = "") -> bytes:
-    """Read a file with exactly one trusted root (JSON), and return it as UTF-8. For several, see `read_root_documents`.
+    """Read a file with a single trusted root (JSON), and return it as UTF-8. For several, see `read_root_documents`.
 
     Raises:
         Invalid: The file cannot be read, is too long or is not JSON.
@@ -62,7 +62,7 @@ def read_root_json(path: Path, limits: Limits, field: str = "") -> bytes:
 
 
 def read_root_documents(path: Path, limits: Limits, field: str = "") -> list[bytes]:
-    """Read a file with a trusted root, or with one on each line, and return each as UTF-8.
+    """Read a file with a trusted root, or with a root per line, and return the roots as UTF-8.
 
     Raises:
         Invalid: The file cannot be read, is too long or is not JSON.
@@ -71,8 +71,9 @@ def read_root_documents(path: Path, limits: Limits, field: str = "") -> list[byt
     text = text_files.decode(read_file(path, "trusted root", limit=limit, field=field), name, limit, Code.INVALID_ROOT)
     lines = [line.strip() for line in text.split("\n") if line.strip()]
     has_one_per_line = len(lines) > 1 and all(line.startswith("{") and line.endswith("}") for line in lines)
-    documents = [root_text.encode() for root_text in (lines if has_one_per_line else [text])]
-    for document in documents:
+    root_texts = lines if has_one_per_line else [text]
+    documents = [root_text.encode() for root_text in root_texts]
+    for document in documents:  # parsed only to report a syntax error with the name of the file
         text_files.read_json(document, name, len(document), Code.INVALID_ROOT)
     return documents
 
@@ -81,7 +82,7 @@ def read_root_documents(path: Path, limits: Limits, field: str = "") -> list[byt
 def file_errors(
     name: object, problem: str = "cannot be read", *, field: str = "", code: Code = Code.INVALID_FILE
 ) -> Iterator[None]:
-    """Raise an error of the operating system, or for text that is not UTF-8, as `Invalid` with the name of the file."""
+    """Convert an `OSError` or `UnicodeDecodeError` in the block to `Invalid`, with the name of the file."""
     try:
         yield
     except (OSError, UnicodeDecodeError) as error:
@@ -90,10 +91,13 @@ def file_errors(
 
 
 def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = POLICY_KINDS) -> list[Document]:
-    """Read policies and the objects beside them from files, folders and standard input (`-`).
+    """Read all objects in files, folders and standard input (`-`).
+
+    Some object must have a kind in `kinds`. If `kinds` is empty, any object will do, and the caller is expected to
+    read subfolders itself: there is no warning about policies in them.
 
     Raises:
-        Invalid: A file cannot be read, or there is no object of `kinds` (if empty, of any kind).
+        Invalid: A file cannot be read, or the required object is missing.
     """
     documents_by_path: list[tuple[Path, tuple[Document, ...]]] = []
     for path in paths:
@@ -103,20 +107,20 @@ def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = 
         else:
             documents_by_path.append((path, read_directory(path, limits).documents))
     documents = [document for _, part in documents_by_path for document in part]
-    # Empty `kinds` means that an object of any kind will do.
-    if not any(document.kind in kinds or not kinds for document in documents):
-        found = "; ".join(_contents(path, part, limits) for path, part in documents_by_path)
+    has_required_object = any(document.kind in kinds for document in documents) if kinds else bool(documents)
+    if not has_required_object:
+        found = "; ".join(_explain_missing_policies(path, part, limits) for path, part in documents_by_path)
         expected = "policies in the given files and folders"
-        if kinds:
-            expected += " (folders below them are not read)"
-        missing = "policy" if kinds else "object to check"
-        raise Invalid(Code.INVALID_POLICY, f"found no {missing}", expected=expected, found=found)
+        if not kinds:
+            raise Invalid(Code.INVALID_POLICY, "found no object to check", expected=expected, found=found)
+        expected += " (folders below them are not read)"
+        raise Invalid(Code.INVALID_POLICY, "found no policy", expected=expected, found=found)
     if kinds and (unread := find_unread([path for path, _ in documents_by_path])):
         note(f"warning: {describe_unread(unread)}; add --policy for each folder, or move the files")
     return documents
 
 
-def _contents(path: Path, documents: Sequence[Document], limits: Limits) -> str:
+def _explain_missing_policies(path: Path, documents: Sequence[Document], limits: Limits) -> str:
     """Tell for an error message why a path gave no policy: its empty files, and its subfolders that have policies."""
     if not path.is_dir():
         name = "standard input" if str(path) == STANDARD_INPUT else str(path)
@@ -130,17 +134,17 @@ def _contents(path: Path, documents: Sequence[Document], limits: Limits) -> str:
         if entry.suffix.lower() in SUFFIXES and entry.is_file() and str(entry) not in files_with_documents
     ]
     policy_folders = [str(entry) for entry in entries if entry.is_dir() and _holds_policies(entry, limits)]
-    found = [f"no document in {entry}" for entry in empty_files[:_FOLDERS_NAMED]]
+    remarks = [f"no document in {entry}" for entry in empty_files[:_MAX_LISTED_PATHS]]
     if policy_folders:
-        more = f" and {len(policy_folders) - _FOLDERS_NAMED} more" if len(policy_folders) > _FOLDERS_NAMED else ""
-        found.append(f"policies in {', '.join(policy_folders[:_FOLDERS_NAMED])}{more}")
-    return "; ".join(found) or f"none in {path}"
+        more = f" and {len(policy_folders) - _MAX_LISTED_PATHS} more" if len(policy_folders) > _MAX_LISTED_PATHS else ""
+        remarks.append(f"policies in {', '.join(policy_folders[:_MAX_LISTED_PATHS])}{more}")
+    return "; ".join(remarks) or f"none in {path}"
 
 
 def _holds_policies(path: Path, limits: Limits) -> bool:
     try:
         return any(document.kind in POLICY_KINDS for document in read_directory(path, limits).documents)
-    except Invalid:  # the user did not name this folder
+    except Invalid:  # the user did not ask to read this subfolder, so its errors are not reported
         return False
 
 
@@ -161,11 +165,13 @@ def with_origin(error: Invalid, origin: str) -> Invalid:
 def with_line(error: Invalid, document: Document) -> Invalid:
     """Return the error with file and line in front of its field: `policy.yaml:12: spec.match`.
 
-    An `InvalidFields` has several problems. Each gets its line, and they are sorted by line.
+    An `InvalidFields` has several problems. All get their lines, and they are sorted by line.
     """
     if not isinstance(error, InvalidFields):
         return with_origin(error, document.line_of(error.field))
     problems, lines = error.problems, document.lines
     if lines:
         problems = tuple(sorted(problems, key=lambda problem: lines.at(document.value, problem.field)))
-    return InvalidFields([replace(wrong, field=f"{document.line_of(wrong.field)}: {wrong.field}") for wrong in problems])
+    return InvalidFields(
+        [replace(problem, field=f"{document.line_of(problem.field)}: {problem.field}") for problem in problems]
+    )

@@ -59,7 +59,8 @@ class Root(Struct, frozen=True):
 class FlagIdentity(Struct, frozen=True):
     """A signer without a key. `subject` and `issuer` are patterns as in a policy: `exact`, `glob` or `regex` with a text.
 
-    The signer may use `root` or any of `further_roots`. Each is an authority of its own, so their logs and CAs never mix.
+    The signer may use `root` or any of `further_roots`. Every root gets a separate authority in the policy, so a
+    certificate from the CA of a root cannot be combined with the log of a different root.
     """
 
     subject: Mapping[str, str]
@@ -77,7 +78,7 @@ class FlagPolicy(Struct, frozen=True):
         threshold: How many of the keys must have signed.
         annotations: Annotations that the signature must contain.
         attestation_types: Predicate types, or cosign's short names for them. An attestation of every type is required.
-        needs_signature: Whether a signature is required beside these attestations.
+        needs_signature: Whether a signature is required in addition to these attestations.
     """
 
     keys: tuple[FlagKey, ...] = ()
@@ -97,38 +98,22 @@ class FlagPolicy(Struct, frozen=True):
         Raises:
             Invalid: `InvalidPolicy`: there are fewer keys than the threshold.
         """
-        # The number of different signers. A key that is given twice counts once. Without keys, the identity is the one
-        # signer.
-        signers = len({parse(key.pem.encode()).spki_sha256 for key in self.keys}) or 1
+        self._check_threshold()
+        authorities = self._authorities()
+        requirements = self._requirements([authority["name"] for authority in authorities])
+        match = {"images": sorted(set(images)) or ["*/**"]}  # `*/**` is any repository of any registry
+        spec = {"match": match, "authorities": authorities, "require": requirements}
+        policy = {"apiVersion": API_VERSION, "kind": "ClusterTrustPolicy", "metadata": {"name": name}, "spec": spec}
+        return (*self._trust_roots(), policy)
+
+    def _check_threshold(self) -> None:
+        distinct_keys = {parse(key.pem.encode()).spki_sha256 for key in self.keys}
+        signers = len(distinct_keys) if distinct_keys else 1  # without keys, the identity is the only signer
         if not 1 <= self.threshold <= signers:
             expected = f"1 to {signers}, the number of different keys" if signers > 1 else "1, or more keys"
             raise Invalid(
                 Code.INVALID_POLICY, "cannot be met", field="--threshold", expected=expected, found=str(self.threshold)
             )
-
-        authorities = self._authorities()
-        names = [authority["name"] for authority in authorities]
-        signature: dict[str, Any] = {"threshold": self.threshold, "of": names}
-        if self.annotations:
-            signature["annotations"] = dict(self.annotations)
-        require: list[dict[str, Any]] = [{"name": SIGNED, "signature": signature}] if self.needs_signature else []
-        for number, predicate_type in enumerate(self.attestation_types, start=1):
-            requirement = "attested" if len(self.attestation_types) == 1 else f"attested-{number}"
-            require.append({"name": requirement, "attestation": {"predicateType": predicate_type, "of": names}})
-        match = {"images": sorted(set(images)) or ["*/**"]}  # `*/**` is any repository of any registry
-        spec = {"match": match, "authorities": authorities, "require": require}
-        policy = {"apiVersion": API_VERSION, "kind": "ClusterTrustPolicy", "metadata": {"name": name}, "spec": spec}
-        return (*self._trust_roots(), policy)
-
-    def _trust_roots(self) -> list[dict[str, Any]]:
-        """Return a TrustRoot for each root of the identity that comes from a file. A built-in root needs none."""
-        if not self.identity:
-            return []
-        return [
-            {"apiVersion": API_VERSION, "kind": TRUST_ROOT, "metadata": {"name": root.name}, "spec": {"inline": root.text}}
-            for root in (self.identity.root, *self.identity.further_roots)
-            if root.text
-        ]
 
     def _authorities(self) -> list[dict[str, Any]]:
         """Return the trusted signers of the policy. Keys with the same name are numbered: `cosign`, `cosign-2`."""
@@ -141,6 +126,29 @@ class FlagPolicy(Struct, frozen=True):
                 name, number = f"{key.name}-{number}", number + 1
             authorities[name] = {"name": name, "keys": [{"pem": key.pem}]}
         return list(authorities.values())
+
+    def _requirements(self, authority_names: list[str]) -> list[dict[str, Any]]:
+        """Return the entries of `spec.require`: the signature, and an attestation per predicate type."""
+        requirements: list[dict[str, Any]] = []
+        if self.needs_signature:
+            signature: dict[str, Any] = {"threshold": self.threshold, "of": authority_names}
+            if self.annotations:
+                signature["annotations"] = dict(self.annotations)
+            requirements.append({"name": SIGNED, "signature": signature})
+        for number, predicate_type in enumerate(self.attestation_types, start=1):
+            name = "attested" if len(self.attestation_types) == 1 else f"attested-{number}"
+            requirements.append({"name": name, "attestation": {"predicateType": predicate_type, "of": authority_names}})
+        return requirements
+
+    def _trust_roots(self) -> list[dict[str, Any]]:
+        """Return a TrustRoot for every root of the identity that comes from a file. A built-in root needs none."""
+        if not self.identity:
+            return []
+        return [
+            {"apiVersion": API_VERSION, "kind": TRUST_ROOT, "metadata": {"name": root.name}, "spec": {"inline": root.text}}
+            for root in (self.identity.root, *self.identity.further_roots)
+            if root.text
+        ]
 
 
 def _keyless_authorities(identity: FlagIdentity) -> list[dict[str, Any]]:
@@ -163,7 +171,7 @@ def _numbered(name: str, number: int) -> str:
 
 
 def policy_name(images: Sequence[str]) -> str:
-    """Return a name made of the images, so that policies for different images do not replace each other."""
+    """Return a name made of the images, so that policies for different images get different names."""
     names = (_INVALID_IN_NAME.sub("-", image.lower()).strip("-") for image in sorted(set(images)))
     return "-and-".join(names)[:_POLICY_NAME_LENGTH].strip("-") or NAME
 
@@ -196,15 +204,17 @@ def read_keys(path: Path) -> tuple[FlagKey, ...]:
 def _key_blocks(content: bytes) -> list[bytes]:
     """Return the PEM blocks of a file without the text around them.
 
-    If the file has no block, or a BEGIN line that does not start a whole public key, return the whole content as one block.
-    The strict parser then reads it as DER or names the fault. If such lines were skipped instead, a private key in the file
-    would go unnoticed. And a key that is commented out must not be trusted.
+    Every BEGIN line must start a complete public key. Otherwise the whole content is returned as a single block, and the
+    strict parser names the fault: a private key or a commented-out key is then neither skipped nor trusted.
+    A file without blocks is returned whole too, because it may be DER.
     """
     if len(content) > FIELD_MAX_BYTES:
-        return [content]
+        return [content]  # the parser reports that it is too long
     text = text_files.as_utf8(content).replace(b"\r", b"\n")
     blocks: list[bytes] = _KEY_BLOCK.findall(text)
-    return blocks if blocks and len(blocks) == text.count(b"BEGIN ") else [content]
+    if not blocks or len(blocks) != text.count(b"BEGIN "):
+        return [content]
+    return blocks
 
 
 def parse_key(content: bytes, path: Path) -> FlagKey:
@@ -213,9 +223,9 @@ def parse_key(content: bytes, path: Path) -> FlagKey:
     Raises:
         Invalid: `InvalidKey`.
     """
-    # `parse` only validates. `unwrap` gives the key's DER bytes, which are written as PEM in a uniform layout.
-    parse(content, str(path))
-    lines = textwrap.wrap(base64.b64encode(unwrap(content, str(path), FIELD_MAX_BYTES)).decode(), 64)
+    parse(content, str(path))  # only validates
+    der = unwrap(content, str(path), FIELD_MAX_BYTES)
+    lines = textwrap.wrap(base64.b64encode(der).decode(), 64)
     pem = "\n".join(["-----BEGIN PUBLIC KEY-----", *lines, "-----END PUBLIC KEY-----", ""])
     name = _INVALID_IN_NAME.sub("-", path.stem.lower()).strip("-")[:_KEY_NAME_LENGTH].strip("-")
     return FlagKey(name or "key", pem)
@@ -232,19 +242,19 @@ def read_root(path: Path, limits: Limits) -> Root:
     Raises:
         Invalid: `InvalidFile` if the file cannot be read, `InvalidTrustedRoot` if it is not a trusted root.
     """
-    return _root(read_root_json(path, limits), NAME, path, limits)
+    return _parse_root(read_root_json(path, limits), NAME, path, limits)
 
 
 def read_roots(path: Path, limits: Limits) -> list[Root]:
-    """Read a trusted root, or one from each line of the file.
+    """Read a trusted root, or a root per line of the file.
 
     Raises:
         Invalid: For the reasons that `read_root` lists.
     """
     documents = read_root_documents(path, limits)
-    return [_root(raw, _numbered(NAME, number), path, limits) for number, raw in enumerate(documents, start=1)]
+    return [_parse_root(raw, _numbered(NAME, number), path, limits) for number, raw in enumerate(documents, start=1)]
 
 
-def _root(raw: bytes, name: str, path: Path, limits: Limits) -> Root:
+def _parse_root(raw: bytes, name: str, path: Path, limits: Limits) -> Root:
     parsed = roots.parse(raw, str(path), limits)
-    return Root(name, json.dumps(json.loads(raw), indent=2, ensure_ascii=False), bool(parsed.logs))
+    return Root(name, text=json.dumps(json.loads(raw), indent=2, ensure_ascii=False), has_logs=bool(parsed.logs))

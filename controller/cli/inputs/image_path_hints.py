@@ -13,21 +13,21 @@ from controller.base.settings import ImagePath
 from controller.gate.admission.image_paths import EACH, FieldPath
 from controller.gate.admission.review import GroupKind
 
-_SIMILAR: Final = 0.85
+_MIN_SIMILARITY: Final = 0.85
 """The lowest `difflib` ratio at which a name counts as a typo. It keeps the kinds `Pipeline` and `PipelineRun` apart."""
 
 
-def about_kind(kind: GroupKind, entries: Sequence[ImagePath], present: Collection[GroupKind]) -> str:
+def hint_for_unknown_kind(kind: GroupKind, entries: Sequence[ImagePath], present_kinds: Collection[GroupKind]) -> str:
     """Name the entries that were probably meant for an unknown kind, and their mistakes. Empty if there is none.
 
-    An entry is not suspected if it exactly matches another kind in the manifests (`present`): it was meant for that one.
+    `present_kinds` are the known kinds in the manifests. An entry that exactly matches such a kind has no typo.
     """
     group, name = kind
     hints = []
     for index, entry in enumerate(entries):
-        if (entry.group, entry.kind) in present:
+        if (entry.group, entry.kind) in present_kinds:
             continue
-        is_meant = _means_group(entry.group, group) and _means_kind(entry.kind, name)
+        is_meant = _resembles_group(entry.group, group) and _resembles_kind(entry.kind, name)
         if not is_meant:
             continue
         if entry.group != group:
@@ -38,15 +38,15 @@ def about_kind(kind: GroupKind, entries: Sequence[ImagePath], present: Collectio
     return "; ".join(hints)
 
 
-def about_paths(kind: GroupKind, document: Mapping[str, Any], entries: Sequence[ImagePath], *, matched: bool) -> str:
-    """Return hints for an object whose kind has entries; empty if all is well.
+def hint_for_paths(kind: GroupKind, document: Mapping[str, Any], entries: Sequence[ImagePath], *, has_images: bool) -> str:
+    """Return hints for an object of a kind that has entries; empty if all is well.
 
-    `matched` says whether any path found an image in the object. If none did, the hint lists the paths. In either case, a
+    `has_images` says whether any path found an image in the object. If none did, the hint lists the paths. In either case, a
     step of a path that looks misspelt is named.
     """
     paths = {index: FieldPath.of(entry) for index, entry in enumerate(entries) if (entry.group, entry.kind) == kind}
     hints = []
-    if not matched:
+    if not has_images:
         hints.append(f"skipped, because no path of imagePaths matched: {', '.join(path.text for path in paths.values())}")
     for index, path in paths.items():
         if typo := next(_typos(document, path.tokens), None):
@@ -58,7 +58,7 @@ def about_paths(kind: GroupKind, document: Mapping[str, Any], entries: Sequence[
 def _typos(value: Any, tokens: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Follow the steps of a path (`tokens`) through an object, and yield the steps that look misspelt.
 
-    Each result is the name in the path and the similar name in the object, such as `("contianers", "containers")`.
+    A result is the name in the path and the similar name in the object, such as `("contianers", "containers")`.
     """
     if not tokens:
         return
@@ -72,13 +72,13 @@ def _typos(value: Any, tokens: Sequence[str]) -> Iterator[tuple[str, str]]:
         yield from ((token, name) for name in value if isinstance(name, str) and _is_similar(token, name))
 
 
-def _means_group(written: str, group: str) -> bool:
+def _resembles_group(written: str, group: str) -> bool:
     """Whether a text is the API group with a typo, with a version (`argoproj.io/v1`), or only its start or end."""
     written = written.partition("/")[0]
     return _is_similar(written, group) or group.endswith(f".{written}") or group.startswith(f"{written}.")
 
 
-def _means_kind(written: str, kind: str) -> bool:
+def _resembles_kind(written: str, kind: str) -> bool:
     """Whether a text is the kind, with a typo, or as the name of its resource (`policies`, `clusters.example.com`)."""
     written = written.partition(".")[0].casefold()
     singulars = {written, re.sub("ies$", "y", written), written.removesuffix("es"), written.removesuffix("s")}
@@ -86,4 +86,4 @@ def _means_kind(written: str, kind: str) -> bool:
 
 
 def _is_similar(written: str, name: str) -> bool:
-    return bool(difflib.get_close_matches(written.casefold(), [name.casefold()], cutoff=_SIMILAR))
+    return bool(difflib.get_close_matches(written.casefold(), [name.casefold()], cutoff=_MIN_SIMILARITY))

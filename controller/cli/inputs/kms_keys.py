@@ -1,6 +1,6 @@
 """The public keys that the policies of a command name in key management services.
 
-They are never cached on disk, because a cached key would still count after it was disabled.
+They are never cached on disk, because a cached key would still be trusted after it was disabled.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ _ADVICE: Final = "run the command with an identity that may read this key, or pu
 
 
 class CommandKmsKeys:
-    """Fetches each key at most once in a run of a command.
+    """Fetches a key at most once in a run of a command.
 
     Attributes:
         answers: The answers so far, by URI.
@@ -30,16 +30,16 @@ class CommandKmsKeys:
         self.answers: dict[str, KmsAnswer] = {}
 
     def add_to(self, documents: Sequence[Document]) -> list[Document]:
-        """Return the policy documents, followed by a document for each KMS key fetched so far. The call blocks.
+        """Return the policy documents, followed by a document per KMS key fetched so far. The call blocks.
 
-        Keys that the policies name are fetched first. If that fails, the reason takes the key's place, and the result for
-        that signer is "undecided", as in the webhook.
+        Keys that the policies name are fetched first. If that fails, the document holds a `Reason` instead of the key,
+        and the result for that signer is "undecided", as in the webhook.
         """
-        new = [name for name in kms_key_names(documents) if name.uri not in self.answers]
-        if new:
+        missing_names = [name for name in kms_key_names(documents) if name.uri not in self.answers]
+        if missing_names:
             # `asyncio.run` fails in a thread that already runs an event loop, as some callers do. So use another thread.
             with ThreadPoolExecutor(1) as thread:
-                thread.submit(lambda: asyncio.run(self._fetch(new))).result()
+                thread.submit(lambda: asyncio.run(self._fetch(missing_names))).result()
         return [*documents, *kms_documents(self.answers)]
 
     async def _fetch(self, names: Collection[KmsKeyName]) -> None:

@@ -13,11 +13,11 @@ from controller.base.errors import Code, Invalid
 from controller.cli.output.messages import note
 from controller.policy.api.files import KUSTOMIZATION_FILES, Document
 
-_SOURCES: Final = frozenset({"resources", "bases", "components"})
+_SOURCE_FIELDS: Final = frozenset({"resources", "bases", "components"})
 """These fields list further files or folders. They are accepted if Sigward was given all of those, too."""
-_SELECT_POLICIES: Final = frozenset({"namespace", "labels", "commonlabels"})
+_SELECTOR_FIELDS: Final = frozenset({"namespace", "labels", "commonlabels"})
 """These fields change no image, but policies may select by their values."""
-_HARMLESS: Final = frozenset(
+_HARMLESS_FIELDS: Final = frozenset(
     {
         "apiversion",
         "kind",
@@ -49,22 +49,22 @@ def check(kustomization: Document, folder: Path, files: AbstractSet[Path]) -> No
     command = f"kustomize build {shlex.quote(str(folder))} | sigward verify -f -"
     for name, value in kustomization.value.items():
         key, location = str(name).lower(), kustomization.line_of(str(name))
-        if not value or key in _HARMLESS:
+        if not value or key in _HARMLESS_FIELDS:
             continue
-        if key in _SELECT_POLICIES:
+        if key in _SELECTOR_FIELDS:
             note(f"{location}: `{name}` of the Kustomization is not applied; if policies select by it, run: {command}")
             continue
         problem = f"`{name}` of the Kustomization may change images"
-        if key in _SOURCES and isinstance(value, list):
-            unread = [entry for entry in value if not _is_read(folder, entry, files)]
+        if key in _SOURCE_FIELDS and isinstance(value, list):
+            unread = [entry for entry in value if not _is_among_files(folder, entry, files)]
             if not unread:
                 continue
             problem = f"the Kustomization deploys {str(unread[0])[:120]}, which is not among the given files"
         raise Invalid(Code.INVALID_MANIFEST, f"{problem}; check its result: {command}", field=location)
 
 
-def _is_read(folder: Path, entry: object, files: AbstractSet[Path]) -> bool:
-    """Whether an entry of `resources` is one of `files`, or a folder whose Kustomization is one of them.
+def _is_among_files(folder: Path, entry: object, files: AbstractSet[Path]) -> bool:
+    """Whether an entry of `resources` is in `files`, or is a folder with a Kustomization that is in `files`.
 
     That Kustomization gets its own call of `check`.
     """

@@ -89,7 +89,7 @@ def _add_context(parser: argparse.ArgumentParser | argparse._ArgumentGroup) -> N
     parser.add_argument("--context", default="", metavar="NAME", help="context of the kubeconfig (default: the current one)")
 
 
-def _label(text: str) -> tuple[str, str]:
+def _parse_label(text: str) -> tuple[str, str]:
     key, equals, value = text.partition("=")
     if not key or not equals or "=" in value:
         raise argparse.ArgumentTypeError(f"expected a single KEY=VALUE, found {text!r}")
@@ -110,7 +110,7 @@ def add_workload(parser: argparse.ArgumentParser) -> None:
         "--label",
         action="append",
         default=[],
-        type=_label,
+        type=_parse_label,
         metavar="KEY=VALUE",
         help="label of the Pod that runs IMAGE, for match.objectSelector; may be repeated",
     )
@@ -147,7 +147,7 @@ def add_registry(parser: argparse.ArgumentParser, *, reads_cluster: bool = False
     )
     group.add_argument(
         "--timeout",
-        type=_timeout,
+        type=_parse_timeout,
         default=_TIMEOUT,
         metavar="DURATION",
         help="how long to wait for the registries (default: 60s)",
@@ -181,7 +181,8 @@ def with_verification_flags(given: Settings, arguments: argparse.Namespace) -> S
     if arguments.second_opinion or given.second_opinion is SecondOpinion.REQUIRE:
         second_opinion.check_installed()
         changes["second_opinion"] = SecondOpinion.REQUIRE
-    if arguments.offline or os.environ.get(OFFLINE_VARIABLE, "").lower() not in {"", "0", "false"}:
+    is_offline_by_variable = os.environ.get(OFFLINE_VARIABLE, "").lower() not in {"", "0", "false"}
+    if arguments.offline or is_offline_by_variable:
         changes["roots"] = given.roots.model_copy(update={"refresh": 0.0})  # 0: never fetch
     # `secondOpinion: Report` applies only to the operator, so a command turns it off.
     return given.without_opinion_reports().model_copy(update=changes)
@@ -193,25 +194,34 @@ def settings(arguments: argparse.Namespace, installed: Settings | None = None) -
     Raises:
         Invalid: `InvalidSettings`.
     """
-    given = load(arguments.config) if arguments.config else installed or Settings(unmatched_images=Unmatched.DENY)
+    if arguments.config:
+        given = load(arguments.config)
+    elif installed:
+        given = installed
+    else:
+        given = Settings(unmatched_images=Unmatched.DENY)
     registries = dict(given.registries)
-    for flag, hosts, updates in (
-        ("--insecure-registry", arguments.insecure_registry, {"insecure": True, "private_address": True}),
-        ("--private-registry", arguments.private_registry, {"private_address": True}),
-    ):
-        for host in hosts:
-            name = registry_name(host, flag)
-            # The settings may have this registry under another spelling of its name. Then that entry is changed.
-            key = next((key for key in registries if registry_name(key, f"registries.{key}") == name), name)
-            registries[key] = registries.get(key, RegistrySettings()).model_copy(update=updates)
+    for host in arguments.insecure_registry:
+        _update_registry(registries, registry_name(host, "--insecure-registry"), insecure=True, private_address=True)
+    for host in arguments.private_registry:
+        _update_registry(registries, registry_name(host, "--private-registry"), private_address=True)
     changes: dict[str, object] = {"registries": registries}
     if getattr(arguments, "unmatched", None):
         changes["unmatched_images"] = Unmatched(arguments.unmatched.capitalize())
     return with_verification_flags(given.model_copy(update=changes), arguments)
 
 
+def _update_registry(registries: dict[str, RegistrySettings], name: str, **updates: bool) -> None:
+    """Change or add the entry of a registry. `name` is canonical, but a key of `registries` may be spelt differently."""
+    for key, registry in registries.items():
+        if registry_name(key, f"registries.{key}") == name:
+            registries[key] = registry.model_copy(update=updates)
+            return
+    registries[name] = registries.get(name, RegistrySettings()).model_copy(update=updates)
+
+
 def add_metrics(parser: argparse.ArgumentParser, host: str, default: str) -> None:
-    """Add `--metrics-host` and `--metrics-port`. `host` is the default address, and `default` its words in the help."""
+    """Add `--metrics-host` and `--metrics-port`. `host` is the default address; the help describes it as `default`."""
     parser.add_argument(
         "--metrics-host", default=host, metavar="HOST", help=f"address for health checks and metrics (default: {default})"
     )
@@ -247,9 +257,10 @@ def seconds(text: str) -> float:
     return value
 
 
-def _timeout(text: str) -> float:
+def _parse_timeout(text: str) -> float:
     """Parse `--timeout`. A bare number, such as `30` or `1.5`, means seconds."""
-    value = seconds(f"{text}s" if text.replace(".", "", 1).isdigit() else text)
+    is_bare_number = text.replace(".", "", 1).isdigit()
+    value = seconds(f"{text}s" if is_bare_number else text)
     if not 0 < value <= _LONGEST_TIMEOUT:
         raise argparse.ArgumentTypeError("expected a duration of more than 0 and at most 1h")
     return value

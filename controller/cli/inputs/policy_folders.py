@@ -1,8 +1,8 @@
 """Read a tree of folders with policies, for `sigward lint`.
 
-A "set" is a list of objects that are linted together: policies with their trusted roots, keys and exceptions. Each folder
+A "set" is a list of objects that are linted together: policies with their trusted roots, keys and exceptions. Every folder
 is a set, because `prod/` and `staging/` may have policies of the same name. But a policy in `prod/` may refer to a
-TrustRoot in `shared/`, so a `Lender` adds such objects from the other sets.
+TrustRoot in `shared/`, so a `Lender` adds such objects from the remaining sets.
 """
 
 import os
@@ -25,10 +25,11 @@ from controller.policy.api.files import (
 )
 
 _API_VERSION: Final = f"{GROUP}/v1".encode()
+_ANY_KIND: Final = ()
 
 
 def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
-    """Return the objects of all `paths` as one set, and those of each folder below them as a further set.
+    """Return the objects of all `paths` as the first set, and a further set per folder below them.
 
     Folders stay apart, because they may be for different clusters.
 
@@ -36,37 +37,16 @@ def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
         Invalid: A file cannot be read, or there is no object.
     """
     folders = [path for path in paths if str(path) != STANDARD_INPUT and path.is_dir()]
-    subfolders = dict.fromkeys(subfolder for folder in folders for subfolder in _walk(folder) if subfolder not in folders)
-    subfolder_sets = [documents for subfolder in subfolders if (documents := _read_folder(subfolder, limits))]
+    subfolders = [subfolder for folder in folders for subfolder in _walk(folder) if subfolder not in folders]
+    subfolder_contents = [_read_folder(subfolder, limits) for subfolder in dict.fromkeys(subfolders)]
+    subfolder_sets = [documents for documents in subfolder_contents if documents]
     if not subfolder_sets:
-        return [read_policies(paths, limits, kinds=())] if paths else []
+        return [read_policies(paths, limits, kinds=_ANY_KIND)] if paths else []
     # A named folder may be empty itself if there are policies below it. `read_policies` would report that as an error.
     top_paths = [path for path in paths if path not in folders or read_directory(path, limits).documents]
     if not top_paths:
         return subfolder_sets
-    return [read_policies(top_paths, limits, kinds=()), *subfolder_sets]
-
-
-class Lender:
-    """Lends a set the objects of other sets to which it may refer: roots, keys, and policies if it has none itself."""
-
-    def __init__(self, sets: Sequence[Sequence[Document]]) -> None:
-        # If several sets have the same object, that of the first set is used.
-        by_identity = {_identity(document): document for documents in reversed(sets) for document in documents}
-        # Exceptions are never lent. `_all` is for a set without policies, `_roots_and_keys` for a set with its own.
-        self._all = [document for document in by_identity.values() if document.kind != TRUST_EXCEPTION]
-        self._roots_and_keys = [document for document in self._all if document.kind not in (*POLICY_KINDS, "Namespace")]
-
-    def lend_to(self, own: Sequence[Document]) -> list[Document]:
-        """Return the objects of other sets that the set `own` lacks. A set of only exceptions also gets policies."""
-        has_policies = any(document.kind in POLICY_KINDS for document in own)
-        known = set(map(_identity, own))
-        offered = self._roots_and_keys if has_policies else self._all
-        return [document for document in offered if _identity(document) not in known]
-
-
-def _identity(document: Document) -> tuple[str, str, str]:
-    return document.kind, document.namespace, document.name
+    return [read_policies(top_paths, limits, kinds=_ANY_KIND), *subfolder_sets]
 
 
 def _walk(path: Path) -> Iterator[Path]:
@@ -87,20 +67,46 @@ def _read_folder(folder: Path, limits: Limits) -> list[Document]:
     A file that cannot be parsed is an error only if it mentions this version. Otherwise it belongs to another program.
     """
     documents: list[Document] = []
-    has_resources = False
+    has_sigward_file = False
     for file in sorted(folder.iterdir()):
         if file.name.startswith(".") or file.suffix.lower() not in SUFFIXES or not file.is_file():
             continue
         raw = read_file(file, limit=limits.policy_file_bytes)
         # Removing the zero bytes finds the text in a UTF-16 file, too.
-        is_resource = _API_VERSION in raw.replace(b"\0", b"")
-        has_resources |= is_resource
+        mentions_sigward = _API_VERSION in raw.replace(b"\0", b"")
+        has_sigward_file |= mentions_sigward
         try:
             documents += read_text(raw, str(file), limits)
         except Invalid:
-            if is_resource:
+            if mentions_sigward:
                 raise
-    if not has_resources:
+    if not has_sigward_file:
         return []
     check_names(documents)
     return documents
+
+
+class Lender:
+    """Supplies the objects that a set may refer to, but that are in a different set. TrustExceptions are never supplied."""
+
+    def __init__(self, sets: Sequence[Sequence[Document]]) -> None:
+        # If several sets have the same object, the first set wins.
+        by_identity = {_identity(document): document for documents in reversed(sets) for document in documents}
+        self._shared_objects = [document for document in by_identity.values() if document.kind != TRUST_EXCEPTION]
+        self._roots_and_keys = [
+            document for document in self._shared_objects if document.kind not in (*POLICY_KINDS, "Namespace")
+        ]
+
+    def lend_to(self, documents: Sequence[Document]) -> list[Document]:
+        """Return the trusted roots and keys that the set `documents` lacks.
+
+        A set without policies, such as a folder of TrustExceptions, also gets the policies and Namespaces.
+        """
+        has_policies = any(document.kind in POLICY_KINDS for document in documents)
+        identities = set(map(_identity, documents))
+        candidates = self._roots_and_keys if has_policies else self._shared_objects
+        return [candidate for candidate in candidates if _identity(candidate) not in identities]
+
+
+def _identity(document: Document) -> tuple[str, str, str]:
+    return document.kind, document.namespace, document.name

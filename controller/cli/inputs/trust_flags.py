@@ -69,7 +69,7 @@ def add_trust(parser: argparse.ArgumentParser) -> None:
 
 
 def add_identity(subject: argparse._MutuallyExclusiveGroup, issuer: argparse._MutuallyExclusiveGroup) -> None:
-    """Add the flags for a keyless signer. Each group allows either the exact text or the regular expression."""
+    """Add the flags for a keyless signer. A group allows either the exact text or the regular expression."""
     subject.add_argument(
         IDENTITY, metavar="IDENTITY", help="identity of a signer without a key: the URL of a workflow, or an email address"
     )
@@ -82,7 +82,7 @@ def add_identity(subject: argparse._MutuallyExclusiveGroup, issuer: argparse._Mu
 
 def names_signer(arguments: argparse.Namespace) -> bool:
     """Whether a key or an identity is given, or a flag that works only with them."""
-    return bool(arguments.key or _restriction(arguments) or _identity_flag(arguments))
+    return bool(arguments.key or _first_restriction_flag(arguments) or _first_identity_flag(arguments))
 
 
 def read_flag_policy(arguments: argparse.Namespace, limits: Limits) -> FlagPolicy | None:
@@ -92,12 +92,12 @@ def read_flag_policy(arguments: argparse.Namespace, limits: Limits) -> FlagPolic
         Invalid: `InvalidPolicy` if no signer is given, or if flags do not belong together; `InvalidKey`,
             `InvalidTrustedRoot` or `InvalidFile` for a file that cannot be used.
     """
-    identity_flag = _identity_flag(arguments)
+    identity_flag = _first_identity_flag(arguments)
     if arguments.key and identity_flag:
         # argparse already refuses `--key` with an identity. This catches the other keyless flags, such as `--root`.
         raise Invalid(Code.INVALID_POLICY, f"needs {IDENTITY}", field=identity_flag, found="--key")
     if arguments.policy:
-        flag = identity_flag or _restriction(arguments)
+        flag = identity_flag or _first_restriction_flag(arguments)
         if flag:
             raise Invalid(Code.INVALID_POLICY, "does not work with --policy; write it into the policy", field=flag)
         return None
@@ -105,10 +105,10 @@ def read_flag_policy(arguments: argparse.Namespace, limits: Limits) -> FlagPolic
         expected = f"--key, {IDENTITY} or --policy"
         raise Invalid(Code.INVALID_POLICY, NO_SIGNER, expected=expected, found="none of them")
 
-    annotations = _annotations(arguments)
+    annotations = _read_annotations(arguments)
     return FlagPolicy(
         keys=tuple(key for path in arguments.key or () for key in read_keys(path)),
-        identity=_identity(arguments, limits) if identity_flag else None,
+        identity=_read_identity(arguments, limits) if identity_flag else None,
         threshold=1 if arguments.threshold is None else arguments.threshold,
         annotations=annotations,
         attestation_types=tuple(arguments.attestation_type or ()),
@@ -116,7 +116,7 @@ def read_flag_policy(arguments: argparse.Namespace, limits: Limits) -> FlagPolic
     )
 
 
-def _annotations(arguments: argparse.Namespace) -> dict[str, str]:
+def _read_annotations(arguments: argparse.Namespace) -> dict[str, str]:
     """Return the values of all `--annotation NAME=VALUE` by their names."""
     annotations: dict[str, str] = {}
     for text in arguments.annotation or ():
@@ -128,8 +128,8 @@ def _annotations(arguments: argparse.Namespace) -> dict[str, str]:
     return annotations
 
 
-def _restriction(arguments: argparse.Namespace) -> str:
-    """Return the first given flag that restricts the signatures of a key or an identity."""
+def _first_restriction_flag(arguments: argparse.Namespace) -> str:
+    """Return the first given flag that restricts the signatures of a key or an identity; empty without such a flag."""
     given = {
         "--threshold": arguments.threshold is not None,
         "--annotation": bool(arguments.annotation),
@@ -138,8 +138,8 @@ def _restriction(arguments: argparse.Namespace) -> str:
     return next((name for name, is_given in given.items() if is_given), "")
 
 
-def _identity_flag(arguments: argparse.Namespace) -> str:
-    """Return the first given flag that describes an identity."""
+def _first_identity_flag(arguments: argparse.Namespace) -> str:
+    """Return the first given flag that describes an identity; empty without such a flag."""
     given = {
         IDENTITY: arguments.certificate_identity,
         f"{IDENTITY}-regexp": arguments.certificate_identity_regexp,
@@ -151,7 +151,7 @@ def _identity_flag(arguments: argparse.Namespace) -> str:
     return next((name for name, value in given.items() if value is not None), "")
 
 
-def _identity(arguments: argparse.Namespace, limits: Limits) -> FlagIdentity:
+def _read_identity(arguments: argparse.Namespace, limits: Limits) -> FlagIdentity:
     subject, issuer = identity_patterns(arguments)
     if not subject or not issuer:
         missing_flag = ISSUER if subject else IDENTITY
@@ -164,14 +164,14 @@ def _identity(arguments: argparse.Namespace, limits: Limits) -> FlagIdentity:
 
 def identity_patterns(arguments: argparse.Namespace) -> tuple[dict[str, str], dict[str, str]]:
     """Return the patterns for subject and issuer as in a policy (`{"exact": …}` or `{"regex": …}`), empty if not given."""
-    patterns = []
-    for exact, regex in (
-        (arguments.certificate_identity, arguments.certificate_identity_regexp),
-        (arguments.certificate_oidc_issuer, arguments.certificate_oidc_issuer_regexp),
-    ):
-        given = {"exact": exact, "regex": regex}
-        patterns.append({kind: text for kind, text in given.items() if text is not None})
-    return patterns[0], patterns[1]
+    subject = _pattern(exact=arguments.certificate_identity, regex=arguments.certificate_identity_regexp)
+    issuer = _pattern(exact=arguments.certificate_oidc_issuer, regex=arguments.certificate_oidc_issuer_regexp)
+    return subject, issuer
+
+
+def _pattern(*, exact: str | None, regex: str | None) -> dict[str, str]:
+    texts = {"exact": exact, "regex": regex}
+    return {kind: text for kind, text in texts.items() if text is not None}
 
 
 def print_regexp_rule(arguments: argparse.Namespace, codes: Collection[Code]) -> None:

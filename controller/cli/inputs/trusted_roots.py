@@ -1,7 +1,7 @@
 """The trusted roots of a command: fetched from their TUF repositories when a policy names them, and cached on disk.
 
-The cache has the layout of a replica's `roots.folder`. Only verified roots are written to it, and it is trusted like the
-user's other files. If a repository does not answer, the cached or the built-in copy applies, whichever is newer.
+The cache has the layout of a replica's `roots.folder`. Only verified roots are written to it, and it is trusted like any
+file of the user. If a repository does not answer, the cached or the built-in copy applies, whichever is newer.
 """
 
 import os
@@ -31,7 +31,7 @@ _WAIT_WITHOUT_COPY: Final = 20.0
 
 
 class CommandRoots:
-    """Returns the trusted roots for one run of a command. Each root is fetched at most once, and the calls block.
+    """Returns the trusted roots for a run of a command. A root is fetched at most once, and the calls block.
 
     `built_in` and `mirrored` return a `Reason` for a root that cannot be used, so only policies that name it are affected.
 
@@ -46,17 +46,17 @@ class CommandRoots:
     def __init__(self, settings: Settings) -> None:
         check_mirrors(settings.roots)
         self._settings = settings
-        self._found: dict[RootSource, TrustedRoot | Reason] = {}
+        self._loaded: dict[RootSource, TrustedRoot | Reason] = {}
         self.limits = settings.limits
         self.kms_keys = CommandKmsKeys(settings)
 
     def built_in(self, name: str) -> TrustedRoot | Reason:
         """Return the present version of a built-in root, or the reason why none can be used."""
-        return self._find(RootSource(name))
+        return self._load_once(RootSource(name))
 
     def mirrored(self, name: str, repository: Tuf) -> TrustedRoot | Reason:
         """Return the root in the TUF repository of a TrustRoot, or the reason why there is none."""
-        return self._find(RootSource(name, repository.url, repository.root))
+        return self._load_once(RootSource(name, repository.url, repository.root))
 
     def require(self, name: str) -> TrustedRoot:
         """Return the present version of a built-in root.
@@ -70,17 +70,17 @@ class CommandRoots:
         return root
 
     def cause_of(self, error: Invalid) -> Undecided | None:
-        """Return the failed fetch because of which a policy did not compile; None if the policy itself is wrong."""
-        for source, root in self._found.items():
-            # The compiler quotes the reason of an unusable root in its own error, so the text links the two.
+        """If a policy did not compile because its root could not be fetched, return that failure. Otherwise return None."""
+        for source, root in self._loaded.items():
+            # The policy compiler copies the message of an unusable root into its error, so search for that message.
             if isinstance(root, Reason) and root.message in str(error):
                 return _as_error(source.name, root)
         return None
 
-    def _find(self, source: RootSource) -> TrustedRoot | Reason:
-        if source not in self._found:
-            self._found[source] = self._load(source)
-        return self._found[source]
+    def _load_once(self, source: RootSource) -> TrustedRoot | Reason:
+        if source not in self._loaded:
+            self._loaded[source] = self._load(source)
+        return self._loaded[source]
 
     def _load(self, source: RootSource) -> TrustedRoot | Reason:
         """Return a root from the cache if that is fresh, or else fetch it. If that fails, use the copy on this machine.
@@ -98,23 +98,26 @@ class CommandRoots:
         if cached and built_in and saved.newest(built_in) > saved.newest(cached.root):
             cached = None
         local_copy = cached.root if cached else built_in
-        age = time.time() - cached.confirmed if cached else 0.0  # the built-in copy never counts as too old
+        age = time.time() - cached.confirmed if cached else 0.0  # the built-in copy is never too old
         is_too_old = settings.max_stale is not None and age > settings.max_stale
 
-        if not settings.refresh:
+        is_offline = not settings.refresh
+        if is_offline:
             found = f"--offline, {OFFLINE_VARIABLE} or roots.refresh: 0"
             return local_copy or Reason(Code.ROOT_UNAVAILABLE, f"trusted root {name} is not in the cache", found=found)
         # A negative age means that the clock was changed. The cache is then not taken for fresh.
         if cached and 0 <= age < settings.refresh and not is_too_old:
             return cached.root
+        longest_wait = _WAIT_WITH_COPY if local_copy else _WAIT_WITHOUT_COPY
         try:
-            return self._fetch(source, folder, min(settings.timeout, _WAIT_WITH_COPY if local_copy else _WAIT_WITHOUT_COPY))
+            return self._fetch(source, folder, min(settings.timeout, longest_wait))
         except (Undecided, Invalid) as error:
+            # The message of `ROOT_UNAVAILABLE` only says that the fetch failed. Its cause is in `found`.
             cause = str(error.reason.found if error.reason.code is Code.ROOT_UNAVAILABLE else error.reason)
 
         failure = f"trusted root {name} could not be fetched"
         if local_copy is None:
-            return Reason(Code.ROOT_UNAVAILABLE, failure, f"an answer from {source.url[:120]}", cause)
+            return Reason(Code.ROOT_UNAVAILABLE, failure, expected=f"an answer from {source.url[:120]}", found=cause)
         if is_too_old:
             return Reason(Code.ROOT_UNAVAILABLE, f"{failure}, and the cached copy is older than roots.maxStale", found=cause)
         note(f"{failure}; using the {'cached' if cached else 'built-in'} copy (--offline skips the attempt): {cause}")
@@ -160,7 +163,7 @@ def _as_error(name: str, reason: Reason) -> Undecided:
 def _user_cache() -> Path | None:
     """Return the folder for roots in the user's cache; None without a home folder.
 
-    A relative path is never used: it could point into a checked-out repository, whose author could plant a root there.
+    A relative path is never used: it could point into a checked-out repository, where an attacker could plant a root.
     """
     given = Path(os.environ.get("XDG_CACHE_HOME", ""))
     cache = given if given.is_absolute() else Path(os.path.expanduser("~/.cache"))  # noqa: PTH111 - Path raises without a home

@@ -1,4 +1,4 @@
-"""Find policies in subfolders of `--policy`. They do not apply, as with `kubectl apply -f`, and the user must know that."""
+"""Find policies in subfolders of `--policy`. Like `kubectl apply -f`, Sigward skips subfolders, so it warns about them."""
 
 import contextlib
 import os
@@ -13,42 +13,42 @@ from controller.base.units import MIB
 from controller.policy.api.field_types import GROUP
 from controller.policy.api.files import SUFFIXES
 
-_ENTRIES: Final = 10_000
+_MAX_ENTRIES: Final = 10_000
 """Limits the search, because the folder may be a whole repository."""
-_NAMED: Final = 8
-_KIND: Final = re.compile(rb"""kind["']?\s*:\s*["']?(Cluster)?TrustPolicy""")
+_MAX_LISTED_FILES: Final = 8
+_POLICY_KIND: Final = re.compile(rb"""kind["']?\s*:\s*["']?(Cluster)?TrustPolicy""")
 
 
 def find_unread(paths: Sequence[Path]) -> list[Path]:
     """Return the policy files below `paths` that are not read: neither the file nor its own folder is in `paths`."""
-    named = set(map(os.path.realpath, paths))
+    given_paths = set(map(os.path.realpath, paths))
     unread = []
-    for file in islice(_entries(paths), _ENTRIES):
+    for file in islice(_walk_breadth_first(paths), _MAX_ENTRIES):
         if file.suffix.lower() not in SUFFIXES:
             continue
-        is_named = os.path.realpath(file) in named or os.path.realpath(file.parent) in named
-        if not is_named and _has_policy(file):
+        is_read = os.path.realpath(file) in given_paths or os.path.realpath(file.parent) in given_paths
+        if not is_read and _has_policy(file):
             unread.append(file)
     return unread
 
 
 def describe_unread(files: Sequence[Path]) -> str:
     """Return a warning that names the files."""
-    more = f" and {len(files) - _NAMED} more" if len(files) > _NAMED else ""
-    return f"policies in subfolders do not apply: {', '.join(map(str, files[:_NAMED]))}{more}"
+    more = f" and {len(files) - _MAX_LISTED_FILES} more" if len(files) > _MAX_LISTED_FILES else ""
+    return f"policies in subfolders do not apply: {', '.join(map(str, files[:_MAX_LISTED_FILES]))}{more}"
 
 
-def _entries(paths: Sequence[Path]) -> Iterator[Path]:
-    """Yield the visible entries, the nearest first. Links are followed: a mounted ConfigMap links its subfolders."""
-    waiting = deque(paths)
+def _walk_breadth_first(paths: Sequence[Path]) -> Iterator[Path]:
+    """Yield the files and folders that are not hidden. Links are followed: a mounted ConfigMap links its subfolders."""
+    queue = deque(paths)
     seen: set[Path] = set()
-    while waiting:
-        path = waiting.popleft()
+    while queue:
+        path = queue.popleft()
         with contextlib.suppress(OSError):  # a subfolder must not make the command fail
             if path.is_dir() and (real := path.resolve()) not in seen:
                 seen.add(real)
                 entries = sorted(entry for entry in path.iterdir() if not entry.name.startswith("."))
-                waiting += entries
+                queue += entries
                 yield from entries
 
 
@@ -59,5 +59,5 @@ def _has_policy(file: Path) -> bool:
             with file.open("rb") as stream:
                 # Removing the zero bytes finds the text in a UTF-16 file, too.
                 raw = stream.read(MIB).replace(b"\0", b"")
-            return f"{GROUP}/v1".encode() in raw and _KIND.search(raw) is not None
+            return f"{GROUP}/v1".encode() in raw and _POLICY_KIND.search(raw) is not None
     return False

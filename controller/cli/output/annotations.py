@@ -1,4 +1,4 @@
-"""Findings at lines of files, in the formats that CI systems show beside a change."""
+"""Findings at lines of files, in the formats that CI systems show in a pull request."""
 
 import hashlib
 import json
@@ -33,27 +33,37 @@ class Annotation:
     line: int = 1
 
 
-def of_report(report: Report, owner: str, file: str, line: int) -> Iterator[Annotation]:
-    """Yield the findings of an image. `owner` describes the object that names it, and may be empty.
+def of_report(report: Report, workload: str = "", file: str = "", line: int = 1) -> Iterator[Annotation]:
+    """Yield the findings of an image. `workload` describes the object that names the image, if there is such an object.
 
-    A message has the form "IMAGE (owner, container): policy, requirement: reason. Next: step. Help of the policy".
+    A message has the form "IMAGE (workload, container): policy, requirement: reason. Next: step. Help of the policy".
     """
-    named = report.named
-    where = ", ".join(filter(None, (owner, named.container and f"container {named.container}")))
-    title = f"{named.image} ({where})" if where else named.image
-    for level, finding in _levels(report):
-        # The finding would deny the image, but the policy's mode is Warn or Audit. Say so in the message.
-        enforced = "Enforce would deny" if finding.denies and level != "error" else ""
-        parts = [": ".join(filter(None, (title, finding.place, enforced, finding.why)))]
-        step = finding.typed_step
+    title = _image_title(report, workload)
+    for level, finding in _findings_with_levels(report):
+        # A finding that `denies` is no error if the policy's mode is Warn or Audit. Say so in the message.
+        mode_remark = "Enforce would deny" if finding.denies and level != "error" else ""
+        problem = ": ".join(text for text in (title, finding.place, mode_remark, finding.why) if text)
         # The step's command is a template. Fill in the image, pinned to its digest.
-        parts.append(f"Next: {replace(step, command=step.command_for(pinned_name(report)))}")
-        parts += help_texts([report]) if level == "error" else ()
-        yield Annotation(level, finding.reason.code.value, ". ".join(parts), file, line)
+        step = finding.typed_step
+        step = replace(step, command=step.command_for(pinned_name(report)))
+        sentences = [problem, f"Next: {step}"]
+        if level == "error":
+            sentences += help_texts([report])
+        yield Annotation(level, finding.reason.code.value, ". ".join(sentences), file, line)
 
 
-def _levels(report: Report) -> Iterator[tuple[Level, Finding]]:
-    """Yield each finding with its level: an error if it denies, a warning if it warns, a note if it is only audited."""
+def _image_title(report: Report, workload: str) -> str:
+    image, container = report.named.image, report.named.container
+    details = []
+    if workload:
+        details.append(workload)
+    if container:
+        details.append(f"container {container}")
+    return f"{image} ({', '.join(details)})" if details else image
+
+
+def _findings_with_levels(report: Report) -> Iterator[tuple[Level, Finding]]:
+    """Yield every finding with its level: an error if it denies, a warning if it warns, a note if it is only audited."""
     if report.verdict is Verdict.DENY:
         yield from (("error", finding) for finding in refusals(report))
     yield from (("warning", finding) for finding in warned(report))

@@ -19,7 +19,7 @@ In many countries, spreadsheets start a new cell after each semicolon. Example: 
 
 
 def csv_text(headings: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    """Return a line for the headings and one for each row. The last has no line break: printing adds it."""
+    """Return the headings and a line per row. The last line has no line break: printing adds it."""
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")
     writer.writerow(headings)

@@ -39,7 +39,7 @@ class ImageCard(Struct, frozen=True):
         where: The object and the container that name it.
         verdict: The verdict.
         facts: Short values by their names.
-        why: The title and colour of the box with the `causes`.
+        causes_heading: The title and colour of the box with the `causes`.
         causes: The reasons for the verdict. They come before all details.
         advice: The next step, then further sentences. Empty if there is nothing to do.
         command: The command of the next step.
@@ -49,40 +49,40 @@ class ImageCard(Struct, frozen=True):
     where: str
     verdict: Badge
     facts: dict[str, str]
-    why: Badge
+    causes_heading: Badge
     causes: tuple[findings.Finding, ...]
     advice: list[str]
     command: str
 
 
-_EFFECTS: Final = {
+_EFFECT_BADGES: Final = {
     Effect.IGNORE: Badge("note", "ignored"),
     Effect.AUDIT: Badge("note", "recorded"),
     Effect.WARN: Badge("warn", "warning"),
     Effect.DENY: Badge("bad", "refused"),
 }
-_VERDICTS: Final = {
+_VERDICT_BADGES: Final = {
     Verdict.ALLOW: Badge("good", "Allowed"),
     Verdict.AUDIT: Badge("good", "Allowed, findings recorded"),
     Verdict.WARN: Badge("warn", "Allowed with a warning"),
     Verdict.DENY: Badge("bad", "Refused"),
 }
-_UNMET: Final = {Outcome.MISSING: "missing", Outcome.FAILED: "failed"}
+_FAILURE_WORDS: Final = {Outcome.MISSING: "missing", Outcome.FAILED: "failed"}
 
 
-def page(groups: Sequence[ImageGroup], now: float, by: str = "") -> str:
-    """Return a page that explains the verdict on each image.
+def page(groups: Sequence[ImageGroup], now: float, source: str = "") -> str:
+    """Return a page that explains the verdict on every image.
 
     Args:
         groups: The reports.
         now: The time of the evaluation (POSIX seconds).
-        by: The source of the policies, if it is a cluster.
+        source: The source of the policies, if it is a cluster.
     """
     cards = [_card(group.title, report) for group in groups for report in group.reports]
     return templating.page(
         "explanation.html",
         title=summary([card.report for card in cards]),
-        evaluated=f"{format_time(now)} {by}",
+        evaluated=f"{format_time(now)} {source}",
         cards=cards,
         policy_badge=_policy_badge,
         requirement_badge=_requirement_badge,
@@ -95,10 +95,13 @@ def page(groups: Sequence[ImageGroup], now: float, by: str = "") -> str:
 
 
 def tables_page(
-    title: str, tables: Sequence[Table], now: float, by: str = "", *, remarks: Sequence[str] = (), policies: str = ""
+    title: str, tables: Sequence[Table], now: float, source: str = "", *, remarks: Sequence[str] = (), policies: str = ""
 ) -> str:
-    """Return a page of tables. `remarks` stand before them, and the YAML text `policies` after them."""
-    evaluated = f"{format_time(now)} {by}"
+    """Return a page of tables. `remarks` come before them, and the YAML text `policies` after them.
+
+    `source` follows the time `now` in the heading, such as "in context prod".
+    """
+    evaluated = f"{format_time(now)} {source}"
     return templating.page(
         "tables.html", title=title, evaluated=evaluated, tables=tables, remarks=remarks, policies=policies
     )
@@ -106,29 +109,31 @@ def tables_page(
 
 def _card(title: str, report: Report) -> ImageCard:
     """Collect everything that the page shows about an image. `title` names its object, and may be empty."""
-    named = report.named
-    verdict = _VERDICTS[report.verdict]
+    verdict = _VERDICT_BADGES[report.verdict]
     # The image is denied only because a result is unknown, as in an outage. Do not present that as a refusal.
     if report.verdict is Verdict.DENY and not findings.settled(report):
         verdict = Badge("open", "Undecided")
-    where = f"{title} container {named.container}".strip() if named.container else title
+    container = report.named.container
+    where = f"{title} container {container}".strip() if container else title
 
     if report.verdict is Verdict.DENY:
-        why, causes = Badge(verdict.tone, f"Why it is {verdict.words.lower()}"), findings.refusals(report)
+        causes_heading = Badge(verdict.tone, f"Why it is {verdict.words.lower()}")
+        causes = findings.refusals(report)
     elif warned := findings.findings(report, Effect.WARN):
-        why, causes = Badge("warn", "Problems that cause only a warning"), warned
+        causes_heading = Badge("warn", "Problems that cause only a warning")
+        causes = warned
     else:
-        why = Badge("note", "Why")
+        causes_heading = Badge("note", "Why")
         causes = (findings.Finding(report.reason),) if report.reason else ()
 
     advice, command = [], ""
-    # The advice is that for the most important finding.
+    # Only the most important finding gets advice.
     if cause := findings.leading(report):
         step = cause.typed_step
         sentences = [templating.sentence(step.text), templating.sentence(step.more), *help_texts([report])]
         advice = [text for text in sentences if text]
         command = step.command_for(findings.pinned_name(report))
-    return ImageCard(report, where, verdict, _facts(title, report), why, causes, advice, command)
+    return ImageCard(report, where, verdict, _facts(title, report), causes_heading, causes, advice, command)
 
 
 def _facts(title: str, report: Report) -> dict[str, str]:
@@ -152,32 +157,35 @@ def _policy_badge(result: PolicyResult | RequirementResult) -> Badge:
         return Badge("good", "pass")
     if result.outcome is Outcome.UNDECIDED:
         return Badge("note", "undecided, ignored") if result.effect is Effect.IGNORE else Badge("open", "undecided")
-    return _EFFECTS[result.effect]
+    return _EFFECT_BADGES[result.effect]
 
 
 def _requirement_badge(result: RequirementResult) -> Badge:
     """Return the badge of a requirement. A failure also says how it failed: "missing, refused"."""
     badge = _policy_badge(result)
-    if unmet := _UNMET.get(findings.shown_outcome(result)):
-        return Badge(badge.tone, f"{unmet}, {badge.words}")
+    if failure_word := _FAILURE_WORDS.get(findings.shown_outcome(result)):
+        return Badge(badge.tone, f"{failure_word}, {badge.words}")
     return badge
 
 
 def _distinct_checks(result: RequirementResult) -> list[Check]:
-    """Return each check once, without repeating the expected signer.
+    """Return every check once, without repeating the expected signer.
 
     The page names that signer in the first line of a check. So it is removed from a reason that names it, too.
     """
     checks: list[Check] = []
     for check in result.checks:
-        shown = check
+        shortened = check
         if check.reason and check.reason.expected == check.expected:
-            shown = replace(check, reason=replace(check.reason, expected=""))
-        if shown not in checks:
-            checks.append(shown)
+            shortened = replace(check, reason=replace(check.reason, expected=""))
+        if shortened not in checks:
+            checks.append(shortened)
     return checks
 
 
 def _message(reason: Reason) -> str:
-    """Return the message of a reason; empty if it only restates the outcome (`OBVIOUS`) and `expected` says more."""
-    return "" if reason.message in findings.OBVIOUS and reason.expected else reason.message
+    """Return the message of a reason; empty if the page's line `expected` makes it redundant."""
+    only_restates_outcome = reason.message in findings.OBVIOUS
+    if only_restates_outcome and reason.expected:
+        return ""
+    return reason.message

@@ -1,37 +1,39 @@
 """Converts reports into the documents of `--output json`.
 
-The types in `output_models` are the published format. The gate's own types (`decided`) may change, so each field is copied.
+The types in `output_models` are the published format. The types in `gate_report` may change, so every field is copied.
 """
 
 from collections.abc import Iterable, Sequence
-from typing import Literal
+from typing import Final, Literal
 
 import msgspec
 
 from controller.base import errors
-from controller.gate.decision import report as decided
+from controller.gate.decision import report as gate_report
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
 from controller.report import output_models, output_schema
 from controller.report.findings import ends, leading, settled
 
+FORMAT_VERSION: Final = 1
+"""The field `version` of the published documents."""
 _EFFECTS: dict[Effect, output_models.Effect] = {
     Effect.IGNORE: "Ignore",
     Effect.AUDIT: "Audit",
     Effect.WARN: "Warn",
     Effect.DENY: "Deny",
 }
-_OUTCOMES: dict[decided.Outcome, output_models.Outcome] = {
-    decided.Outcome.PASS: "Pass",
-    decided.Outcome.MISSING: "Missing",
-    decided.Outcome.FAILED: "Failed",
-    decided.Outcome.UNDECIDED: "Undecided",
+_OUTCOMES: dict[gate_report.Outcome, output_models.Outcome] = {
+    gate_report.Outcome.PASS: "Pass",
+    gate_report.Outcome.MISSING: "Missing",
+    gate_report.Outcome.FAILED: "Failed",
+    gate_report.Outcome.UNDECIDED: "Undecided",
 }
-_VERDICTS: dict[decided.Verdict, output_models.Verdict] = {
-    decided.Verdict.ALLOW: "Allow",
-    decided.Verdict.AUDIT: "Audit",
-    decided.Verdict.WARN: "Warn",
-    decided.Verdict.DENY: "Deny",
+_VERDICTS: dict[gate_report.Verdict, output_models.Verdict] = {
+    gate_report.Verdict.ALLOW: "Allow",
+    gate_report.Verdict.AUDIT: "Audit",
+    gate_report.Verdict.WARN: "Warn",
+    gate_report.Verdict.DENY: "Deny",
 }
 _EXIT_CODES: dict[output_models.Result, output_models.ExitCode] = {"Pass": 0, "Undecided": 3, "Refused": 1}
 
@@ -41,9 +43,9 @@ def encode(document: output_schema.Document) -> str:
     return msgspec.json.format(msgspec.json.encode(document), indent=2).decode()
 
 
-def result(report: decided.Report) -> output_models.Result:
+def result(report: gate_report.Report) -> output_models.Result:
     """Return the result of an image: Undecided if it is denied only because of unknown results."""
-    if report.verdict is not decided.Verdict.DENY:
+    if report.verdict is not gate_report.Verdict.DENY:
         return "Pass"
     return "Refused" if settled(report) else "Undecided"
 
@@ -70,18 +72,23 @@ def verification(
     results = [image.result for image in images]
     overall = worst(results)
     warned = sum(image.verdict == "Warn" for image in images)
-    # The first value, 1, is the version of the document's format.
-    return output_models.Verification(1, overall, exit_code(overall), summary(results, warned), list(images), cluster)
+    return output_models.Verification(
+        FORMAT_VERSION, overall, exit_code(overall), summary(results, warned), list(images), cluster
+    )
 
 
 def summary(results: Sequence[output_models.Result], warned: int = 0) -> output_models.Summary:
     """Count the results."""
     return output_models.Summary(
-        len(results), results.count("Pass"), warned, results.count("Refused"), results.count("Undecided")
+        total=len(results),
+        passed=results.count("Pass"),
+        warned=warned,
+        refused=results.count("Refused"),
+        undecided=results.count("Undecided"),
     )
 
 
-def image(report: decided.Report, where: output_models.Object | None = None) -> output_models.Image:
+def image(report: gate_report.Report, where: output_models.Object | None = None) -> output_models.Image:
     """Convert a report. `where` is the object that names the image."""
     return output_models.Image(
         image=report.named.image,
@@ -95,7 +102,7 @@ def image(report: decided.Report, where: output_models.Object | None = None) -> 
         enforced=_VERDICTS[report.enforced],
         stale=report.stale,
         reason=reason(report.reason),
-        next=_next(report),
+        next=_next_step(report),
         policies=[_policy(policy) for policy in report.policies],
     )
 
@@ -118,12 +125,11 @@ def error(failure: errors.SigwardError) -> output_models.Error:
     elif isinstance(failure, errors.Refused):
         code = 1
     field = failure.field if isinstance(failure, errors.Invalid) else ""
-    # The first value, 1, is the version of the document's format.
-    return output_models.Error(1, code, field, given(failure.reason))
+    return output_models.Error(FORMAT_VERSION, code, field, given(failure.reason))
 
 
-def _next(report: decided.Report) -> str:
-    """Return the next step for a denied or warned image, without its command; empty for other images."""
+def _next_step(report: gate_report.Report) -> str:
+    """Return the next step for a denied or warned image, without its command; otherwise empty."""
     cause = leading(report)
     if cause is None:
         return ""
@@ -131,7 +137,7 @@ def _next(report: decided.Report) -> str:
     return f"{step.text}; {step.more}" if step.more else step.text
 
 
-def _policy(policy: decided.PolicyResult) -> output_models.Policy:
+def _policy(policy: gate_report.PolicyResult) -> output_models.Policy:
     return output_models.Policy(
         kind=policy.policy.kind,
         namespace=policy.policy.namespace,
@@ -149,7 +155,7 @@ def _policy(policy: decided.PolicyResult) -> output_models.Policy:
     )
 
 
-def _requirement(requirement: decided.RequirementResult) -> output_models.Requirement:
+def _requirement(requirement: gate_report.RequirementResult) -> output_models.Requirement:
     return output_models.Requirement(
         name=requirement.name,
         kind=requirement.kind,
@@ -170,7 +176,7 @@ def _exception(exception: TrustException | None) -> output_models.Exempting | No
     return output_models.Exempting(exception.name, exception.owner, exception.ticket, exception.reason, ends(exception))
 
 
-def _check(check: decided.Check) -> output_models.Check:
+def _check(check: gate_report.Check) -> output_models.Check:
     opinion = check.second_opinion
     return output_models.Check(
         authority=check.authority,

@@ -1,4 +1,4 @@
-"""The result for many images on a terminal: a table of the images, and then each distinct problem once."""
+"""The result for many images on a terminal: a table of the images, and then the distinct problems."""
 
 import re
 from collections.abc import Hashable, Iterable
@@ -28,7 +28,7 @@ class _ImageRow(Struct, frozen=True):
 
 
 class _SharedProblem(Struct):
-    """A finding of several images. `finding` and `report` are those of the first image."""
+    """A finding of several images. `finding` and `report` belong to the first image."""
 
     number: int
     mark: Mark
@@ -38,41 +38,44 @@ class _SharedProblem(Struct):
 
 
 def overview(reports: Iterable[tuple[str, Report]], style: TerminalStyle) -> list[str]:
-    """Return the table and the problems. Each report comes with the name of its workload, which may be empty.
+    """Return the table and the problems. A report comes with the name of its workload, which may be empty.
 
-    Problems are numbered, and the table refers to these numbers. Twenty unsigned images thus share one explanation.
+    Problems are numbered, and the table refers to these numbers. Twenty unsigned images thus share an explanation.
     """
     problems: dict[Hashable, _SharedProblem] = {}
-    workloads: dict[_ImageRow, dict[str, None]] = {}  # the names of the workloads of each row, as an ordered set
+    workloads_by_row: dict[_ImageRow, list[str]] = {}
     for workload, report in sorted(reports, key=_rank):
         numbers = set()
         for mark, finding in _marked_findings(report):
             # Two findings are the same problem if they differ only in the image. A new problem gets the next number.
             key = (mark, finding.place, _without_image(finding.why, report))
-            problem = problems.setdefault(key, _SharedProblem(len(problems) + 1, mark, finding, report, set()))
+            if key not in problems:
+                problems[key] = _SharedProblem(len(problems) + 1, mark, finding, report, images=set())
+            problem = problems[key]
             problem.images.add(report.named.image)
             numbers.add(problem.number)
         row = _ImageRow(text.result_word(report), tuple(sorted(numbers)), report.named.image)
-        workloads.setdefault(row, {})[workload] = None
+        workloads_by_row.setdefault(row, []).append(workload)
 
     rows = []
-    for row, names in workloads.items():
-        used_by = next(iter(names))
-        if len(names) > 1:
-            used_by += f" and {len(names) - 1} more"
+    for row, workloads in workloads_by_row.items():
+        used_by = workloads[0]
+        further_workloads = len(set(workloads)) - 1
+        if further_workloads:
+            used_by += f" and {further_workloads} more"
         rows.append((row.result, ",".join(map(str, row.problems)), short_digests(row.image), used_by))
     table = Table("Images (`sigward explain` shows every check)", ("Result", "Problem", "Image", "Used by"), rows)
-    return [table.text(), *(draw(_branch(problem), style) for problem in problems.values())]
+    return [table.text(), *(draw(_problem_branch(problem), style) for problem in problems.values())]
 
 
-def _rank(named_report: tuple[str, Report]) -> int:
+def _rank(workload_and_report: tuple[str, Report]) -> int:
     """Return the sort key that puts the worst results first, so that their problems get the lowest numbers."""
-    _, report = named_report
+    _, report = workload_and_report
     return _WORST_FIRST.index(text.result_word(report))
 
 
 def _marked_findings(report: Report) -> list[tuple[Mark, Finding]]:
-    """Return the findings that deny, warn or are only audited, each with the symbol for that."""
+    """Return the findings that deny, warn or are only audited, with their marks."""
     denying = refusals(report) if report.verdict is Verdict.DENY else ()
     marked = [(Mark.BAD if finding.settled else Mark.OPEN, finding) for finding in denying]
     marked += [(Mark.WARN, finding) for finding in warned(report)]
@@ -88,7 +91,7 @@ def _without_image(why: str, report: Report) -> str:
     return _DIGEST.sub("", why)
 
 
-def _branch(problem: _SharedProblem) -> Branch:
+def _problem_branch(problem: _SharedProblem) -> Branch:
     finding, count = problem.finding, len(problem.images)
     cause = ": ".join(filter(None, (finding.place, finding.reason.code)))
     title = f"Problem {problem.number}, in {count} image{'' if count == 1 else 's'}: {cause}"

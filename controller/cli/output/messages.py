@@ -21,32 +21,46 @@ def print_result(document: output_schema.Document, text: str, arguments: argpars
 def print_error(error: SigwardError, arguments: argparse.Namespace) -> int:
     """Print why a command failed, and return its exit status. With `--output json` this is a document."""
     document = json.error(error)
-    if getattr(arguments, "output", "text") == "json":
+    output_format = getattr(arguments, "output", "text")
+    if output_format == "json":
         write(json.encode(document))
         return document.exit_code
-
-    # One line for each wrong field: editors link a line that starts with a file and its line number.
-    lines = [str(error)]
-    if isinstance(error, InvalidFields):
-        lines = [str(problem) for problem in error.problems[:SHOWN]]
-        if len(error.problems) > SHOWN:
-            lines.append(f"and {len(error.problems) - SHOWN} more")
-    for line in lines:
+    for line in _error_lines(error):
         note(f"error: {line}")
-        if getattr(arguments, "output", "text") == "github":
-            # Also annotate the file in GitHub, if the line starts like `policy.yaml:12`.
-            location = re.match(r"([^:]+\.(?:ya?ml|json)):(\d+)", line, re.IGNORECASE)
-            file, number = (location[1], int(location[2])) if location else ("", 1)
-            write(annotations.github([annotations.Annotation("error", error.reason.code.value, line, file, number)]))
-
-    if not isinstance(error, Invalid):  # the message of an `Invalid` contains what to correct
-        from_cluster = isinstance(error, Undecided) and error.source == API_SERVER
-        code = error.reason.code
-        # The usual next step for this code. One set of steps is about the API server, the other about images. The empty
-        # argument is the kind of requirement, which an error of a command does not have.
-        step = cluster_step(code) if from_cluster else typed_step(code, "", error.reason.expected)
-        note(f"next: {error.reason.advice or step}")
+        if output_format == "github":
+            write(_github_annotation(error.reason.code.value, line))
+    if not isinstance(error, Invalid):  # the message of an `Invalid` already says what to correct
+        note(f"next: {_next_step(error)}")
     return document.exit_code
+
+
+def _error_lines(error: SigwardError) -> list[str]:
+    """Return a line per wrong field, because editors link a line that starts with a file and its line number."""
+    if not isinstance(error, InvalidFields):
+        return [str(error)]
+    lines = [str(problem) for problem in error.problems[:SHOWN]]
+    if len(error.problems) > SHOWN:
+        lines.append(f"and {len(error.problems) - SHOWN} more")
+    return lines
+
+
+def _github_annotation(rule: str, message: str) -> str:
+    """Return the workflow command for an error. It points to a file if the message starts like `policy.yaml:12`."""
+    if location := re.match(r"(?P<file>[^:]+\.(?:ya?ml|json)):(?P<line>\d+)", message, re.IGNORECASE):
+        annotation = annotations.Annotation("error", rule, message, location["file"], int(location["line"]))
+    else:
+        annotation = annotations.Annotation("error", rule, message)
+    return annotations.github([annotation])
+
+
+def _next_step(error: SigwardError) -> str:
+    """Return the advice that the error carries, or else the usual advice for its code."""
+    reason = error.reason
+    if reason.advice:
+        return reason.advice
+    if isinstance(error, Undecided) and error.source == API_SERVER:
+        return str(cluster_step(reason.code))
+    return str(typed_step(reason.code, expected=reason.expected))
 
 
 def note(text: str) -> None:

@@ -6,23 +6,27 @@ import sys
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
-_PARALLEL: Final = 8
-_MOST_PARALLEL: Final = 256
-_BAR: Final = 20
+_DEFAULT_PARALLEL: Final = 8
+_MAX_PARALLEL: Final = 256
+_BAR_WIDTH: Final = 20
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
 
 
 def add_parallel(parser: argparse.ArgumentParser, items: str) -> None:
-    """Add `--parallel`. `items` begins its help text, which goes on with "at the same time"."""
+    """Add `--parallel`. Its help text is `items`, followed by "at the same time"."""
     parser.add_argument(
-        "--parallel", type=_parallel, default=_PARALLEL, metavar="N", help=f"{items} at the same time (default: {_PARALLEL})"
+        "--parallel",
+        type=_parallel,
+        default=_DEFAULT_PARALLEL,
+        metavar="N",
+        help=f"{items} at the same time (default: {_DEFAULT_PARALLEL})",
     )
 
 
 def _parallel(text: str) -> int:
-    if not text.isdecimal() or not 1 <= int(text) <= _MOST_PARALLEL:
-        raise argparse.ArgumentTypeError(f"expected 1 to {_MOST_PARALLEL}")
+    if not text.isdecimal() or not 1 <= int(text) <= _MAX_PARALLEL:
+        raise argparse.ArgumentTypeError(f"expected 1 to {_MAX_PARALLEL}")
     return int(text)
 
 
@@ -30,7 +34,8 @@ async def map_parallel(
     work: Callable[[_Item], Awaitable[_Result]], items: Sequence[_Item], parallel: int, unit: str
 ) -> list[_Result]:
     """Return the results in the order of the items. The bar is shown only if standard error is a terminal."""
-    at_once, done = asyncio.Semaphore(parallel), 0
+    at_once = asyncio.Semaphore(parallel)
+    done = 0
 
     def show_bar() -> None:
         _show(f"{bar(done, len(items))} {done}/{len(items)} {unit}")
@@ -52,8 +57,8 @@ async def map_parallel(
 
 def bar(done: int, total: int) -> str:
     """Return the bar for `done` of `total` items: `[#####---------------]`."""
-    # One `#` for each finished twentieth. The format `-<20` pads the rest with dashes.
-    return f"[{'#' * (_BAR * done // max(total, 1)):-<{_BAR}}]"
+    filled = "#" * (_BAR_WIDTH * done // max(total, 1))
+    return f"[{filled.ljust(_BAR_WIDTH, '-')}]"
 
 
 def _show(text: str) -> None:

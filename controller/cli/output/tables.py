@@ -27,5 +27,5 @@ class Table(Struct, frozen=True):
         for cells in rows:
             padded = [cell.ljust(width) for cell, width in zip(cells, widths, strict=True)]
             lines.append("  ".join(padded).rstrip())
-        # The separator indents every line below the title. `filter` drops the remark if it is empty.
-        return "\n  ".join([clean(self.title), *filter(None, lines)])
+        indented_lines = [f"  {line}" for line in lines if line]
+        return "\n".join([clean(self.title), *indented_lines])

@@ -30,18 +30,18 @@ def page(template: str, *, styles: Sequence[str] = (), script: str = "", **value
 
     Args:
         template: Its path in `templates/`.
-        styles: Paths of style sheets, which follow that of all pages.
+        styles: Paths of style sheets, which are appended to `base.css`.
         script: The path of a script. Without it, the page can run none.
         values: The variables of the template.
     """
-    style = "".join(map(_read, ("base.css", *styles)))
-    code = _read(script) if script else ""
-    policy = f"default-src 'none'; style-src {_hash(style)}; "
-    if code:
-        policy += f"script-src {_hash(code)}; "
+    style = "".join(map(_read_template_file, ("base.css", *styles)))
+    script_code = _read_template_file(script) if script else ""
+    policy = f"default-src 'none'; style-src {_hash_source(style)}; "
+    if script_code:
+        policy += f"script-src {_hash_source(script_code)}; "
     policy += "base-uri 'none'; form-action 'none'"
-    own_files = {"style": Markup(style), "script": Markup(code)}  # noqa: S704 - files of this package
-    text = _environment(_for_html).get_template(template).render(values, policy=policy, **own_files)
+    trusted_markup = {"style": Markup(style), "script": Markup(script_code)}  # noqa: S704 - files of this package
+    text = _environment(_for_html).get_template(template).render(values, policy=policy, **trusted_markup)
     # With ASCII only, the page does not depend on the encoding of a terminal, a file or a mail.
     return text.encode("ascii", "xmlcharrefreplace").decode()
 
@@ -79,7 +79,7 @@ def _for_html(value: object) -> object:
 
 
 def _for_markdown(value: object) -> str:
-    """Replace unprintable characters, and put a backslash before each character of `_MARKDOWN_SYNTAX`."""
+    """Replace unprintable characters, and put a backslash before every character of `_MARKDOWN_SYNTAX`."""
     return _MARKDOWN_SYNTAX.sub(r"\\\g<0>", clean(str(value)))
 
 
@@ -88,9 +88,9 @@ def sentence(text: str) -> str:
     return text[:1].upper() + text[1:]
 
 
-def _read(path: str) -> str:
+def _read_template_file(path: str) -> str:
     return resources.files(_PACKAGE).joinpath(f"templates/{path}").read_text(encoding="ascii")
 
 
-def _hash(text: str) -> str:
+def _hash_source(text: str) -> str:
     return f"'sha256-{base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()}'"

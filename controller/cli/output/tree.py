@@ -65,8 +65,10 @@ class TerminalStyle(Struct, frozen=True):
         """Return the style for `stream`: colours on a terminal without NO_COLOR (no-color.org), ASCII signs if needed."""
         environment = os.environ if environment is None else environment
         colour = stream.isatty() and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
-        # Leave two columns free: the continuation lines of a long title are indented by up to two more than its first.
-        width = shutil.get_terminal_size((WIDTH + 2, 0)).columns - 2 if stream.isatty() else WIDTH
+        width = WIDTH
+        if stream.isatty():
+            # Leave two columns free, because a wrapped title continues with an indent of up to two columns.
+            width = shutil.get_terminal_size(fallback=(WIDTH + 2, 0)).columns - 2
         try:
             "✓✗→·…└─│".encode(stream.encoding or "ascii")
         except (UnicodeEncodeError, LookupError):
@@ -87,9 +89,22 @@ class TerminalStyle(Struct, frozen=True):
         return f"{self.paint(sign, mark)} " if sign else ""
 
 
+class _Connectors(Struct, frozen=True):
+    """The prefixes that connect a branch with its children."""
+
+    child: str
+    last_child: str
+    bar: str
+    blank: str
+
+
+_UNICODE_CONNECTORS: Final = _Connectors(child="├─ ", last_child="└─ ", bar="│  ", blank="   ")
+_ASCII_CONNECTORS: Final = _Connectors(child="|- ", last_child="`- ", bar="|  ", blank="   ")
+
+
 def draw(branch: Branch, style: TerminalStyle) -> str:
     """Return the tree as text, without a newline at the end."""
-    return "\n".join(_lines(branch, style, "", "", root=True))
+    return "\n".join(_lines(branch, style, first_prefix="", prefix="", is_root=True))
 
 
 def write(text: str, stream: TextIO | None = None) -> None:
@@ -99,32 +114,33 @@ def write(text: str, stream: TextIO | None = None) -> None:
     stream.write(text.encode(encoding, "replace").decode(encoding) + "\n")
 
 
-_LINES: Final = {False: ("├─ ", "└─ ", "│  ", "   "), True: ("|- ", "`- ", "|  ", "   ")}
-"""The parts that connect the branches, by whether the terminal needs ASCII."""
+def _lines(branch: Branch, style: TerminalStyle, first_prefix: str, prefix: str, *, is_root: bool = False) -> Iterator[str]:
+    """Yield the lines of a branch and its children. The first line starts with `first_prefix`, the rest with `prefix`."""
+    connectors = _ASCII_CONNECTORS if style.ascii else _UNICODE_CONNECTORS
+    sign_indent = "  " if branch.mark.sign else ""
+    first_title_line, *further_title_lines = _wrapped(clean(branch.title), style.width - len(prefix) - len(sign_indent))
+    yield first_prefix + style.sign(branch.mark) + (style.bold(first_title_line) if is_root else first_title_line)
 
-
-def _lines(branch: Branch, style: TerminalStyle, first: str, rest: str, *, root: bool = False) -> Iterator[str]:
-    """Yield the lines of a branch and its children. `first` is the prefix of its first line, and `rest` of all others."""
-    # `fork` precedes a child, and `last` the last child. Their further lines start with `bar` and `gap`.
-    fork, last, bar, gap = _LINES[style.ascii]
-    indent = "  " if branch.mark.sign else ""
-    title = _wrapped(clean(branch.title), style.width - len(rest) - len(indent))
-    yield first + style.sign(branch.mark) + (style.bold(title[0]) if root else title[0])
-    # The prefix of the lines below the title. If there are children, it has the bar that leads down to them.
-    under = rest + (bar if branch.children else indent)
-    title_prefix = under if branch.children else under + indent
-    for line in title[1:]:
+    if branch.children:  # a bar leads down to the children
+        field_prefix = title_prefix = prefix + connectors.bar
+    else:
+        field_prefix = prefix + sign_indent
+        title_prefix = field_prefix + sign_indent
+    for line in further_title_lines:
         yield title_prefix + line
-    yield from (under + line for line in _fields(branch.fields, style, style.width - len(under)))
-    for number, child in enumerate(branch.children, start=1):
-        is_last = number == len(branch.children)
-        yield from _lines(child, style, rest + (last if is_last else fork), rest + (gap if is_last else bar))
+    for line in _field_lines(branch.fields, style, style.width - len(field_prefix)):
+        yield field_prefix + line
+
+    for child in branch.children[:-1]:
+        yield from _lines(child, style, prefix + connectors.child, prefix + connectors.bar)
+    if branch.children:
+        yield from _lines(branch.children[-1], style, prefix + connectors.last_child, prefix + connectors.blank)
 
 
-def _fields(fields: tuple[Field, ...], style: TerminalStyle, width: int) -> Iterator[str]:
-    column = max((len(field.label) for field in fields), default=0)
+def _field_lines(fields: tuple[Field, ...], style: TerminalStyle, width: int) -> Iterator[str]:
+    label_width = max((len(field.label) for field in fields), default=0)
     for field in fields:
-        label = field.label.ljust(column) + "  " if column else ""
+        label = field.label.ljust(label_width) + "  " if label_width else ""
         text = clean(field.text)
         wrapped = [text] if field.whole else _wrapped(text, width - len(label))
         yield style.paint(label, Mark.NOTE) + wrapped[0]

@@ -1,4 +1,4 @@
-"""What a command shows while it waits: a sign of life, and with `-v` its requests."""
+"""Messages while a command waits: "waiting for HOST …", and with `-v` its requests."""
 
 import logging
 import sys
@@ -16,7 +16,7 @@ PATIENCE: Final = 2.0
 
 @contextmanager
 def sign_of_life(awaited: str) -> Iterator[None]:
-    """Name the `awaited` servers on a terminal if the block takes long."""
+    """Print "waiting for `awaited` …" on a terminal if the block takes longer than `PATIENCE`."""
     if not sys.stderr.isatty():
         yield
         return

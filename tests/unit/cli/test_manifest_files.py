@@ -5,7 +5,7 @@ import pytest
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import ImagePath, Limits
-from controller.cli.inputs import manifests
+from controller.cli.inputs import manifest_files, manifests
 from controller.cli.inputs.manifests import Manifests
 from controller.gate.admission.pods import ImageTable
 
@@ -86,7 +86,7 @@ def test_json_is_read_strictly(tmp_path: Path) -> None:
 
 
 def test_a_folder_with_too_many_files_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(manifests, "_FILES", 2)
+    monkeypatch.setattr(manifest_files, "_MAX_FILES", 2)
     for number in range(3):
         (tmp_path / f"{number}.yaml").write_text(POD, encoding="utf-8")
     with pytest.raises(Invalid, match="holds too many files"):

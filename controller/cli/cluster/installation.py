@@ -1,0 +1,108 @@
+"""Find the installation of Sigward in a cluster, without trusting a Deployment only for its labels."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from msgspec import Struct
+
+from controller.base.errors import API_SERVER, Code, SigwardError, Undecided
+from controller.base.settings import Limits
+from controller.kube import resources
+from controller.kube.client import ClusterClient
+from controller.kube.paging import read_all
+from controller.kube.resources import ApiResource, checked_name
+from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
+
+_DEPLOYMENTS: Final = ApiResource("apps", "v1", "deployments", "Deployment", namespaced=True)
+SIGWARD_LABEL: Final = "app.kubernetes.io/name=sigward"
+COMPONENT_LABEL: Final = "app.kubernetes.io/component"
+REPLICA_LABELS: Final = f"{SIGWARD_LABEL},{COMPONENT_LABEL}=webhook"
+_TLS_SECRET_FLAG: Final = "--tls-secret="  # noqa: S105 - an argument's name
+_MAX_LISTED_NAMESPACES: Final = 4
+
+
+class Installation(Struct, frozen=True):
+    """The names of an installation's objects. `tls_secret` holds the serving certificate."""
+
+    namespace: str
+    name: str = "sigward"
+    tls_secret: str = "sigward-tls"  # noqa: S105 - a name
+
+
+async def find_installation(
+    client: ClusterClient, limits: Limits, namespace: str = "", *, always_confirm: bool = False
+) -> Installation | None:
+    """Find the installation by the Deployment of its replicas; None if there is none.
+
+    A tenant can create a Deployment with Sigward's labels. If there are several, the Deployment that the API server calls
+    is chosen. `always_confirm` checks a single Deployment in the same way: if Sigward is not installed, it is a tenant's.
+
+    Raises:
+        Undecided: The Deployments may not be read, or it is unknown which of them is Sigward.
+    """
+    path = _DEPLOYMENTS.path(checked_name(namespace) if namespace else "")
+    query = {"labelSelector": REPLICA_LABELS, "limit": str(limits.cluster_page)}
+    listing = (await client.get(path, query, limit=limits.cluster_list_bytes)).json()
+    deployments = {str(item["metadata"].get("namespace")): item for item in listing.get("items") or ()}
+    # Only the first page is read. A tenant could fill it with Deployments, so the real one may be on a further page.
+    has_more = bool((listing.get("metadata") or {}).get("continue"))
+    if not deployments and not has_more:
+        return None
+    if len(deployments) > 1 or has_more or always_confirm:
+        deployment = await _choose_called_deployment(client, deployments, limits, has_more=has_more)
+    else:
+        (deployment,) = deployments.values()
+
+    metadata = deployment["metadata"]
+    name = str(metadata["name"])
+    return Installation(str(metadata.get("namespace")), name, _tls_secret_name(deployment, default=f"{name}-tls"))
+
+
+async def _choose_called_deployment(
+    client: ClusterClient, deployments: Mapping[str, dict[str, Any]], limits: Limits, *, has_more: bool
+) -> dict[str, Any]:
+    """Return the Deployment that the API server calls, according to the webhook configurations.
+
+    A tenant can choose the labels of a Deployment, but not which service the API server calls. The settings of the
+    installation decide where commands send credentials, so a tenant must not be able to replace them.
+    If the user may not read the webhook configurations, a single Deployment is accepted.
+
+    `deployments` are the first page of the listing, by namespace. `has_more` says that there are further pages.
+    """
+    try:
+        configurations = await read_all(client, resources.VALIDATING_WEBHOOKS.path(), {}, limits)
+    except SigwardError as error:
+        if error.reason.code is Code.UNREACHABLE:
+            raise
+        if len(deployments) == 1 and not has_more:
+            return next(iter(deployments.values()))
+        configurations = []
+    hooks = [hook for configuration in configurations for hook in configuration.get("webhooks") or ()]
+    sigward_hooks = [hook for hook in hooks if hook.get("name") == VALIDATING_WEBHOOK]
+    services = [(hook.get("clientConfig") or {}).get("service") or {} for hook in sigward_hooks]
+    called = {(service.get("namespace"), service.get("name")) for service in services}
+    matching = [item for namespace, item in deployments.items() if (namespace, item["metadata"]["name"]) in called]
+    if len(matching) == 1:
+        return matching[0]
+    namespaces = sorted(deployments)
+    listed = ", ".join(namespaces[:_MAX_LISTED_NAMESPACES])
+    if len(namespaces) > _MAX_LISTED_NAMESPACES:
+        listed += " and others"
+    raise Undecided(
+        Code.AMBIGUOUS,
+        "it is unknown which Deployment with Sigward's labels is Sigward",
+        source=API_SERVER,
+        expected="one that a ValidatingWebhookConfiguration names, and the right to read it",
+        found=f"namespaces {listed}",
+    )
+
+
+def _tls_secret_name(deployment: Mapping[str, Any], default: str) -> str:
+    """Return the value of the replicas' argument `--tls-secret`."""
+    template = (deployment.get("spec") or {}).get("template") or {}
+    pod_spec = template.get("spec") or {}
+    for container in pod_spec.get("containers") or ():
+        for argument in map(str, container.get("args") or ()):
+            if argument.startswith(_TLS_SECRET_FLAG):
+                return argument.removeprefix(_TLS_SECRET_FLAG)
+    return default
