@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from controller.cli.commands.batch import command as batch
+from controller.cli.commands.batch.progress import BatchProgress
 from controller.tools.demo.signing_keys import Hash, KeyType, SigningKey
 from tests.support.drivers.commandline import sigward
 from tests.support.scenes.batch import KEY, Bench, results
@@ -192,7 +192,7 @@ class _Terminal(io.StringIO):
 def test_progress_is_shown_only_on_a_terminal() -> None:
     terminal, pipe = _Terminal(), io.StringIO()
     for stream in (terminal, pipe):
-        with batch.BatchProgress(stream, 2) as progress:
+        with BatchProgress(stream, 2) as progress:
             progress.done("Pass")
             progress.done("Refused")
     assert "2/2 verified, 1 failed or unknown" in terminal.getvalue()

@@ -31,7 +31,7 @@ def world(faulty_registry: FaultyRegistry, tmp_path: Path, monkeypatch: pytest.M
 
 def publish(world: SuggestScene, **changes: Any) -> None:
     (given,) = flag_policy.read_roots(world.write("root.json", json.dumps(PRIVATE.document())), Limits())
-    root = command._own_root(given)
+    root = command._name_by_content(given)
     listed = entry(world.registry.host, **{"trustRoot": root.name} | changes)
     world.write("publishers.yaml", yaml.safe_dump([listed]))
 

@@ -4,8 +4,8 @@ An entry is an object in the JSON file of `sigward batch`, or the flags of `sigw
 
     {"type": "file", "path": "tool.tgz", "signature": "tool.tgz.sig", "public_key": "cosign.pub"}
 
-It must name its trusted signers in exactly one way. A way is a set of fields that belong together, such as `public_key`
-alone, or `identity` with `issuer`. `TYPES` says which ways and which other fields each type allows.
+An entry names its trusted signers with exactly one signer form. A signer form is a set of fields that belong together, such
+as `public_key` alone, or `identity` with `issuer`. `TYPES` lists the signer forms and the further fields of every type.
 """
 
 import re
@@ -17,51 +17,57 @@ from msgspec import Struct
 from controller.base.errors import Code, Reason
 from controller.verify.roots import BUILT_IN
 
+# The signer forms.
 _KEY: Final = ("public_key",)
 _IDENTITY: Final = ("identity", "issuer")
 _CA: Final = ("ca", "publisher")
-_RING: Final = ("keyring",)
+_KEYRING: Final = ("keyring",)
 _SSH: Final = ("allowed_signers",)
 _POLICY: Final = ("policy",)
-_OPTIONAL: Final = {"trusted_root": _IDENTITY, "root": _IDENTITY, "tsa": _CA}
-"""Optional fields, each with the only way of naming signers that it works with."""
-_PACKAGE: Final = re.compile(r"(@[\w.~-]+/)?[\w~-][\w.~-]*@\d[\w.+-]*", re.ASCII)
+_SIGNER_OPTIONS: Final = {"trusted_root": _IDENTITY, "root": _IDENTITY, "tsa": _CA}
+"""Maps an optional field to the signer form that it requires."""
+_PACKAGE_AND_VERSION: Final = re.compile(r"(@[\w.~-]+/)?[\w~-][\w.~-]*@\d[\w.+-]*", re.ASCII)
 
 
-class _Type(Struct, frozen=True):
+class _AllowedFields(Struct, frozen=True):
     """The fields that a type of entry allows.
 
     Attributes:
-        signers: The ways to name trusted signers. An entry uses one of them.
-        required: Groups of alternatives. An entry has exactly one field of each group.
+        signer_forms: The allowed signer forms.
+        required: Groups of alternatives. `("tag", "commit")` requires either `tag` or `commit`.
         optional: Further fields.
     """
 
-    signers: tuple[tuple[str, ...], ...]
+    signer_forms: tuple[tuple[str, ...], ...]
     required: tuple[tuple[str, ...], ...] = ()
     optional: tuple[str, ...] = ()
 
 
-# For example, "python" names its signers by an identity or by a policy, and has either `signature` or `index`.
 # Every type also requires `path`.
 TYPES: Final = {
-    "file": _Type((_KEY, _POLICY, _IDENTITY, _RING, _SSH, _CA), (("signature",),), ("checksums", "attestation_type")),
-    "helm": _Type((_RING, _POLICY), optional=("signature",)),
-    "python": _Type((_IDENTITY, _POLICY), (("signature", "index"),)),
-    "npm": _Type((_IDENTITY, _POLICY, _KEY), (("package",), ("signature", "index")), ("registry_keys",)),
-    "git": _Type((_RING, _SSH, _CA, _IDENTITY, _KEY, _POLICY), (("tag", "commit"),)),
-    "executable": _Type((_CA, _KEY, _POLICY)),
+    "file": _AllowedFields(
+        signer_forms=(_KEY, _POLICY, _IDENTITY, _KEYRING, _SSH, _CA),
+        required=(("signature",),),
+        optional=("checksums", "attestation_type"),
+    ),
+    "helm": _AllowedFields(signer_forms=(_KEYRING, _POLICY), optional=("signature",)),
+    "python": _AllowedFields(signer_forms=(_IDENTITY, _POLICY), required=(("signature", "index"),)),
+    "npm": _AllowedFields(
+        signer_forms=(_IDENTITY, _POLICY, _KEY), required=(("package",), ("signature", "index")), optional=("registry_keys",)
+    ),
+    "git": _AllowedFields(signer_forms=(_KEYRING, _SSH, _CA, _IDENTITY, _KEY, _POLICY), required=(("tag", "commit"),)),
+    "executable": _AllowedFields(signer_forms=(_CA, _KEY, _POLICY)),
 }
 
 
 class File(Struct, frozen=True):
     """A file or a git repository with its signatures and trusted signers (docs/guides/tools/verify-files.md).
 
-    `number` is its position among the entries. The other attributes are the entry's fields; `index` is the URL of a package
-    index.
+    `position` counts the entries from 0. The remaining attributes are the entry's fields, and are empty if the entry omits
+    them. `index` is the URL of a package index.
     """
 
-    number: int
+    position: int
     type: str
     path: str
     signature: tuple[str, ...] = ()
@@ -90,55 +96,72 @@ class File(Struct, frozen=True):
         return f"{self.path} {self.tag or self.commit}" if self.type == "git" else self.path
 
 
-def parse(number: int, value: Mapping[str, Any]) -> File | Reason:
-    """Return an entry whose type is in `TYPES`, or why it cannot be verified."""
+def parse(position: int, value: Mapping[str, Any]) -> File | Reason:
+    """Return the parsed entry, or the reason why it is invalid. Its type must be in `TYPES`."""
     fields = {name: content for name, content in value.items() if name not in {"type", "name"}}
-    kind = TYPES[value["type"]]
-    if reason := _field_problem(kind, fields) or _signer_problem(kind, fields):
+    allowed = TYPES[value["type"]]
+    if reason := _field_problem(allowed, fields) or _signer_problem(allowed, fields):
         return reason
     signature = fields.pop("signature", ())
-    return File(number, value["type"], signature=(signature,) if isinstance(signature, str) else tuple(signature), **fields)
+    signatures = (signature,) if isinstance(signature, str) else tuple(signature)
+    return File(position, value["type"], signature=signatures, **fields)
 
 
-def _field_problem(kind: _Type, fields: Mapping[str, Any]) -> Reason | None:
+def _field_problem(allowed: _AllowedFields, fields: Mapping[str, Any]) -> Reason | None:
     """Return the first unknown, empty or missing field as a reason; None if there is none."""
-    required = (("path",), *kind.required)
-    known = [name for group in (*required, kind.optional, *kind.signers) for name in group]
-    known += [name for name, way in _OPTIONAL.items() if way in kind.signers]
+    required = (("path",), *allowed.required)
+    allowed_names = [name for group in (*required, allowed.optional, *allowed.signer_forms) for name in group]
+    allowed_names += [option for option, form in _SIGNER_OPTIONS.items() if form in allowed.signer_forms]
     for name, content in fields.items():
         # Reject an unknown field. If we ignored a misspelt restriction, the entry would be verified without it.
-        if name not in known:
-            return Reason(Code.INVALID_MANIFEST, "unknown field for this type", ", ".join(known), repr(name[:64]))
-        # Only `signature` may be a list. Any other list, and an empty one, is wrapped and so fails the test for strings.
-        texts = content if name == "signature" and isinstance(content, list) and content else [content]
-        if not all(isinstance(text, str) and text and "\0" not in text for text in texts):
+        if name not in allowed_names:
+            expected = ", ".join(allowed_names)
+            return Reason(Code.INVALID_MANIFEST, "unknown field for this type", expected=expected, found=repr(name[:64]))
+        if not _is_valid_value(name, content):
             return Reason(Code.INVALID_MANIFEST, f"{name} must be a string that is not empty")
     for group in required:
         given = [name for name in group if name in fields]
         if len(given) != 1:
             problem = "has fields that exclude each other" if given else "a field is missing"
-            return Reason(Code.INVALID_MANIFEST, problem, " or ".join(group), " and ".join(given))
-    if "package" in fields and not _PACKAGE.fullmatch(fields["package"]):
-        return Reason(Code.INVALID_MANIFEST, "package is invalid", "NAME@VERSION", repr(fields["package"][:100]))
+            return Reason(Code.INVALID_MANIFEST, problem, expected=" or ".join(group), found=" and ".join(given))
+    if "package" in fields and not _PACKAGE_AND_VERSION.fullmatch(fields["package"]):
+        return Reason(
+            Code.INVALID_MANIFEST, "package is invalid", expected="NAME@VERSION", found=repr(fields["package"][:100])
+        )
     return None
 
 
-def _signer_problem(kind: _Type, fields: Mapping[str, Any]) -> Reason | None:
-    """Return why the entry does not name its trusted signers in exactly one way with fitting options; None if it does."""
-    # The signer fields that the entry has. They are valid only if they equal one way, such as ("identity", "issuer").
-    given = tuple(name for way in kind.signers for name in way if name in fields)
-    trusts_only_registry = not given and "registry_keys" in fields  # for npm, the registry's own signature may suffice
-    if given not in kind.signers and not trusts_only_registry:
-        problem = "names trusted signers in several ways" if len(given) > 1 else "names no trusted signer"
-        expected = "one of: " + ", ".join(" and ".join(way) for way in kind.signers)
-        return Reason(Code.INVALID_MANIFEST, problem, expected, ", ".join(given) or "nothing")
-    for name, way in _OPTIONAL.items():
-        if name in fields and given != way:
-            return Reason(Code.INVALID_MANIFEST, f"{name} works only with {' and '.join(way)}")
-    if "attestation_type" in fields and given not in {_KEY, _IDENTITY, _CA}:
+def _is_valid_value(name: str, content: object) -> bool:
+    """Whether the value of a field is a text. `signature` may also be a list of at least one text."""
+    if name == "signature" and isinstance(content, list):
+        return len(content) > 0 and all(_is_text(item) for item in content)
+    return _is_text(content)
+
+
+def _is_text(content: object) -> bool:
+    return isinstance(content, str) and content != "" and "\0" not in content
+
+
+def _signer_problem(allowed: _AllowedFields, fields: Mapping[str, Any]) -> Reason | None:
+    """Check that the entry has exactly one signer form, and that its options fit this form. Return None if so."""
+    signer_fields = tuple(name for form in allowed.signer_forms for name in form if name in fields)
+    # For npm, the signature of the registry may suffice.
+    trusts_only_registry = not signer_fields and "registry_keys" in fields
+    if signer_fields not in allowed.signer_forms and not trusts_only_registry:
+        problem = "names trusted signers in several ways" if len(signer_fields) > 1 else "names no trusted signer"
+        expected = "one of: " + ", ".join(" and ".join(form) for form in allowed.signer_forms)
+        return Reason(Code.INVALID_MANIFEST, problem, expected=expected, found=", ".join(signer_fields) or "nothing")
+    for option, required_form in _SIGNER_OPTIONS.items():
+        if option in fields and signer_fields != required_form:
+            return Reason(Code.INVALID_MANIFEST, f"{option} works only with {' and '.join(required_form)}")
+    if "attestation_type" in fields and signer_fields not in {_KEY, _IDENTITY, _CA}:
         return Reason(Code.INVALID_MANIFEST, "attestation_type works only with public_key, identity or ca")
     if "root" in fields and "trusted_root" in fields:
-        return Reason(Code.INVALID_MANIFEST, "has fields that exclude each other", "root or trusted_root", "both")
+        return Reason(
+            Code.INVALID_MANIFEST, "has fields that exclude each other", expected="root or trusted_root", found="both"
+        )
     if "root" in fields and fields["root"] not in BUILT_IN:
-        return Reason(Code.INVALID_MANIFEST, "root is invalid", " or ".join(BUILT_IN), repr(fields["root"][:64]))
+        return Reason(
+            Code.INVALID_MANIFEST, "root is invalid", expected=" or ".join(BUILT_IN), found=repr(fields["root"][:64])
+        )
     return None

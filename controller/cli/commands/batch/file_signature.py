@@ -35,7 +35,7 @@ def verify(path: Path, signature: Path, key: PublicKey) -> None:
     candidates = [content]
     with suppress(binascii.Error):  # not base64
         candidates.append(base64.b64decode(b"".join(text_files.as_utf8(content).split()), validate=True))
-    message = _message(path, key)
+    message = _read_message(path, key)
     if any(key.verifies(candidate, message) for candidate in candidates):
         return
 
@@ -63,15 +63,15 @@ def _is_asn1(signature: bytes) -> bool:
     return True
 
 
-def _message(path: Path, key: PublicKey) -> Message:
+def _read_message(path: Path, key: PublicKey) -> Message:
     """Return the file in the form that the key needs for verification.
 
-    A scheme without a hash name, such as Ed25519, signs the content itself, so the whole file is read. Every other scheme
-    signs a hash. A bare signature does not say which, so all of `_HASHES` are computed and allowed.
+    A scheme without a hash name, such as Ed25519, signs the content itself, so the whole file is read. The remaining
+    schemes sign a hash. A bare signature does not name the hash algorithm, so all of `_HASHES` are computed and allowed.
     """
     if any(not scheme.hash_name for scheme in key.schemes):
         return Message(read_limited(path, WHOLE_FILE_BYTES, "the file"))
-    return Message(None, hash_file(path, _HASHES), any_hash=True)
+    return Message(raw=None, digests=hash_file(path, _HASHES), any_hash=True)
 
 
 def hash_file(path: Path, algorithms: tuple[str, ...]) -> dict[str, bytes]:

@@ -1,7 +1,7 @@
 """Fetch the attestations of a package from the index that its entry names. No other host is called.
 
-The index is a server such as PyPI. Its URL may contain a login, and credentials go only to the host that they are for
-(rule 11). So redirects and links to other hosts are not followed.
+The index is a server such as PyPI. Its URL may contain a login, and credentials go only to the host that they are for.
+So redirects and links to a different host are not followed.
 Python: https://packaging.python.org/specifications/simple-repository-api/. npm: https://github.com/npm/registry.
 """
 
@@ -25,7 +25,7 @@ class PackageIndex:
     """An index. Its answers are unverified evidence. `timeout` (seconds) limits each request."""
 
     def __init__(self, url: str, settings: Settings, timeout: float) -> None:
-        self._url = _parse(url)
+        self._url = _parse_url(url)
         if self._url.scheme not in {"http", "https"} or not self._url.host:
             raise Invalid(Code.INVALID_MANIFEST, "is invalid", field="index", expected="a URL with https or http")
         self._name = f"index {self._url.host}"
@@ -35,13 +35,15 @@ class PackageIndex:
 
     async def documents(self, entry: File) -> list[dict[str, Any]]:
         """Return the documents with the signatures and attestations of a package."""
-        return await (self._python(Path(entry.path).name) if entry.type == "python" else self._npm(entry.package))
+        if entry.type == "python":
+            return await self._fetch_python_provenance(Path(entry.path).name)
+        return await self._fetch_npm_documents(entry.package)
 
-    async def _python(self, filename: str) -> list[dict[str, Any]]:
+    async def _fetch_python_provenance(self, filename: str) -> list[dict[str, Any]]:
         """Find the file on its project's page, and fetch the provenance that the page links to, if there is any."""
-        # `distribution(...)[0]` is the project's name in the file name: `requests` for `requests-2.32.0.tar.gz`.
-        page = self._url / f"{packages.distribution(filename)[0]}/"
-        project = await self._get(page, "application/vnd.pypi.simple.v1+json")
+        project_name, *_ = packages.distribution(filename)  # `requests` for `requests-2.32.0.tar.gz`
+        page = self._url / f"{project_name}/"
+        project = await self._get_json(page, "application/vnd.pypi.simple.v1+json")
         files = packages.objects(project, "files", self._name, self._limit)
         file = next((listed for listed in files if listed.get("filename") == filename), None)
         if file is None:
@@ -49,26 +51,27 @@ class PackageIndex:
         link = optional_string_member(file, "provenance", self._name)
         if not link:
             return []
-        url = page.join(_parse(link))
+        url = page.join(_parse_url(link))
         if (url.scheme, url.host, url.port) != (page.scheme, page.host, page.port):
             message = f"{self._name} has the provenance at another address; download it and name it in signature"
             raise Undecided(Code.ADDRESS_NOT_ALLOWED, message, found=url.host or "")
         # The link is on the index's own host, so it may get the login from the index's URL.
         url = url.with_user(page.user).with_password(page.password)
-        return [await self._get(url, "application/vnd.pypi.integrity.v1+json, application/json")]
+        return [await self._get_json(url, "application/vnd.pypi.integrity.v1+json, application/json")]
 
-    async def _npm(self, package: str) -> list[dict[str, Any]]:
+    async def _fetch_npm_documents(self, package: str) -> list[dict[str, Any]]:
         """Fetch the metadata of `NAME@VERSION`, which has the registry's signatures, and its attestations if it has any."""
         # The registry expects the slash of a scoped name encoded: `@acme/ui@1.0` has the name `@acme%2fui`.
         name, _, version = package.replace("/", "%2f").rpartition("@")
-        metadata = await self._get(self._url.joinpath(name, version, encoded=True))
+        metadata = await self._get_json(self._url.joinpath(name, version, encoded=True))
         if not object_member(metadata, "dist", self._name).get("attestations"):
             return [metadata]
-        return [metadata, await self._get(self._url.joinpath(f"-/npm/v1/attestations/{name}@{version}", encoded=True))]
+        return [metadata, await self._get_json(self._url.joinpath(f"-/npm/v1/attestations/{name}@{version}", encoded=True))]
 
-    async def _get(self, url: URL, accept: str = "application/json") -> dict[str, Any]:
+    async def _get_json(self, url: URL, accept: str = "application/json") -> dict[str, Any]:
         """Fetch a JSON object. Reading stops just above the size limit, and `read_object` then rejects the answer."""
-        proxy, body = self._proxies.of(url), bytearray()
+        proxy = self._proxies.of(url)
+        body = bytearray()
         # With a proxy, also trust the CA that its settings name. True selects aiohttp's default verification.
         tls = self._proxies.trust(client_context()) if proxy else True
         try:
@@ -91,8 +94,8 @@ class PackageIndex:
         return read_object(bytes(body), f"the answer of {self._name}", limit=self._limit, fold_names=False)
 
 
-def _parse(text: str) -> URL:
-    """Parse a URL. A malformed one gives a URL without a host, which the callers reject with their own message."""
+def _parse_url(text: str) -> URL:
+    """Parse a URL. A malformed text gives a URL without a host, which the callers reject with their own message."""
     try:
         return URL(text)
     except ValueError:

@@ -17,6 +17,7 @@ from controller.tools.artifacts.signed import SignedArtifact, digests_of, unsign
 
 _HASHES: Final = {40: "sha1", 64: "sha256"}
 """The hash algorithm of a repository, by the number of hex digits in an object ID."""
+_HEADER_WORDS: Final = 3
 
 
 def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> SignedArtifact:
@@ -24,22 +25,21 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     tag = tag.removeprefix("refs/tags/")
     # `REV^{commit}` is git's syntax for the commit that a revision leads to.
     revision = f"refs/tags/{tag}" if tag else f"{commit}^{{commit}}"
-    # git reads one revision per line, so a name with a newline would be two questions.
+    # git reads one revision per line, so a name with a newline would ask for two objects.
     has_whitespace = revision.split() != [revision]
     if has_whitespace:
         raise Invalid(Code.INVALID_MANIFEST, "not the name of a tag or commit", found=repr(tag or commit))
     # git answers "ID TYPE SIZE", or "NAME missing".
-    match _cat_file(path, "--batch-check", revision, timeout).split():
-        case [object_id, kind, size]:
-            pass
-        case _:
-            raise Refused(Code.NOT_FOUND, f"the repository has no {'tag' if tag else 'commit'} {tag or commit}")
+    header = _cat_file(path, "--batch-check", revision, timeout).split()
+    if len(header) != _HEADER_WORDS:
+        raise Refused(Code.NOT_FOUND, f"the repository has no {'tag' if tag else 'commit'} {tag or commit}")
+    object_id, kind, size = header
     # A lightweight tag points directly at a commit. It has no object of its own that could hold a signature.
     if tag and kind != b"tag":
         raise unsigned("a lightweight tag")
     if int(size) > limits.signature_bytes:
         raise Refused(Code.LIMIT_EXCEEDED, "the git object is too long", expected=f"at most {limits.signature_bytes} bytes")
-    # The answer is the same line, the content of the object, and a newline.
+    # With `--batch`, git answers with the header line, the content of the object, and a newline.
     _, _, content = _cat_file(path, "--batch", object_id.decode(), timeout).partition(b"\n")
     raw = content[:-1]
 
@@ -47,7 +47,8 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     hash_name = _HASHES[len(object_id)]
     if hashlib.new(hash_name, b"%s %d\0%s" % (kind, len(raw), raw)).hexdigest() != object_id.decode():
         raise Refused(Code.DIGEST_MISMATCH, "the git object does not have the hash in its name")
-    return SignedArtifact(digests_of(raw), tuple(git.tag(raw, tag, limits) if tag else git.commit(raw, hash_name, limits)))
+    signatures = git.tag(raw, tag, limits) if tag else git.commit(raw, hash_name, limits)
+    return SignedArtifact(digests_of(raw), tuple(signatures))
 
 
 def _cat_file(path: Path, mode: str, revision: str, timeout: float) -> bytes:
@@ -55,12 +56,7 @@ def _cat_file(path: Path, mode: str, revision: str, timeout: float) -> bytes:
     program = shutil.which("git")
     if program is None:
         raise Invalid(Code.NOT_INSTALLED, "tags and commits need the program git", expected="git on PATH")
-    # Drop git's variables, except those for its configuration. In a git hook, GIT_DIR would select another repository.
-    variables = {name: text for name, text in os.environ.items() if name[:4] != "GIT_" or name.startswith("GIT_CONFIG")}
-    # Allow no protocol and no lazy fetch, so that a partial clone downloads nothing. The ceiling stops git from using the
-    # repository of a parent folder. LC_ALL keeps the messages in English, for the test of stderr below.
-    variables |= {"GIT_ALLOW_PROTOCOL": "", "GIT_CEILING_DIRECTORIES": str(path.resolve().parent)}
-    variables |= {"GIT_NO_LAZY_FETCH": "1", "LC_ALL": "C"}
+    variables = _git_environment(path)
     # Override the repository's own configuration: `core.fsmonitor` could name a program to run, and the warning about an
     # ambiguous name is needed below.
     settings = ("-c", "core.fsmonitor=false", "-c", "core.warnAmbiguousRefs=true")
@@ -79,3 +75,20 @@ def _cat_file(path: Path, mode: str, revision: str, timeout: float) -> bytes:
         expected = "a full hash, or a full name such as refs/heads/main"
         raise Refused(Code.AMBIGUOUS, "several references or objects have this name", expected=expected)
     return process.stdout
+
+
+def _git_environment(path: Path) -> dict[str, str]:
+    """Return the environment variables with which git reads only the local repository at `path`."""
+    # Drop git's variables, except for its configuration. In a git hook, GIT_DIR would select another repository.
+    variables = {
+        name: text for name, text in os.environ.items() if name.startswith("GIT_CONFIG") or not name.startswith("GIT_")
+    }
+    return variables | {
+        # A partial clone must not download a missing object.
+        "GIT_ALLOW_PROTOCOL": "",
+        "GIT_NO_LAZY_FETCH": "1",
+        # If `path` is no repository, git must not use the repository of a parent folder.
+        "GIT_CEILING_DIRECTORIES": str(path.resolve().parent),
+        # `_cat_file` looks for an English warning in git's output.
+        "LC_ALL": "C",
+    }

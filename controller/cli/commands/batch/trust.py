@@ -1,8 +1,8 @@
 """Compile the trusted signers of an entry to policies.
 
-An entry of `sigward batch` for a file names its signers in one field, such as `public_key`, `keyring` or `policy`. Each
-becomes a policy in memory, so that all entries are evaluated in the same way. For example, `public_key` gives a policy with
-one authority and the requirement "signed by it".
+An entry of `sigward batch` for a file names its signers in one field, such as `public_key`, `keyring` or `policy`. The
+field becomes a policy in memory, so that all entries are evaluated in the same way. For example, `public_key` gives a policy
+with a single authority and the requirement "signed by it".
 """
 
 from collections.abc import Sequence
@@ -40,15 +40,15 @@ from controller.verify.pki import subject as certificate_subject
 from controller.verify.roots.builtin import PUBLIC_GOOD
 
 
-def read_key(folder: Path, given: str) -> flag_policy.FlagKey:
+def read_key(folder: Path, path_or_pem: str) -> flag_policy.FlagKey:
     """Read the field `public_key`: a path, or the PEM itself."""
-    if "-----BEGIN" in given:
-        return flag_policy.parse_key(given.encode(), Path("public_key"))
-    return flag_policy.read_key(folder / given)
+    if "-----BEGIN" in path_or_pem:
+        return flag_policy.parse_key(path_or_pem.encode(), Path("public_key"))
+    return flag_policy.read_key(folder / path_or_pem)
 
 
 class TrustFiles:
-    """Reads trusted signers from the files in a folder, once for all entries that name the same."""
+    """Reads trusted signers from the files in a folder, and caches the compiled policies."""
 
     def __init__(self, folder: Path, trusted_roots: CommandRoots) -> None:
         self._folder = folder
@@ -63,54 +63,41 @@ class TrustFiles:
             Invalid: A file with trusted signers cannot be used.
         """
         # The cache key is the entry without the fields that name the artifact.
-        signers = replace(entry, number=0, path="", signature=(), checksums="", package="", tag="", commit="")
-        if signers not in self._compiled:
-            self._compiled[signers] = self._compile(signers)
-        return self._compiled[signers]
+        trust_fields = replace(entry, position=0, path="", signature=(), checksums="", package="", tag="", commit="")
+        if trust_fields not in self._compiled:
+            self._compiled[trust_fields] = self._compile(trust_fields)
+        return self._compiled[trust_fields]
 
     def _compile(self, entry: File) -> list[CompiledPolicy]:
         """Return the policies for the entry's signers. The keys of an npm registry add a policy that must pass, too."""
-        limits, policies = self._limits, list[CompiledPolicy]()
+        policies: list[CompiledPolicy] = []
         predicate_types = _predicate_types(entry)
         if entry.registry_keys:
-            raw = self._read(entry.registry_keys)
-            document = text_files.read_json(raw, "registry_keys", limits.keyring_bytes, Code.INVALID_KEY)
-            if not isinstance(document, dict):
-                raise Invalid(Code.INVALID_KEY, "is not a JSON object", field="registry_keys")
-            policies.append(_any_of([KeyedAuthority("registry", packages.registry_keys(document), limits=limits)]))
+            policies.append(_policy_trusting([self._npm_registry_authority(entry)]))
         if entry.policy:
             policies += session.compile_files([self._folder / entry.policy], self._roots).policies
         elif entry.identity:
-            policies.append(_any_of(self._identities(entry), predicate_types))
+            policies.append(_policy_trusting(self._keyless_authorities(entry), predicate_types))
         elif entry.public_key:
-            key = read_key(self._folder, entry.public_key)
-            # The key needs no name of its own, because its authority is named after it.
-            named = keys.NamedKey("", keys.parse(key.pem.encode()))
-            policies.append(_any_of([KeyedAuthority(key.name, [named], limits=limits)], predicate_types))
+            policies.append(_policy_trusting([self._key_authority(entry)], predicate_types))
         elif entry.keyring:
-            ring = KeyRing.parse(self._read(entry.keyring), "keyring", limits)
-            policies.append(_any_of([OpenPgpAuthority("keyring", ring, limits)]))
+            keyring = KeyRing.parse(self._read_file(entry.keyring), "keyring", self._limits)
+            policies.append(_policy_trusting([OpenPgpAuthority("keyring", keyring, self._limits)]))
         elif entry.allowed_signers:
-            text = text_files.as_utf8(self._read(entry.allowed_signers)).decode(errors="replace")
-            # An SSH signature is made for a namespace, and the file may allow a key for some namespaces only.
-            allowed = ssh.allowed_signers(text, "git" if entry.type == "git" else "file")
-            policies.append(
-                _any_of(
-                    [
-                        KeyedAuthority(allowed_key.name, [replace(allowed_key, name="")], limits=limits)
-                        for allowed_key in allowed
-                    ]
-                )
-            )
+            policies.append(_policy_trusting(self._ssh_authorities(entry)))
         elif entry.ca:
-            tsa = read_store(self._read(entry.tsa), "tsa", limits) if entry.tsa else ()
-            stores = TrustAnchors(ca=read_store(self._read(entry.ca), "ca", limits), tsa=tsa)
-            subjects = certificate_subject.parse_all((entry.publisher,), "publisher")
-            policies.append(_any_of([X509Authority("publisher", stores, subjects, limits=limits)], predicate_types))
+            policies.append(_policy_trusting([self._x509_authority(entry)], predicate_types))
         return policies
 
-    def _identities(self, entry: File) -> list[KeylessAuthority]:
-        """Return an authority for each trusted root. The file of `gh attestation trusted-root` has one on each line."""
+    def _npm_registry_authority(self, entry: File) -> KeyedAuthority:
+        raw = self._read_file(entry.registry_keys)
+        document = text_files.read_json(raw, "registry_keys", self._limits.keyring_bytes, Code.INVALID_KEY)
+        if not isinstance(document, dict):
+            raise Invalid(Code.INVALID_KEY, "is not a JSON object", field="registry_keys")
+        return KeyedAuthority("registry", packages.registry_keys(document), limits=self._limits)
+
+    def _keyless_authorities(self, entry: File) -> list[KeylessAuthority]:
+        """Return an authority per trusted root. The file of `gh attestation trusted-root` has a root per line."""
         limits = self._limits
         if entry.trusted_root:
             documents = read_root_documents(self._folder / entry.trusted_root, limits)
@@ -123,7 +110,28 @@ class TrustFiles:
             for root in trusted_roots
         ]
 
-    def _read(self, path: str) -> bytes:
+    def _key_authority(self, entry: File) -> KeyedAuthority:
+        """Return the authority for `public_key`. The authority gets the key's name, so the key itself needs none."""
+        key = read_key(self._folder, entry.public_key)
+        unnamed_key = keys.NamedKey(name="", key=keys.parse(key.pem.encode()))
+        return KeyedAuthority(key.name, [unnamed_key], limits=self._limits)
+
+    def _ssh_authorities(self, entry: File) -> list[KeyedAuthority]:
+        """Return an authority for every key that `allowed_signers` allows for this type of artifact."""
+        text = text_files.as_utf8(self._read_file(entry.allowed_signers)).decode(errors="replace")
+        # An SSH signature is made for a namespace, and the file may allow a key for some namespaces only.
+        ssh_namespace = "git" if entry.type == "git" else "file"
+        allowed_keys = ssh.allowed_signers(text, ssh_namespace)
+        return [KeyedAuthority(key.name, [replace(key, name="")], limits=self._limits) for key in allowed_keys]
+
+    def _x509_authority(self, entry: File) -> X509Authority:
+        limits = self._limits
+        tsa = read_store(self._read_file(entry.tsa), "tsa", limits) if entry.tsa else ()
+        anchors = TrustAnchors(ca=read_store(self._read_file(entry.ca), "ca", limits), tsa=tsa)
+        subjects = certificate_subject.parse_all((entry.publisher,), "publisher")
+        return X509Authority("publisher", anchors, subjects, limits=limits)
+
+    def _read_file(self, path: str) -> bytes:
         limit = self._limits.keyring_bytes
         content = read_file(self._folder / path, limit=limit)
         if len(content) > limit:
@@ -134,26 +142,28 @@ class TrustFiles:
 def _predicate_types(entry: File) -> tuple[str, ...]:
     """Return the types of which the entry requires an attestation; empty if it requires a signature.
 
-    An identity publishes a Python or npm package with an attestation, so these entries have default types.
+    Keyless publishing to PyPI or npm creates an attestation, so such an entry with an identity has default types.
     """
     if entry.attestation_type:
         return (resolve(entry.attestation_type, "attestation_type"),)
     return packages.PREDICATE_TYPES.get(entry.type, ()) if entry.identity else ()
 
 
-def _any_of(verifiers: Sequence[EvidenceVerifier], predicate_types: tuple[str, ...] = ()) -> CompiledPolicy:
+def _policy_trusting(verifiers: Sequence[EvidenceVerifier], predicate_types: tuple[str, ...] = ()) -> CompiledPolicy:
     """Return a policy that requires a signature, or an attestation of one of these types, by any of the authorities."""
     authority_indexes = tuple(range(len(verifiers)))
-    # For a signature, 1 is the threshold. The empty mappings say that no roles and no annotations are required.
-    rule = (
-        CompiledAttestation(authority_indexes, predicate_types)
-        if predicate_types
-        else CompiledSignature(authority_indexes, 1, {}, {})
+    rule: CompiledAttestation | CompiledSignature
+    if predicate_types:
+        name = "attestation"
+        rule = CompiledAttestation(of=authority_indexes, predicate_types=predicate_types)
+    else:
+        name = "signature"
+        rule = CompiledSignature(of=authority_indexes, threshold=1, per_role={}, annotations={})
+    requirement = CompiledRequirement(name, rule, on_missing=Effect.DENY, on_failure=Effect.DENY, ceiling=Effect.DENY)
+    return CompiledPolicy(
+        PolicyId(kind="ClusterTrustPolicy", namespace="", name=flag_policy.NAME),
+        Mode.ENFORCE,
+        Scope(images=None),  # matches everything
+        authorities=tuple(CompiledAuthority(verifier) for verifier in verifiers),
+        requirements=(requirement,),
     )
-    # The three effects are for missing evidence, for failed evidence, and the strictest one that the mode allows.
-    requirement = CompiledRequirement(
-        "attestation" if predicate_types else "signature", rule, Effect.DENY, Effect.DENY, Effect.DENY
-    )
-    policy_id, authorities = PolicyId("ClusterTrustPolicy", "", flag_policy.NAME), tuple(map(CompiledAuthority, verifiers))
-    # `Scope(None)` has no image patterns, and so matches everything.
-    return CompiledPolicy(policy_id, Mode.ENFORCE, Scope(None), authorities=authorities, requirements=(requirement,))

@@ -1,9 +1,9 @@
-"""`sigward find`: find the workloads whose images have a package, licence, vulnerability, signer or source.
+"""`sigward find`: find the workloads with images that have a package, licence, vulnerability, signer or source.
 
 1. Read the workloads and policies, and list the distinct images     targets.py
 2. Fetch and verify the documents of every image and platform        search.py, collection.py, documents.py
-3. Ask each document                                                 queries.py, sbom_queries.py
-4. Decide what remains unknown                                       coverage.py
+3. Query the documents                                               queries.py, sbom_queries.py
+4. List the unknown platforms                                        coverage.py
 5. Write the result                                                  result.py, policies.py
 """
 
@@ -30,6 +30,7 @@ from controller.cli.inputs import options
 from controller.cli.output import json, progress
 from controller.cli.output.messages import note
 from controller.cli.output.tree import write
+from controller.report.search_models import SearchResult
 
 _CACHE_MIB: Final = 2048
 _GC_THRESHOLD: Final = 100_000
@@ -105,14 +106,15 @@ def run(arguments: argparse.Namespace) -> int:
     Raises:
         SigwardError: A flag, a file or the cluster cannot be used.
     """
-    query = _query(arguments, Limits())  # a wrong value is reported before the cluster is read
+    # Build the query with the default limits first, to report a wrong value before the cluster is read.
+    query = _build_query(arguments, Limits())
     if arguments.print_policy and not isinstance(query, SbomQuery):
         raise Invalid(Code.INVALID_USAGE, "has nothing to deny", field="--print-policy", expected="--package or --license")
     if arguments.print_policy and arguments.output != "text":
         raise Invalid(Code.INVALID_USAGE, "does not work with --print-policy", field="--output", expected="one of them")
     # Also search the namespaces that the settings exclude from re-verification: the package may run there, too.
     inventory = asyncio.run(read_inventory(arguments, with_excluded=True))
-    query = _query(arguments, inventory.settings.limits)  # again, with the limits of the settings
+    query = _build_query(arguments, inventory.settings.limits)  # again, with the limits of the settings
     # Parsing SBOMs creates many objects, for which the garbage collector would run very often.
     thresholds = gc.get_threshold()
     gc.set_threshold(_GC_THRESHOLD)
@@ -122,23 +124,17 @@ def run(arguments: argparse.Namespace) -> int:
         gc.set_threshold(*thresholds)
 
     search_result = result.search_result(answers, inventory)
-    if not search_result.matches and isinstance(query, PackageQuery) and (wider_search_hint := query.wider_search()):
-        search_result.notes.append(wider_search_hint)
-    if arguments.output == "json":
-        write(json.encode(search_result))
-    elif arguments.output == "csv":
-        write(result.as_csv(search_result, show_unknown=arguments.show_unknown))
-        for line in result.summary_lines(search_result, query.document, show_unknown=arguments.show_unknown):
-            note(line)
-    else:
-        text = result.as_text(search_result, query.document, show_unknown=arguments.show_unknown)
-        write(text, sys.stderr if arguments.print_policy else sys.stdout)
+    if not search_result.matches and isinstance(query, PackageQuery):
+        hint = query.wider_search_hint()
+        if hint:
+            search_result.notes.append(hint)
+    _print_result(search_result, query, arguments)
     if arguments.print_policy and isinstance(query, SbomQuery):
         _print_policies(answers, query, inventory)
     return search_result.exit_code
 
 
-def _query(arguments: argparse.Namespace, limits: Limits) -> Query:
+def _build_query(arguments: argparse.Namespace, limits: Limits) -> Query:
     if arguments.package:
         return PackageQuery(arguments.package, limits)
     if arguments.license:
@@ -153,19 +149,31 @@ def _query(arguments: argparse.Namespace, limits: Limits) -> Query:
 async def _search(query: Query, inventory: Inventory, arguments: argparse.Namespace) -> list[TargetAnswer]:
     settings, snapshot = inventory.settings, inventory.policies
     targets = find_targets(inventory.workloads.items, snapshot, settings.limits, time.time())
-    async with session.open_session(settings, arguments.timeout, snapshot.named_registries) as opened:
-        source = with_cache(opened.source, arguments.cache_size * MIB)
+    async with session.open_session(settings, arguments.timeout, snapshot.named_registries) as gate_session:
+        source = with_cache(gate_session.source, arguments.cache_size * MIB)
         search = ImageSearch(query, source, settings, arguments.timeout, unverified=arguments.unverified)
         try:
             images = await progress.map_parallel(search.answer, targets, arguments.parallel, "images")
         finally:
             await search.close()
-    return list(map(TargetAnswer, targets, images))
+    return [TargetAnswer(target, image) for target, image in zip(targets, images, strict=True)]
+
+
+def _print_result(search_result: SearchResult, query: Query, arguments: argparse.Namespace) -> None:
+    if arguments.output == "json":
+        write(json.encode(search_result))
+    elif arguments.output == "csv":
+        write(result.as_csv(search_result, show_unknown=arguments.show_unknown))
+        for line in result.summary_lines(search_result, query.document, show_unknown=arguments.show_unknown):
+            note(line)
+    else:
+        text = result.as_text(search_result, query.document, show_unknown=arguments.show_unknown)
+        write(text, sys.stderr if arguments.print_policy else sys.stdout)
 
 
 def _print_policies(answers: list[TargetAnswer], query: SbomQuery, inventory: Inventory) -> None:
-    text, left_out = policies.denying_policies(answers, query, inventory.policies)
-    for repository in left_out:
+    text, unverified_repositories = policies.denying_policies(answers, query, inventory.policies)
+    for repository in unverified_repositories:
         note(f"no policy for {repository}: no trusted signer made its SBOM. `sigward suggest` finds the signers")
     if text:
         write(text.rstrip("\n"))

@@ -1,6 +1,6 @@
 """Keep the blobs of registries in the user's cache folder, by their digests.
 
-The cache only saves downloads. The registry is always asked which documents an image has, a file counts only if it has the
+The cache only saves downloads. The registry is always asked which documents an image has, a file is used only if it has the
 digest that the registry lists, and its signature is verified like that of a download. An unusable cache changes no result.
 """
 
@@ -23,8 +23,9 @@ _ONLY_OWNER: Final = 0o700
 class DocumentCache:
     """Files that are named after their digests, with at most `limit` bytes together. Threads may share it.
 
-    If it is full, it deletes the files that were used longest ago, but none that this search has used. Otherwise a search
-    of more documents than fit would replace each file just before the next search needs it.
+    If it is full, it deletes the files that were used longest ago, but none that this search has used. Searches read the
+    documents in a similar order. If a search could delete its first files to store its last files, the next search would
+    start with misses, and evict the last files before it reaches them.
     """
 
     def __init__(self, folder: Path, limit: int) -> None:
@@ -96,7 +97,7 @@ class DocumentCache:
 
 
 def _sizes_by_age(folder: Path) -> dict[Path, int]:
-    """Return the size of each file. The file that was used longest ago comes first."""
+    """Return the sizes of the files. The file that was used longest ago comes first."""
     files = []
     for path in folder.iterdir():
         with suppress(FileNotFoundError):  # another search has deleted it
@@ -107,7 +108,7 @@ def _sizes_by_age(folder: Path) -> dict[Path, int]:
 
 
 class CachingSource:
-    """A `Source` that reads blobs from the cache. It passes all other requests on."""
+    """A `Source` that reads blobs from the cache. It passes the remaining requests on."""
 
     def __init__(self, source: Source, cache: DocumentCache) -> None:
         self._source = source

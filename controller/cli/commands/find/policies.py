@@ -1,7 +1,8 @@
-"""Write the policies of `--print-policy`: they refuse what was found, in mode `Audit`.
+"""Write the policies of `--print-policy`: they refuse the packages or licences that were found, in mode `Audit`.
 
-Each is derived from a policy that trusts a document with a hit. It keeps that policy's kind and selectors, so that a
-signer of one namespace never becomes trusted in another.
+A hit is a package or licence that matches the query. A printed policy is derived from an existing policy that trusts a
+document with a hit. It keeps that policy's kind and selectors, so that the signer of a namespace never becomes trusted
+in a different namespace.
 
 For example, `sigward find --package xz-utils` finds the package in an SBOM that the policy `corp` trusts. The printed
 policy `corp-deny-…` matches that image's repository, copies the SBOM's authority, and denies the package.
@@ -27,7 +28,7 @@ UNMATCHED_WARNING: Final = (
     "A matching ClusterTrustPolicy takes an image out of `unmatchedImages: Deny`, even in mode Audit. "
     "Keep the policies that require signatures for these repositories."
 )
-_PATTERNS: Final = 256
+_MAX_IMAGE_PATTERNS: Final = 256
 """The maximum length of `match.images`."""
 _NAME_LENGTH: Final = 40
 """How many characters of the existing policy's name start the name of the printed policy."""
@@ -35,68 +36,77 @@ _SELECTORS: Final = ("namespaceSelector", "objectSelector", "matchConditions")
 
 
 class _TrustedHits(Struct):
-    """The hits in the documents that a policy trusts: where they are, who signed them, and the `deny` entries for them."""
+    """The hits in the documents that a policy trusts: their repositories, authorities, storage and `deny` entries."""
 
     repositories: set[str] = field(default_factory=set)
     authorities: set[str] = field(default_factory=set)
     stored_as: set[StoredAs] = field(default_factory=set)
-    entries: set[str] = field(default_factory=set)
+    deny_entries: set[str] = field(default_factory=set)
 
 
 def denying_policies(answers: Sequence[TargetAnswer], query: SbomQuery, snapshot: Snapshot) -> tuple[str, list[str]]:
     """Return the policies as YAML, and the repositories that get none because only unverified documents have a hit."""
-    by_policy: dict[PolicyId, _TrustedHits] = defaultdict(_TrustedHits)
+    hits_by_policy: dict[PolicyId, _TrustedHits] = defaultdict(_TrustedHits)
     unverified_repositories: set[str] = set()
     for target, image in answers:
         for _, document in image.documents:
-            if not document.reading.hits:
+            if not document.answer.hits:
                 continue
             repository = str(Reference.parse(target.image).repository)
-            if document.voucher is None:
+            if document.trust is None:
                 unverified_repositories.add(repository)
                 continue
-            hits = by_policy[document.voucher.policy]
+            hits = hits_by_policy[document.trust.policy]
             hits.repositories.add(repository)
-            hits.authorities.add(document.voucher.authority)
-            hits.stored_as.add(document.voucher.stored_as)
-            hits.entries.update(hit.entry for hit in document.reading.hits)
+            hits.authorities.add(document.trust.authority)
+            hits.stored_as.add(document.trust.stored_as)
+            hits.deny_entries.update(hit.deny_entry for hit in document.answer.hits)
 
     policy_texts = []
-    # `written` has the existing policies as their authors wrote them. One without hits gets no printed policy.
-    for source in snapshot.written:
-        hits = by_policy.get(PolicyId(source.kind, source.namespace, source.name), _TrustedHits())
+    # `written` has the existing policies as their authors wrote them.
+    for existing_policy in snapshot.written:
+        policy_id = PolicyId(existing_policy.kind, existing_policy.namespace, existing_policy.name)
+        if policy_id not in hits_by_policy:
+            continue
+        hits = hits_by_policy[policy_id]
         unverified_repositories -= hits.repositories
         repositories = sorted(hits.repositories)
-        for start in range(0, len(repositories), _PATTERNS):
-            policy = _policy(source, repositories[start : start + _PATTERNS], hits, query)
-            policy_texts.append(f"# The signers are those of {source.kind} {source.name}.\n{as_yaml(policy)}")
-    text = f"# {UNMATCHED_WARNING}\n" + "---\n".join(policy_texts) if policy_texts else ""
+        for start in range(0, len(repositories), _MAX_IMAGE_PATTERNS):
+            policy = _denying_policy(existing_policy, repositories[start : start + _MAX_IMAGE_PATTERNS], hits, query)
+            policy_texts.append(
+                f"# The signers are those of {existing_policy.kind} {existing_policy.name}.\n{as_yaml(policy)}"
+            )
+    text = ""
+    if policy_texts:
+        text = f"# {UNMATCHED_WARNING}\n" + "---\n".join(policy_texts)
     return text, sorted(unverified_repositories)
 
 
-def _policy(source: Document, repositories: Sequence[str], hits: _TrustedHits, query: SbomQuery) -> dict[str, Any]:
-    """Return a policy that denies the hits in these repositories. It is derived from the existing policy `source`."""
-    source_spec = source.value["spec"]
-    selectors = {name: value for name, value in source_spec["match"].items() if name in _SELECTORS}
+def _denying_policy(
+    existing_policy: Document, repositories: Sequence[str], hits: _TrustedHits, query: SbomQuery
+) -> dict[str, Any]:
+    """Return a policy that denies the hits in these repositories. It is derived from `existing_policy`."""
+    existing_spec = existing_policy.value["spec"]
+    selectors = {name: value for name, value in existing_spec["match"].items() if name in _SELECTORS}
     rule = {
         "of": sorted(hits.authorities),
         # Every SBOM must pass. If one sufficed, a second SBOM without the package would let the image pass.
         "select": Select.ALL.value,
-        query.field: {"deny": query.policy_entries(hits.entries)},
+        query.field: {"deny": query.policy_entries(hits.deny_entries)},
     }
     if hits.stored_as != {StoredAs.ATTESTATION}:
-        rule["storedAs"] = [way.value for way in StoredAs if way in hits.stored_as]
+        rule["storedAs"] = [storage.value for storage in StoredAs if storage in hits.stored_as]
     spec = {
         "mode": Mode.AUDIT.value,
         "match": {"images": list(repositories), **selectors},
-        "authorities": [authority for authority in source_spec["authorities"] if authority["name"] in hits.authorities],
+        "authorities": [authority for authority in existing_spec["authorities"] if authority["name"] in hits.authorities],
         "require": [{"name": f"denied-{query.field}", "platforms": Platforms.INDEX_OR_EACH.value, "sbom": rule}],
     }
-    if source_spec.get("signatureRepositories"):
-        spec["signatureRepositories"] = source_spec["signatureRepositories"]
+    if existing_spec.get("signatureRepositories"):
+        spec["signatureRepositories"] = existing_spec["signatureRepositories"]
     # The name ends with a hash of the search, so that applying this policy does not replace that of another search.
-    suffix = hashlib.sha256(repr((source.name, query.fingerprint, repositories)).encode()).hexdigest()[:10]
-    metadata = {"name": f"{source.name[:_NAME_LENGTH].rstrip('.-')}-deny-{suffix}"}
-    if source.namespace:
-        metadata["namespace"] = source.namespace
-    return {"apiVersion": API_VERSION, "kind": source.kind, "metadata": metadata, "spec": spec}
+    suffix = hashlib.sha256(repr((existing_policy.name, query.fingerprint, repositories)).encode()).hexdigest()[:10]
+    metadata = {"name": f"{existing_policy.name[:_NAME_LENGTH].rstrip('.-')}-deny-{suffix}"}
+    if existing_policy.namespace:
+        metadata["namespace"] = existing_policy.namespace
+    return {"apiVersion": API_VERSION, "kind": existing_policy.kind, "metadata": metadata, "spec": spec}

@@ -1,8 +1,8 @@
 """The questions that `find` asks of a document. They use the readers of policies, and do no I/O.
 
-Each flag has a class: `--vulnerability`, `--source` and `--signer` here, `--package` and `--license` in `sbom_queries.py`.
-Its constructor rejects a value that could never match, because "nothing found" would mislead. Its `read` searches one
-document, which is the predicate of an attestation, and gives a `Reading` with the hits.
+Every flag has a class: `--vulnerability`, `--source` and `--signer` here, `--package` and `--license` in `sbom_queries.py`.
+Its constructor rejects a value that could never match, because "nothing found" would mislead. Its `read` searches a
+document, which is the predicate of an attestation, and gives a `QueryAnswer` with the hits.
 """
 
 import re
@@ -28,25 +28,25 @@ from controller.policy.predicates.scans import check as scans
 from controller.policy.predicates.scans.model import ScanFinding, ScanSeverity
 
 _IDENTIFIER: Final = re.compile(r"[A-Za-z][A-Za-z0-9]*[-_:][\w.:-]+", re.ASCII)
-_CVE: Final = re.compile(r"cve-([0-9]{4})-[0-9]{4,}")
+_CVE: Final = re.compile(r"cve-(?P<year>[0-9]{4})-[0-9]{4,}")
 _KEY_FILE: Final = re.compile(r"[^@]*\.(pub|pem|crt)")
 _GITHUB_REPOSITORY: Final = re.compile(r"github\.com/[^/]+/[^/]+")
 _SCHEME_AND_USER: Final = re.compile(r"([a-z+]+://)?([^/@]+@)?")
 
 
 class Hit(Struct, frozen=True):
-    """Something that matches the query. `entry` is the entry of a policy's `deny` that refuses it, if there is one."""
+    """Something that matches the query. For a package, `deny_entry` is the entry of `packages.deny` that matches it."""
 
     text: str
-    entry: str = ""
+    deny_entry: str = ""
 
 
-class Reading(Struct, frozen=True):
+class QueryAnswer(Struct, frozen=True):
     """The answer of a document.
 
     Attributes:
-        hits: What matches.
-        note: What the document leaves open, although it counts as searched.
+        hits: The packages, licences, vulnerabilities, sources or signers that match.
+        note: A caveat for the user, such as "the scan does not say when it was made".
         scanned_at: When the scan was made (POSIX seconds), if the document is a scan that says so.
     """
 
@@ -55,13 +55,18 @@ class Reading(Struct, frozen=True):
     scanned_at: float | None = None
 
 
-def has_no_answer(why: str) -> Reason:
+def inconclusive_reason(why: str) -> Reason:
     """Return the problem of a document that was read completely, but does not say whether the image matches."""
     return Reason(Code.WRONG_PREDICATE_TYPE, why)
 
 
+def is_inconclusive(reason: Reason) -> bool:
+    """Whether a problem has the code of `inconclusive_reason`. Any different code means that a part is unread."""
+    return reason.code is Code.WRONG_PREDICATE_TYPE
+
+
 class PredicateQuery(ABC):
-    """A question to the documents of some predicate types. `read` returns its answer as `content=(Reading,)`.
+    """A question to the documents of some predicate types. `read` returns its answer as `content=(QueryAnswer,)`.
 
     Attributes:
         document: The name of such a document in messages.
@@ -82,9 +87,12 @@ class PredicateQuery(ABC):
         """Identifies the question."""
         return repr((type(self).__name__, self.values))
 
-    def type_of(self, predicate_type: str) -> str:
+    def matching_type(self, predicate_type: str) -> str:
         """Return the entry of `types` that a statement of this type has; empty if it is another kind of document."""
-        return next((wanted for wanted in self.types if matches_type(predicate_type, wanted)), "")
+        for queried_type in self.types:
+            if matches_type(predicate_type, queried_type):
+                return queried_type
+        return ""
 
     @abstractmethod
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
@@ -107,30 +115,34 @@ class VulnerabilityQuery(PredicateQuery):
         self._identifiers = {value.lower() for value in values}
         # The year of the newest CVE asked for, such as 2024 for CVE-2024-3094; 0 without a CVE. `read` compares it with the
         # date of the scan.
-        self._latest_year = 0
+        self._latest_cve_year = 0
         for value in values:
             cve = _CVE.fullmatch(value.lower())
-            if not _IDENTIFIER.fullmatch(value) or (value.lower().startswith("cve") and not cve):
+            is_malformed_cve = value.lower().startswith("cve") and not cve
+            if is_malformed_cve or not _IDENTIFIER.fullmatch(value):
                 expected = "an identifier such as CVE-2024-3094 or GHSA-jfh8-c2jp-5v3q"
                 raise Invalid(Code.INVALID_USAGE, "is invalid", field="--vulnerability", expected=expected, found=value)
             if cve:
-                self._latest_year = max(self._latest_year, int(cve[1]))
+                self._latest_cve_year = max(self._latest_cve_year, int(cve["year"]))
         # A rule that every vulnerability violates, so that the policy's reader of scans returns them all.
-        most = limits.scan_vulnerabilities
-        self._every_finding = scans.ScanRule(
-            ScanSeverity.NONE, only_fixable=False, ignored={}, aged=False, most=most, kept=most
+        max_findings = limits.scan_vulnerabilities
+        self._rule_for_all_findings = scans.ScanRule(
+            fail_on=ScanSeverity.NONE, only_fixable=False, ignored={}, aged=False, most=max_findings, kept=max_findings
         )
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Search a scan. A scan of 2023 cannot know CVE-2024-3094, so it gets a problem and does not prove its absence."""
-        result = self._every_finding.read(predicate, context)
+        result = self._rule_for_all_findings.read(predicate, context)
         hits = tuple(Hit(str(finding)) for finding in result.content if self._matches(finding))
-        problem, note = result.problem, ""
+        problem = result.problem
+        note = ""
         if result.created is None:
             note = "the scan does not say when it was made"
-        elif (year := datetime.fromtimestamp(result.created, UTC).year) < self._latest_year:
-            problem = problem or has_no_answer(f"the scan is of {year}, and older than the vulnerability")
-        return replace(result, problem=problem, content=(Reading(hits, note, result.created),))
+        else:
+            scan_year = datetime.fromtimestamp(result.created, UTC).year
+            if problem is None and scan_year < self._latest_cve_year:
+                problem = inconclusive_reason(f"the scan is of {scan_year}, and older than the vulnerability")
+        return replace(result, problem=problem, content=(QueryAnswer(hits, note, scanned_at=result.created),))
 
     def _matches(self, finding: ScanFinding) -> bool:
         # Besides its own ID, a finding has aliases (`same`), the advisories that cover it, and, if it is an advisory itself,
@@ -163,10 +175,12 @@ class SourceQuery(PredicateQuery):
         source = source_of(Build.parse(predicate))
         # If the provenance names no source, `source_of` returns a text that says why.
         if isinstance(source, str):
-            return ReadResult(has_no_answer(f"the provenance names no source: {source[:200]}"))
-        if not any(stands_for(pattern, _host_and_path(source.repository)) for pattern in self._patterns):
+            return ReadResult(inconclusive_reason(f"the provenance names no source: {source[:200]}"))
+        repository = _host_and_path(source.repository)
+        if not any(stands_for(pattern, repository) for pattern in self._patterns):
             return ReadResult()
-        return ReadResult(content=(Reading((Hit(f"{source.repository} {source.ref}".strip()),)),))
+        hit = Hit(f"{source.repository} {source.ref}".strip())
+        return ReadResult(content=(QueryAnswer(hits=(hit,)),))
 
 
 def _host_and_path(repository: str) -> str:
@@ -191,19 +205,19 @@ class SignerQuery:
     def __init__(self, values: Sequence[str]) -> None:
         self.values = tuple(values)
         # Sigward's messages shorten a fingerprint and end it with "…". The user may have pasted it like that.
-        self._parts = [value.strip().removesuffix("…").lower() for value in values]
-        for part in self._parts:
-            if _KEY_FILE.fullmatch(part):
+        self._search_terms = [value.strip().removesuffix("…").lower() for value in values]
+        for term in self._search_terms:
+            if _KEY_FILE.fullmatch(term):
                 expected = "a fingerprint as `sigward verify --key FILE` prints it, an identity or an authority's name"
-                raise Invalid(Code.INVALID_USAGE, "names a file", field="--signer", expected=expected, found=part)
+                raise Invalid(Code.INVALID_USAGE, "names a file", field="--signer", expected=expected, found=term)
 
-    def read(self, name: str, *other_names: str) -> Reading:
+    def read(self, name: str, *other_names: str) -> QueryAnswer:
         """Return a hit if any name of a signer contains one of the values, in which `*` stands for any text."""
         names = [candidate.lower() for candidate in (name, *other_names)]
-        is_hit = any(stands_for(f"*{part}*", candidate) for part in self._parts for candidate in names)
-        return Reading((Hit(name),) if is_hit else ())
+        is_hit = any(stands_for(f"*{term}*", candidate) for term in self._search_terms for candidate in names)
+        return QueryAnswer(hits=(Hit(name),)) if is_hit else QueryAnswer()
 
-    def read_signer(self, signer: Signer, authority: str) -> Reading:
+    def read_signer(self, signer: Signer, authority: str) -> QueryAnswer:
         """Compare the name, the IDs and the keys of a verified signer, and the name of its authority."""
         keys = [f"key:sha256:{key}" for key in (signer.key, *signer.other_keys) if key]
         return self.read(signer.name, signer.id, *signer.other_ids, *keys, authority)

@@ -1,7 +1,7 @@
 """Search SBOMs for packages and licences. A document matches if a policy that denies them would refuse it.
 
 `sigward find --package` and `--license` build the same `SbomRule` as a policy's `packages.deny` or `licenses.deny`. The
-rule says whether an SBOM violates it. If so, `_hits` goes through the SBOM (`bill`) again, and lists the components.
+rule says whether an SBOM violates it. If so, `_list_hits` goes through the SBOM again, and lists the components.
 """
 
 import re
@@ -13,7 +13,7 @@ from typing import Any, ClassVar, Final
 
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.settings import Limits
-from controller.cli.commands.find.queries import Hit, PredicateQuery, Reading, has_no_answer
+from controller.cli.commands.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from controller.policy.compile.requirements import CompiledSbom
 from controller.policy.predicates.licenses.check import LicenseEvaluation, LicenseLists
@@ -27,7 +27,7 @@ from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.cyclonedx_licenses import is_stated
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
-_DENIED: Final = frozenset({Code.PACKAGE_DENIED, Code.LICENSE_DENIED})
+_DENIAL_CODES: Final = frozenset({Code.PACKAGE_DENIED, Code.LICENSE_DENIED})
 _VULNERABILITY: Final = re.compile(r"cve-[0-9]{4}-[0-9]+|ghsa(-[a-z0-9]{4}){3}", re.IGNORECASE)
 _NAME_OR_URL: Final = "a name without a version, or a package URL such as pkg:npm/lodash@<4.17.21"
 
@@ -45,37 +45,38 @@ class SbomQuery(PredicateQuery):
         self._rule = rule
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
-        """Search an SBOM. An incomplete one is searched, too, and keeps its problem."""
+        """Search an SBOM. An incomplete SBOM is searched, too, and keeps its problem."""
         result = self._rule.read(predicate, context)
-        bill = read_bill(predicate)
+        sbom = read_bill(predicate)
         problem = result.problem
         hits: tuple[Hit, ...] = ()
         if problem is None:  # the rule passes: there is no hit
-            problem = self._lacks_answer(bill)
-        elif problem.expected == ALLOW_EMPTY:  # the SBOM is empty
-            problem = has_no_answer(problem.message)
+            problem = self._why_inconclusive(sbom)
+        elif problem.expected == ALLOW_EMPTY:  # the SBOM is empty, and the rule suggests `allowEmpty`
+            problem = inconclusive_reason(problem.message)
         else:
-            hits = tuple(dict.fromkeys(self._hits(bill)))
-            if hits and problem.code in _DENIED:  # the violation is the answer, and no defect of the SBOM
+            hits = tuple(dict.fromkeys(self._list_hits(sbom)))
+            # A denied package or licence is a hit. Only a defect of the SBOM remains a problem.
+            if hits and problem.code in _DENIAL_CODES:
                 problem = None
         # The rule leaves a note only if it met licences that it does not recognise.
         note = "some licences are not recognised, and may be the one you look for" if result.note else ""
-        return ReadResult(problem, content=(Reading(hits, note),), names=result.names)
+        return ReadResult(problem, content=(QueryAnswer(hits, note),), names=result.names)
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:  # noqa: ARG002 - for subclasses
         """Return the list `deny` of a policy. `hit_entries` are the entries of the hits."""
         return list(self.values)
 
-    def _suspects(self, bill: Mapping[str, Any]) -> Iterator[Component]:
+    def _candidate_components(self, sbom: Mapping[str, Any]) -> Iterator[Component]:
         """Return the components that may violate the rule."""
-        return components(bill, self._rule.most, self._rule.component_filter())
+        return components(sbom, self._rule.most, self._rule.component_filter())
 
-    def _lacks_answer(self, bill: Mapping[str, Any]) -> Reason | None:  # noqa: ARG002 - for subclasses
+    def _why_inconclusive(self, sbom: Mapping[str, Any]) -> Reason | None:  # noqa: ARG002 - for subclasses
         """Return why an SBOM that passes the rule proves nothing."""
         return None
 
     @abstractmethod
-    def _hits(self, bill: Mapping[str, Any]) -> Iterator[Hit]:
+    def _list_hits(self, sbom: Mapping[str, Any]) -> Iterator[Hit]:
         """Describe the components that violate the rule."""
 
 
@@ -92,14 +93,14 @@ class PackageQuery(SbomQuery):
         """Return the list `packages.deny` for `--print-policy`.
 
         A complete package URL such as `pkg:npm/lodash` is returned as it was given. A plain name such as `lodash` was
-        expanded to entries for every package type, and only those that had a hit are returned.
+        expanded to entries for every package type, and only the entries that had a hit are returned.
         """
-        given = {value.strip() for value in self.values}
-        complete = {entry.text for entry in self._rule.denied if not entry_mistakes.lacks_namespace(entry)}
-        wanted_entries = (given & complete) | set(hit_entries)
+        given_values = {value.strip() for value in self.values}
+        complete_urls = {entry.text for entry in self._rule.denied if not entry_mistakes.lacks_namespace(entry)}
+        wanted_entries = (given_values & complete_urls) | set(hit_entries)
         return [entry.text for entry in self._rule.denied if entry.text in wanted_entries]
 
-    def wider_search(self) -> str:
+    def wider_search_hint(self) -> str:
         """Return a note that tells how to find similar names; empty if every name is a pattern already."""
         names = sorted({entry.name.rpartition("/")[2] for entry in self._rule.denied})
         literals = [name for name in names if "*" not in name]
@@ -108,54 +109,69 @@ class PackageQuery(SbomQuery):
         pattern = shlex.quote(f"*{literals[0]}*")
         return f"only whole names match; --package {pattern} also finds similar ones, of any version"
 
-    def _hits(self, bill: Mapping[str, Any]) -> Iterator[Hit]:
-        # Some SBOM tools only guess the group of a Java archive. The matchers need to know whether this one does.
-        knows_groups = generators.knows_groups(bill)
+    def _list_hits(self, sbom: Mapping[str, Any]) -> Iterator[Hit]:
+        # Some SBOM tools only guess the group of a Java archive. The matchers need to know whether this SBOM's tool does.
+        knows_groups = generators.knows_groups(sbom)
         # One matcher for all entries finds a hit. The matchers of single entries then tell which entry caused it.
         all_entries = DeniedPackages(self._rule.denied, knows_groups=knows_groups)
         matcher_by_entry = {entry.text: DeniedPackages([entry], knows_groups=knows_groups) for entry in self._rule.denied}
-        for component in self._suspects(bill):
-            if text := next(all_entries.hits(component), ""):
-                entry = next((entry for entry, matcher in matcher_by_entry.items() if any(matcher.hits(component))), "")
-                yield Hit(text, entry)
+        for component in self._candidate_components(sbom):
+            hit_text = next(all_entries.hits(component), "")
+            if hit_text:
+                yield Hit(hit_text, deny_entry=_first_matching_entry(matcher_by_entry, component))
 
 
-def _wrong_package(problem: str, expected: str, value: str) -> Invalid:
-    return Invalid(Code.INVALID_USAGE, problem, field="--package", expected=expected, found=value)
+def _first_matching_entry(matcher_by_entry: Mapping[str, DeniedPackages], component: Component) -> str:
+    for entry, matcher in matcher_by_entry.items():
+        if any(matcher.hits(component)):
+            return entry
+    return ""
+
+
+def _denied_packages(value: str) -> list[DeniedPackage]:
+    """Return the entries for a value. A plain name expands to every package type, with any namespace or none.
+
+    Raises:
+        Invalid: The value can never match a package.
+    """
+    if value.lower().startswith("pkg:"):
+        return _entries_of_url(value)
+    if _VULNERABILITY.fullmatch(value):
+        raise _invalid_package("names a vulnerability", "a package, or the flag --vulnerability", value)
+    name = package_urls.grouped(value)
+    if not _is_plain_name(name):
+        raise _invalid_package("is invalid", _NAME_OR_URL, value)
+    names = [name] if name.startswith("@") else [name, f"*/{name}"]  # `@` starts the scope of an npm package
+    urls = [f"{type_prefix}/{pattern}" for type_prefix in sorted(package_urls.REGISTERED) for pattern in names]
+    return [DeniedPackage.parse(url, "--package") for url in urls if package_urls.read(url)]
+
+
+def _is_plain_name(name: str) -> bool:
+    """Whether a value is the name of a single package, without a version or qualifiers."""
+    as_url = package_urls.read(f"pkg:generic/{name}")
+    if as_url is None or as_url.version or as_url.details:
+        return False
+    if len(name.split()) != 1 or "?" in name:
+        return False
+    return not entry_mistakes.is_more_than_a_name(name)
 
 
 def _entries_of_url(value: str) -> list[DeniedPackage]:
     """Return the entry for a package URL. If it lacks its namespace, add an entry for every namespace."""
     entry = DeniedPackage.parse(value, "--package")
     if entry_mistakes.has_mistaken_type(entry):
-        raise _wrong_package("has an unknown type", "a type such as maven, npm, pypi or deb, or only the name", value)
+        raise _invalid_package("has an unknown type", "a type such as maven, npm, pypi or deb, or only the name", value)
     if entry_mistakes.is_more_than_a_name(entry.name):
-        raise _wrong_package("is invalid", "one package, with @ before its version: pkg:npm/lodash@<4.17.21", value)
+        raise _invalid_package("is invalid", "one package, with @ before its version: pkg:npm/lodash@<4.17.21", value)
     if entry_mistakes.has_placeholder_version(entry):
-        raise _wrong_package("has x in its version", "a range such as @>=2.0,<3.0", value)
+        raise _invalid_package("has x in its version", "a range such as @>=2.0,<3.0", value)
     if entry_mistakes.lacks_namespace(entry):
         return [entry, DeniedPackage.parse(entry_mistakes.in_any_namespace(entry), "--package")]
     return [entry]
 
 
-def _denied_packages(value: str) -> list[DeniedPackage]:
-    """Return the entries for a value. A plain name stands for this name in every type, with any namespace or none.
-
-    Raises:
-        Invalid: The search would find nothing, whatever runs.
-    """
-    if value.lower().startswith("pkg:"):
-        return _entries_of_url(value)
-    if _VULNERABILITY.fullmatch(value):
-        raise _wrong_package("names a vulnerability", "a package, or the flag --vulnerability", value)
-    name = package_urls.grouped(value)
-    as_url = package_urls.read(f"pkg:generic/{name}")  # only to see whether the value has a version or qualifiers
-    is_one_word = len(name.split()) == 1 and "?" not in name
-    if as_url is None or as_url.version or as_url.details or not is_one_word or entry_mistakes.is_more_than_a_name(name):
-        raise _wrong_package("is invalid", _NAME_OR_URL, value)
-    names = [name] if name.startswith("@") else [name, f"*/{name}"]  # `@` starts the scope of an npm package
-    urls = [f"{type_prefix}/{pattern}" for type_prefix in sorted(package_urls.REGISTERED) for pattern in names]
-    return [DeniedPackage.parse(url, "--package") for url in urls if package_urls.read(url)]
+def _invalid_package(problem: str, expected: str, value: str) -> Invalid:
+    return Invalid(Code.INVALID_USAGE, problem, field="--package", expected=expected, found=value)
 
 
 class LicenseQuery(SbomQuery):
@@ -165,22 +181,24 @@ class LicenseQuery(SbomQuery):
 
     def __init__(self, values: Sequence[str], limits: Limits) -> None:
         denied = tuple(name for value in values for name in parse_list_entry(value, "--license"))
-        super().__init__(values, SbomRule((), LicenseLists(deny=denied), supplier=False, most=limits.sbom_components))
+        super().__init__(
+            values, SbomRule(denied=(), licences=LicenseLists(deny=denied), supplier=False, most=limits.sbom_components)
+        )
 
-    def _lacks_answer(self, bill: Mapping[str, Any]) -> Reason | None:
+    def _why_inconclusive(self, sbom: Mapping[str, Any]) -> Reason | None:
         """Return a problem if no package states a licence: such an SBOM passes every list of denied licences."""
-        # A filter that skips no component: it accepts no licence, and from 0 components on it reads them all.
-        read_all = ComponentFilter(None, lambda _: False, None, 0)
-        for component in components(bill, self._rule.most, read_all):
+        # A filter skips the components that surely pass. This filter accepts no licence, so it skips nothing.
+        read_all = ComponentFilter(denied=None, is_accepted=lambda _licences: False, has_supplier=None, most=0)
+        for component in components(sbom, self._rule.most, read_all):
             if component.is_part and is_stated(component.licences):
                 return None
-        return has_no_answer("the SBOM states no licence of any package")
+        return inconclusive_reason("the SBOM states no licence of any package")
 
-    def _hits(self, bill: Mapping[str, Any]) -> Iterator[Hit]:
+    def _list_hits(self, sbom: Mapping[str, Any]) -> Iterator[Hit]:
         evaluation = LicenseEvaluation(self._rule.licences)
         # SPDX lists files with their licences apart from the packages. `bomFormat` marks CycloneDX, which does not.
-        files = () if "bomFormat" in bill else spdx.files(bill, "the SBOM")
-        for component in chain(self._suspects(bill), files):
+        files = () if "bomFormat" in sbom else spdx.files(sbom, "the SBOM")
+        for component in chain(self._candidate_components(sbom), files):
             for licence in component.licences:
                 if denied := evaluation.problem(licence):
                     yield Hit(f"{denied} ({component})")

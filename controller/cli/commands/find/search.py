@@ -1,15 +1,14 @@
 """Decide which digest of a target runs, and search it once.
 
-A target is an image with the policies that match it (`targets.py`). In a running Pod it has two names: the one written in
+A target is an image with the policies that match it (`targets.py`). In a running Pod it has two names: the name in
 the spec, and the digest that the kubelet reported. They may differ because the tag has moved, or because the node reported
 a platform of the index in the spec. `sigward find` must answer for the image that runs. Two digests are the same image if
 their image configurations are the same.
-
-The entries of `SearchedImage.unknown` are pairs of a platform and a reason. An empty platform means the whole image.
 """
 
 import asyncio
 import time
+from collections.abc import Sequence
 from typing import Final
 
 from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
@@ -18,7 +17,7 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.commands.find.collection import DocumentCollection, SearchTools
-from controller.cli.commands.find.coverage import ImageParts, SearchedImage, cover
+from controller.cli.commands.find.coverage import WHOLE_IMAGE, ImageManifests, SearchedImage, UnknownPart, assess_coverage
 from controller.cli.commands.find.queries import Query
 from controller.cli.commands.find.targets import SearchTarget
 from controller.gate.pipeline.digests import DigestResolver
@@ -33,7 +32,7 @@ _TIMED_OUT: Final = Reason(Code.DEADLINE, "no answer within --timeout")
 
 
 class ImageSearch:
-    """Answers a query for images. `time_limit` (seconds) applies to each image."""
+    """Answers a query for images. `time_limit` (seconds) applies per image."""
 
     def __init__(self, query: Query, source: Source, settings: Settings, time_limit: float, *, unverified: bool) -> None:
         self._source = source
@@ -47,125 +46,135 @@ class ImageSearch:
         self._rate_limited: dict[str, Reason] = {}
 
     async def answer(self, target: SearchTarget) -> SearchedImage:
-        """Search the image of a target. Whatever goes wrong makes the image unknown."""
+        """Search the image of a target. An error makes the image unknown."""
         try:
             reference = Reference.parse(target.image)
         except Invalid as error:
-            return SearchedImage(unknown=[("", error.reason)])
-        # A policy that cannot be used may trust the signer of a further document.
+            return _with_unknown(SearchedImage(), [error.reason])
+        # A policy that cannot be used might trust a further document, so it makes the search incomplete.
         policy_problems = [
-            ("", replace(why, message=f"policy {policy.id}: {why.message}")) for policy, why in target.policies.failed
+            replace(reason, message=f"policy {policy.id}: {reason.message}") for policy, reason in target.policies.failed
         ]
-        if not self._tools.reads_unverified and not any(policy.authorities for policy in target.policies.evaluated):
-            return SearchedImage(reference.digest, unknown=policy_problems or [("", _NO_POLICY)])
+        unsearched = SearchedImage(reference.digest)
+        has_trusted_signer = any(policy.authorities for policy in target.policies.evaluated)
+        if not has_trusted_signer and not self._tools.reads_unverified:
+            return _with_unknown(unsearched, policy_problems or [_NO_POLICY])
 
         registry = reference.repository.registry
         # The registry has reported its rate limit. If we asked it again, we would use up the quota that nodes pull with.
         if registry in self._rate_limited:
-            return SearchedImage(reference.digest, unknown=[("", self._rate_limited[registry])])
+            return _with_unknown(unsearched, [self._rate_limited[registry]])
         # The caller carries the registry client and the deadline. Its namespace is empty, so no limit per namespace applies.
-        caller = Caller(self._source, "", asyncio.get_running_loop().time() + self._time_limit)
+        caller = Caller(self._source, namespace="", deadline=asyncio.get_running_loop().time() + self._time_limit)
         try:
             image = await self._search_running(target, reference, caller)
         except (Refused, Undecided) as error:
-            image = SearchedImage(reference.digest, unknown=[("", error.reason)])
+            image = _with_unknown(unsearched, [error.reason])
         for _, reason in image.unknown:
             if reason.code is Code.RATE_LIMITED:
                 self._rate_limited[registry] = reason
-        return replace(image, unknown=[*image.unknown, *policy_problems])
+        return _with_unknown(image, policy_problems)
 
     async def _search_running(self, target: SearchTarget, reference: Reference, caller: Caller) -> SearchedImage:
         """Search the image of a target, and then check that answer against the digest that the kubelet has reported.
 
         A node that has pulled the same image configuration under several digests may report any of them.
         """
-        parts = await self._read_parts(target, reference, caller)
-        image = await self._search_once(target, reference, parts, caller)
+        manifests = await self._read_manifests(target, reference, caller)
+        image = await self._search_once(target, reference, manifests, caller)
         running = target.running
         if running is None:
             return image
         if running.reported is None or running.is_config:
-            # The node has reported no manifest that could be fetched. If the container was started from a tag, or by a
-            # static Pod, it may run another image than the one searched, unless the reported configuration is the same.
-            may_have_moved = running.is_reported and not running.is_pinned
-            may_run_other_image = may_have_moved or target.is_static
-            if may_run_other_image and running.reported not in parts.configs:
-                return replace(image, unknown=[*image.unknown, ("", _NOT_REPORTED)])
-            return image
+            # The node has reported nothing, or only the digest of an image configuration. Neither can be fetched.
+            return _with_unknown(image, [_NOT_REPORTED]) if _may_run_other_image(target, running, manifests) else image
 
         try:
-            return await self._with_other_name(target, running, parts, image, caller)
-        # The other name does not exist: the tag was deleted, or the node has the digest from another registry. So there is
-        # nothing further to search, and the first answer stands.
+            if manifests.image.digest == running.reported:
+                return await self._compare_with_spec(target, Reference.parse(running.written), manifests, image, caller)
+            reported_name = Reference.parse(running.with_digest(running.reported))
+            return await self._compare_with_reported(target, reported_name, manifests, image, caller)
+        # The second name does not exist: the tag was deleted, or the node has the digest from another registry. So there is
+        # nothing further to search.
         except Refused:
             return image
         except Undecided as error:
-            return replace(image, unknown=[*image.unknown, ("", error.reason)])
+            return _with_unknown(image, [error.reason])
 
-    async def _with_other_name(
-        self, target: SearchTarget, running: RunningImage, parts: ImageParts, image: SearchedImage, caller: Caller
+    async def _compare_with_spec(
+        self,
+        target: SearchTarget,
+        spec_name: Reference,
+        reported: ImageManifests,
+        reported_answer: SearchedImage,
+        caller: Caller,
     ) -> SearchedImage:
-        """Return the answer for the image that runs, after comparing the name in the spec with the reported digest.
+        """Complete the answer for the reported digest with the documents of the spec's image, if that is the same image."""
+        in_spec = await self._read_manifests(target, spec_name, caller)
+        if not _are_distinct_and_comparable(in_spec, reported):
+            return reported_answer
+        tag_has_moved = not reported.configs.issubset(in_spec.configs)
+        if tag_has_moved:
+            return reported_answer
+        spec_answer = await self._search_once(target, spec_name, in_spec, caller)
+        # If the reported digest is a platform of the spec's index, the search of the index includes it.
+        if reported.image.digest in in_spec.image.children:
+            return spec_answer
+        return _merge_answers(reported_answer, spec_answer)
 
-        `parts` and `image` are the manifests and the answer for one of the two. This method resolves the other one, and
-        searches it if that is what runs, or if it is the same image and may have further documents.
-        """
-        if running.reported is None:
-            return image
-        has_searched_reported = parts.image.digest == running.reported
-        other_name = Reference.parse(running.written if has_searched_reported else running.with_digest(running.reported))
-        other_parts = await self._read_parts(target, other_name, caller)
-        # The first answer stands if both names lead to the same manifest, or if unknown configurations prevent a comparison.
-        if other_parts.image.digest == parts.image.digest or not (other_parts.configs and parts.configs):
-            return image
-        if not has_searched_reported:  # the spec's image was searched, and the node has reported another digest
-            runs_other_image = other_parts.configs.isdisjoint(parts.configs)
-            return await self._search_once(target, other_name, other_parts, caller) if runs_other_image else image
-        # From here on, the reported digest was searched. If the spec's image lacks its configurations, the tag has moved to
-        # an image that does not run.
-        if not parts.configs <= other_parts.configs:
-            return image
-        # Both names are the same image, and documents may be attached to either. If the reported digest is a platform of the
-        # spec's index, the search of the index includes it. Otherwise the two answers are merged.
-        written_image = await self._search_once(target, other_name, other_parts, caller)
-        return written_image if parts.image.digest in other_parts.image.children else _merged(image, written_image)
+    async def _compare_with_reported(
+        self,
+        target: SearchTarget,
+        reported_name: Reference,
+        in_spec: ImageManifests,
+        spec_answer: SearchedImage,
+        caller: Caller,
+    ) -> SearchedImage:
+        """Return the answer for the spec's image, unless the reported digest is a different image. Then search that."""
+        reported = await self._read_manifests(target, reported_name, caller)
+        if _are_distinct_and_comparable(in_spec, reported) and reported.configs.isdisjoint(in_spec.configs):
+            return await self._search_once(target, reported_name, reported, caller)
+        return spec_answer
 
-    async def _read_parts(self, target: SearchTarget, reference: Reference, caller: Caller) -> ImageParts:
+    async def _read_manifests(self, target: SearchTarget, reference: Reference, caller: Caller) -> ImageManifests:
         """Resolve a name to its manifest, and for an index also to the manifests of its platforms."""
         resolved = await self._digests.resolve(caller, reference, allow_stale=False, will_be_pinned=False)
         image = await self._digests.with_children(caller, reference, resolved, revocable=False)
         if not image.is_index:
-            return ImageParts(image)
+            return ImageManifests(image)
         platforms = await self._digests.platforms(caller, reference.repository, image, is_volume=target.is_volume)
-        return ImageParts(image, platforms)
+        return ImageManifests(image, platforms)
 
     async def _search_once(
-        self, target: SearchTarget, reference: Reference, parts: ImageParts, caller: Caller
+        self, target: SearchTarget, reference: Reference, manifests: ImageManifests, caller: Caller
     ) -> SearchedImage:
         """Search an image, or wait for the search of another target with the same name, digest and policies.
 
         The tag is a part of the key, because some signatures cover the image's name with its tag.
         """
-        key = (reference.repository, reference.tag, parts.image.digest, target.trust, target.is_volume)
+        key = (reference.repository, reference.tag, manifests.image.digest, target.policy_ids, target.is_volume)
         if key not in self._searches:
-            self._searches[key] = asyncio.create_task(self._search(target, reference, parts, caller))
+            self._searches[key] = asyncio.create_task(self._search(target, reference, manifests, caller))
         return await self._searches[key]
 
-    async def _search(self, target: SearchTarget, reference: Reference, parts: ImageParts, caller: Caller) -> SearchedImage:
+    async def _search(
+        self, target: SearchTarget, reference: Reference, manifests: ImageManifests, caller: Caller
+    ) -> SearchedImage:
         """Collect the documents of an image until the deadline, and decide which platforms they cover."""
-        collection = DocumentCollection(self._tools, parts, self._settings.origin(reference), target.policies, caller)
+        collection = DocumentCollection(self._tools, manifests, self._settings.origin(reference), target.policies, caller)
         try:
             async with asyncio.timeout_at(caller.deadline):
                 await collection.collect()
         except TimeoutError:
             collection.unread.append(_TIMED_OUT)
 
-        missing = Reason(Code.NO_EVIDENCE, f"no usable {self._tools.query.document}")
+        missing_reason = Reason(Code.NO_EVIDENCE, f"no usable {self._tools.query.document}")
         if collection.ignored:
-            missing = replace(missing, found=f"{collection.ignored} without a trusted signer")
-        image = cover(parts, collection.by_digest, missing)
-        if collection.unread:  # a document that seems missing may be in the unread part, so give only that reason
-            image.unknown = [*_unread(image), *(("", reason) for reason in collection.unread)]
+            missing_reason = replace(missing_reason, found=f"{collection.ignored} without a trusted signer")
+        image = assess_coverage(manifests, collection.by_digest, missing_reason)
+        if collection.unread:
+            # A document that seems missing may be in the unread part, so report the errors and no missing documents.
+            image.unknown = _unreadable_parts(image) + [UnknownPart(WHOLE_IMAGE, reason) for reason in collection.unread]
         image.ignored = collection.ignored
         return image
 
@@ -178,13 +187,36 @@ class ImageSearch:
         await self._tools.verification.close()
 
 
-def _merged(reported: SearchedImage, written: SearchedImage) -> SearchedImage:
-    """Combine the answers for two digests of the same configurations. The documents of either describe what runs."""
-    # Prefer the reported digest, unless its answer is incomplete. A document that only `other` lacks does not matter.
-    main, other = (written, reported) if reported.unknown else (reported, written)
-    return replace(main, documents=[*main.documents, *other.documents], unknown=[*main.unknown, *_unread(other)])
+def _with_unknown(image: SearchedImage, reasons: Sequence[Reason]) -> SearchedImage:
+    """Return a copy of the answer, with further reasons why the whole image is unknown."""
+    return replace(image, unknown=image.unknown + [UnknownPart(WHOLE_IMAGE, reason) for reason in reasons])
 
 
-def _unread(image: SearchedImage) -> list[tuple[str, Reason]]:
-    """Return what could not be read, without the platforms that merely lack a document."""
-    return [(platform, reason) for platform, reason in image.unknown if reason.code is not Code.NO_EVIDENCE]
+def _may_run_other_image(target: SearchTarget, running: RunningImage, searched: ImageManifests) -> bool:
+    """Whether a node that has reported no manifest may run a different image than the searched image."""
+    if running.reported in searched.configs:
+        return False
+    tag_may_have_moved = running.is_reported and not running.is_pinned
+    return tag_may_have_moved or target.is_static
+
+
+def _are_distinct_and_comparable(first: ImageManifests, second: ImageManifests) -> bool:
+    """Whether two names lead to different manifests, and the image configurations of both are known."""
+    return first.image.digest != second.image.digest and bool(first.configs) and bool(second.configs)
+
+
+def _merge_answers(reported_answer: SearchedImage, spec_answer: SearchedImage) -> SearchedImage:
+    """Combine the answers for two digests of the same image. The documents of both describe the running image."""
+    if reported_answer.unknown:
+        primary, secondary = spec_answer, reported_answer
+    else:
+        primary, secondary = reported_answer, spec_answer
+    # A document for either digest suffices. So take over the read errors of `secondary`, but not its missing documents.
+    return replace(
+        primary, documents=primary.documents + secondary.documents, unknown=primary.unknown + _unreadable_parts(secondary)
+    )
+
+
+def _unreadable_parts(image: SearchedImage) -> list[UnknownPart]:
+    """Return the parts that could not be read, without the platforms that merely lack a document."""
+    return [part for part in image.unknown if part.reason.code is not Code.NO_EVIDENCE]

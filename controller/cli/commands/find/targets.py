@@ -1,4 +1,4 @@
-"""List the images to search, each with the workloads that use it and the policies that match it there. No I/O."""
+"""List the images to search, with their workloads and their matching policies. No I/O."""
 
 from collections.abc import Hashable, Iterator, Sequence
 from typing import NamedTuple
@@ -22,7 +22,7 @@ class SearchTarget(Struct, frozen=True):
         policies: The policies that match.
         is_volume: Whether it is mounted, and not started.
         running: Its name in the Pod's spec, and the digest in the Pod's status; None without a running Pod.
-        is_static: Whether it belongs to a static Pod, whose node need not run the image in the spec.
+        is_static: Whether it belongs to a static Pod, for which the node may run a different image than the spec names.
         workloads: The workloads that use it.
     """
 
@@ -34,14 +34,14 @@ class SearchTarget(Struct, frozen=True):
     workloads: list[OwnedWorkload]
 
     @property
-    def trust(self) -> Hashable:
+    def policy_ids(self) -> Hashable:
         """A key that is equal for targets with the same trusted signers: the IDs of the usable and the failed policies."""
         evaluated = tuple(policy.id for policy in self.policies.evaluated)
         return evaluated, tuple(policy.id for policy, _ in self.policies.failed)
 
 
-class _Use(NamedTuple):
-    """The image of a container or volume, with what the kubelet has reported about it."""
+class _ImageUse(NamedTuple):
+    """The image of a container or volume, with the kubelet's report about it."""
 
     subject: Subject
     running: RunningImage | None = None
@@ -53,7 +53,7 @@ def find_targets(workloads: Sequence[OwnedWorkload], snapshot: Snapshot, limits:
     index = PolicyIndex(snapshot.policies, cache_entries=len(workloads) + 1)
     targets: dict[Hashable, SearchTarget] = {}
     for workload in workloads:
-        for subject, running, is_static in _uses(workload):
+        for subject, running, is_static in _image_uses(workload):
             try:
                 reference, candidates = index.match(subject.image, subject.workload.namespace)
                 selector = PolicySelector(subject.workload, snapshot, limits, now)
@@ -61,24 +61,23 @@ def find_targets(workloads: Sequence[OwnedWorkload], snapshot: Snapshot, limits:
             # The image name is invalid. Keep the target without policies, so that the search reports it as unknown.
             except Invalid:
                 policies = MatchedPolicies()
-            candidate_target = SearchTarget(subject.image, policies, subject.volume is not None, running, is_static, [])
-            target = targets.setdefault(
-                (candidate_target.image, candidate_target.trust, candidate_target.is_volume, running, is_static),
-                candidate_target,
-            )
+            is_volume = subject.volume is not None
+            new_target = SearchTarget(subject.image, policies, is_volume, running, is_static, workloads=[])
+            key = (subject.image, new_target.policy_ids, is_volume, running, is_static)
+            target = targets.setdefault(key, new_target)
             # Several containers or Pods of a workload may use the image. List the workload once.
             if not target.workloads or target.workloads[-1] is not workload:
                 target.workloads.append(workload)
     return list(targets.values())
 
 
-def _uses(workload: OwnedWorkload) -> Iterator[_Use]:
+def _image_uses(workload: OwnedWorkload) -> Iterator[_ImageUse]:
     """Yield the images of a workload's Pods; if it has none, such as in a manifest file, the images of its spec."""
     if not workload.pods:
-        yield from map(_Use, workload.subjects)
+        yield from map(_ImageUse, workload.subjects)
     for pod in workload.pods:
         # The kubelet has reported no images for a Pod template, so each of its containers gets None.
         images = pod.images or [None] * len(pod.subjects)
         for subject, running in zip(pod.subjects, images, strict=True):
             # A mirror Pod is the API server's copy of a static Pod.
-            yield _Use(subject, running, pod.is_mirror)
+            yield _ImageUse(subject, running, is_static=pod.is_mirror)

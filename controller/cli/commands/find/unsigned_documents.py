@@ -1,7 +1,7 @@
-"""Fetch documents whether or not anybody has signed them, for `--unverified`. Admission never reads such documents.
+"""Fetch documents whether or not they are signed, for `--unverified`. Admission never reads such documents.
 
-A document is an SBOM, a scan or provenance that is stored as a plain layer of a manifest. `collection.py` passes each layer
-to `unverified.py`, which searches it.
+A document is an SBOM, a scan or provenance that is stored as a plain layer of a manifest. `collection.py` passes the layers
+to `unverified.py`, which searches them.
 """
 
 from collections.abc import AsyncIterator, Sequence
@@ -29,7 +29,7 @@ class UnsignedLayer(Struct, frozen=True):
         predicate_type: The type that its manifest states; empty for a statement without an annotation.
         is_statement: Whether it is an in-toto statement, and not a plain SBOM or scan.
         is_first_of_type: Whether no earlier layer of the manifest has the same type. BuildKit stores the SBOM of the
-            image first, and those of build stages after it.
+            image first, and the SBOMs of build stages after it.
     """
 
     attached_to: Digest
@@ -50,18 +50,18 @@ async def unsigned_layers(
 ) -> AsyncIterator[UnsignedLayer]:
     """Yield the documents that the query may ask for, one at a time.
 
-    `location` names the repository and the digest, and `referrers` are those of this digest. With `in_index`, the digest is
+    `location` names the repository and the digest, and `referrers` belong to this digest. With `in_index`, the digest is
     an index, and the attestation manifests that BuildKit has put into it are read, too.
 
     Raises:
         Refused, Undecided: A document could not be read, or there are too many.
     """
-    async for subject, manifest in _manifests(source, location, referrers, limits, in_index=in_index):
+    async for subject, manifest in _fetch_manifests(source, location, referrers, limits, in_index=in_index):
         # Keep a layer without a stated type, too: only its content tells whether the query asks for it.
         layers = [
             candidate
             for candidate in document_layers(manifest)
-            if not candidate.predicate_type or query.type_of(candidate.predicate_type)
+            if not candidate.predicate_type or query.matching_type(candidate.predicate_type)
         ]
         if len(layers) > limits.documents_per_image:
             raise over_limit(
@@ -71,25 +71,29 @@ async def unsigned_layers(
         for layer in layers:
             content = await source.blob(location.repository, layer.descriptor, limit=limits.attestation_bytes)
             yield UnsignedLayer(
-                subject, content, layer.predicate_type, layer.is_statement, layer.predicate_type not in seen_types
+                attached_to=subject,
+                content=content,
+                predicate_type=layer.predicate_type,
+                is_statement=layer.is_statement,
+                is_first_of_type=layer.predicate_type not in seen_types,
             )
             seen_types.add(layer.predicate_type)
 
 
-async def _manifests(
+async def _fetch_manifests(
     source: Source, location: Location, referrers: Sequence[Descriptor], limits: Limits, *, in_index: bool
 ) -> AsyncIterator[tuple[Digest, Manifest]]:
     """Yield the attestation manifests of an index, the referrers, and the tag of `cosign attach sbom`.
 
-    Each manifest comes with the digest of the image or platform that it is stored for.
+    A manifest comes with the digest of the image or platform that it is stored for.
     """
     repository, digest = location.repository, location.digest
     if in_index:
-        index = await source.resolve(Reference(repository, None, digest))
-        for level in (index, *await nested_indexes(source, repository, index, limits)):
-            for entry in buildkit.attestations(level):
+        index = await source.resolve(Reference(repository, digest=digest))
+        for current_index in (index, *await nested_indexes(source, repository, index, limits)):
+            for entry in buildkit.attestations(current_index):
                 if platform := buildkit.platform_digest(entry):
-                    yield platform, await source.resolve(Reference(repository, None, entry.digest))
+                    yield platform, await source.resolve(Reference(repository, digest=entry.digest))
 
     digests_and_tags: list[Digest | str] = [referrer.digest for referrer in referrers]
     # `cosign attach sbom` uses the tag `sha256-<hex>.sbom`. A tag has at most 128 characters, too few for SHA-512.

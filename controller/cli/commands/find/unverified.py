@@ -1,6 +1,6 @@
 """Search the documents that no trusted signer made (`--unverified`). Everything in them is a claim.
 
-Everybody who may push to the repository can write such a document, so `sigward find` marks its hits as unverified.
+Any account with push access can write such a document, so `sigward find` marks its hits as unverified.
 `collection.py` calls `read_evidence` for a signature or attestation that no authority accepted, and `read_layer` for a
 document that is stored without any signature.
 """
@@ -18,7 +18,7 @@ from controller.base.model.reference import Digest
 from controller.base.parsing.strict_json import read_object
 from controller.base.settings import Limits
 from controller.cli.commands.find.documents import SearchedDocument
-from controller.cli.commands.find.queries import PredicateQuery, Query, Reading, SignerQuery
+from controller.cli.commands.find.queries import PredicateQuery, Query, QueryAnswer, SignerQuery
 from controller.cli.commands.find.unsigned_documents import UnsignedLayer
 from controller.gate.decision.findings import VerifiedPiece
 from controller.gate.decision.reasons import hinted_type
@@ -37,9 +37,11 @@ def seems_relevant(query: Query, piece: VerifiedPiece) -> bool:
     """Whether evidence claims to be a document of the query, or claims nothing."""
     if isinstance(query, SignerQuery):
         return True
-    # A stored document (it has a `holder`) states its type in its manifest. None: the evidence gives no hint of its type.
-    claimed_type = (piece.evidence.claimed_type or None) if piece.evidence.holder else hinted_type(piece.evidence)
-    return claimed_type is None or bool(query.type_of(claimed_type))
+    evidence = piece.evidence
+    if evidence.holder:  # a stored document: the manifest that contains it may state its type
+        return not evidence.claimed_type or bool(query.matching_type(evidence.claimed_type))
+    claimed_type = hinted_type(evidence)
+    return claimed_type is None or bool(query.matching_type(claimed_type))
 
 
 def read_evidence(query: Query, piece: VerifiedPiece, digest: Digest, limits: Limits) -> SearchedDocument | None:
@@ -61,7 +63,7 @@ def read_evidence(query: Query, piece: VerifiedPiece, digest: Digest, limits: Li
 def read_layer(
     query: PredicateQuery, layer: UnsignedLayer, subjects: Sequence[Digest], limits: Limits
 ) -> Iterator[tuple[Digest, SearchedDocument]]:
-    """Search a document without an envelope, and yield its answer for each of `subjects` that it claims to describe."""
+    """Search a document without an envelope, and yield its answer for the `subjects` that it claims to describe."""
     try:
         if layer.is_statement:
             parsed = statement.parse(layer.content, limits)
@@ -76,9 +78,10 @@ def read_layer(
                 # This is a scanner's bare report. Wrap it as cosign's predicate does, which is what the query reads.
                 predicate = {"scanner": {"result": predicate}}
     except Refused as error:
-        # Report the error, unless the layer is a DSSE envelope. An envelope cannot be parsed as a bare statement, but it is
-        # not damaged, and `read_evidence` has already searched it as an attestation.
-        if not layer.is_statement or _ENVELOPE_MEMBER not in layer.content:
+        # A DSSE envelope cannot be parsed as a bare statement, but it is not damaged.
+        # `read_evidence` has already searched it as an attestation.
+        is_envelope = layer.is_statement and _ENVELOPE_MEMBER in layer.content
+        if not is_envelope:
             yield layer.attached_to, SearchedDocument(problem=error.reason)
         return
     # BuildKit may add SBOMs of build stages. Their packages are not in the image.
@@ -92,18 +95,18 @@ def read_layer(
 
 def _read_predicate(query: PredicateQuery, stated_type: str, predicate: Any, digest: Digest) -> SearchedDocument | None:
     """Search a document. Return None if the query does not ask for its type."""
-    predicate_type = query.type_of(stated_type)
+    predicate_type = query.matching_type(stated_type)
     if not predicate_type:
         return None
     try:
         result = query.read(predicate, ReadContext(digest, predicate_type, time.time()))
-        platform_names = described_image.names(predicate_type, predicate, known=result.names)
+        platform_hashes = described_image.names(predicate_type, predicate, known=result.names)
     except Refused as error:
         return SearchedDocument(problem=error.reason)
     except Exception as error:  # noqa: BLE001 - everybody can push such a document, and it must not end the search
         return SearchedDocument(problem=Reason(Code.INTERNAL, "a document could not be read", found=type(error).__name__))
-    reading = result.content[0] if result.content else Reading()
-    return SearchedDocument(reading, result.problem, subject_names=result.names, platform_names=platform_names)
+    answer = result.content[0] if result.content else QueryAnswer()
+    return SearchedDocument(answer, result.problem, subject_hashes=result.names, platform_hashes=platform_hashes)
 
 
 def _read_signer(query: SignerQuery, piece: VerifiedPiece, limits: Limits) -> SearchedDocument:
@@ -111,17 +114,20 @@ def _read_signer(query: SignerQuery, piece: VerifiedPiece, limits: Limits) -> Se
     # First choice: an authority has verified the signature. Its result is then a tuple of facts, and else an error.
     for result in piece.results.values():
         if isinstance(result, tuple):  # valid, yet untrusted: it is revoked, or signs another image name
-            return SearchedDocument(query.read_signer(result[0].signer, result[0].authority))
+            fact = result[0]
+            return SearchedDocument(query.read_signer(fact.signer, fact.authority))
     # Second choice: the identity in the unverified certificate. `Refused` means that there is no readable certificate.
     with suppress(Refused):
         certificate, _ = chain.read_supplied(piece.evidence.material, (), limits, expected="a certificate")
         claimed = identity.read(certificate)
         return SearchedDocument(query.read(f"{claimed.name.value} (issuer {claimed.issuer})"))
     # Last choice: the key that the log entry or the key hint names.
-    described = describe_signer(piece.evidence)
-    # The description has only the first 12 digits of the key's fingerprint, so the user's whole fingerprint would never be
-    # found in it. Pass each value that contains these digits as a further name of the signer: it then matches itself.
-    if short := _SHORT_FINGERPRINT.search(described):
-        whole_fingerprints = [value for value in query.values if short[1] in value.lower()]
-        return SearchedDocument(query.read(described, *whole_fingerprints))
-    return SearchedDocument(problem=Reason(Code.WRONG_KEY, "an unverified signature does not name its signer"))
+    key_description = describe_signer(piece.evidence)
+    fingerprint_match = _SHORT_FINGERPRINT.search(key_description)
+    if not fingerprint_match:
+        return SearchedDocument(problem=Reason(Code.WRONG_KEY, "an unverified signature does not name its signer"))
+    # The description has only the first 12 digits of the fingerprint, but the user may search for the whole fingerprint.
+    # So treat a searched value that contains these digits as a further name of the signer, which makes it a hit.
+    first_digits = fingerprint_match[1]
+    whole_fingerprints = [value for value in query.values if first_digits in value.lower()]
+    return SearchedDocument(query.read(key_description, *whole_fingerprints))

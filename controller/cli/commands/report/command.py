@@ -54,45 +54,48 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.output == "html" and sys.stdout.isatty():
         expected = "`sigward report > report.html`, or --output markdown"
         raise Invalid(Code.INVALID_USAGE, "a terminal cannot show the page", expected=expected)
-    report = asyncio.run(_report(arguments))
+    report = asyncio.run(_build_report(arguments))
     write(formats.WRITERS[arguments.output](report))
     return report.exit_code
 
 
-async def _report(arguments: argparse.Namespace) -> ClusterReport:
+async def _build_report(arguments: argparse.Namespace) -> ClusterReport:
     inputs = await inventory.read_inventory(arguments)
-    workloads = list(_with_single_images(inputs.workloads.items))
+    workloads = list(_split_image_lists(inputs.workloads.items))
     evaluated = await running.evaluate_workloads(workloads, inputs.policies, inputs.settings, arguments)
-    return document.cluster_report(evaluated, inputs.policies, _scope(inputs, arguments), time.time())
+    return document.cluster_report(evaluated, inputs.policies, _describe_inputs(inputs, arguments), time.time())
 
 
-def _with_single_images(workloads: Sequence[OwnedWorkload]) -> Iterator[OwnedWorkload]:
-    """Yield the workloads, with each plain list of images split into one workload for each distinct image.
+def _split_image_lists(workloads: Sequence[OwnedWorkload]) -> Iterator[OwnedWorkload]:
+    """Yield the workloads, and split a plain list of images into a workload per distinct image.
 
-    Such a list was read as a single workload without a kind, and would otherwise be a single row of the report.
+    The reader of `-f images.txt` returns the whole list as a single workload without a kind. Without the split, all its
+    images would share a row of the report.
     """
     for workload in workloads:
         if workload.kind:
             yield workload
             continue
-        for image, subject in {subject.image: subject for subject in workload.subjects}.items():
+        subject_by_image = {subject.image: subject for subject in workload.subjects}
+        for image, subject in subject_by_image.items():
             yield replace(workload, kind="Image", name=image, subjects=(subject,))
 
 
-def _scope(found: inventory.Inventory, arguments: argparse.Namespace) -> document.ReportScope:
+def _describe_inputs(inputs: inventory.Inventory, arguments: argparse.Namespace) -> document.ReportScope:
     """Describe the inputs. The reader of a report sees neither the command line nor its notes."""
     cluster = ""
-    if found.cluster:
-        cluster = f"cluster {found.cluster.context or found.cluster.server}"
-    workloads_from, notes = cluster, [*found.doubts, *found.workloads.skipped]
+    if inputs.cluster:
+        cluster = f"cluster {inputs.cluster.context or inputs.cluster.server}"
+    workloads_from = cluster
+    notes = [*inputs.doubts, *inputs.workloads.skipped]
     if arguments.filename:
         workloads_from = _file_names(arguments.filename)
     elif arguments.namespace:
         workloads_from = f"namespace {arguments.namespace} of {cluster}"
-    elif excluded := found.settings.reverification.exclude_namespaces:
+    elif excluded := inputs.settings.reverification.exclude_namespaces:
         notes.append(f"the settings exclude these namespaces from the report: {', '.join(excluded)}")
     policies_from = _file_names(arguments.policy) or cluster
-    return document.ReportScope(workloads_from, policies_from, found.workloads.gaps, notes)
+    return document.ReportScope(workloads_from, policies_from, gaps=inputs.workloads.gaps, notes=notes)
 
 
 def _file_names(paths: Sequence[Path]) -> str:

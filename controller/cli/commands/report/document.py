@@ -23,7 +23,7 @@ _REASONS_SHOWN: Final = 10
 
 
 class ReportScope(Struct, frozen=True):
-    """The inputs of a report, in words. `gaps` describes workloads that could not be read, and `notes` other limits."""
+    """The inputs of a report, in words. `gaps` describes workloads that could not be read, and `notes` further limits."""
 
     workloads_from: str
     policies_from: str
@@ -32,12 +32,12 @@ class ReportScope(Struct, frozen=True):
 
 
 def cluster_report(evaluated: Sequence[Evaluated], snapshot: Snapshot, scope: ReportScope, now: float) -> ClusterReport:
-    """Return the report. In each of its lists, the entries that need attention come first. `now` is in POSIX seconds."""
+    """Return the report. In its lists, the entries that need attention come first. `now` is in POSIX seconds."""
     workloads = [states.reported_workload(workload) for workload in evaluated]
     workloads.sort(key=lambda row: (states.WORST_FIRST.index(row.state), row.namespace, row.name, row.kind))
-    total = _counts("all", workloads)
+    total = _count_states("all", workloads)
     reports = [report for workload in evaluated for report in workload.reports]
-    reported_policies = policies.matches(evaluated, snapshot)
+    reported_policies = policies.reported_policies(evaluated, snapshot)
     notes = [f"exception {name} is invalid and has no effect: {reason}" for name, reason in snapshot.invalid_exceptions]
     is_incomplete = bool(scope.gaps) or total.states["Undecided"] > 0
     return ClusterReport(
@@ -47,7 +47,7 @@ def cluster_report(evaluated: Sequence[Evaluated], snapshot: Snapshot, scope: Re
         workloads_from=scope.workloads_from,
         policies_from=scope.policies_from,
         total=total,
-        namespaces=_namespaces(workloads),
+        namespaces=_count_by_namespace(workloads),
         steps=steps.best_steps(workloads, reported_policies),
         registries=evidence.by_registry(reports, snapshot),
         signers=evidence.signers(reports),
@@ -60,7 +60,7 @@ def cluster_report(evaluated: Sequence[Evaluated], snapshot: Snapshot, scope: Re
     )
 
 
-def _counts(name: str, workloads: Sequence[ReportedWorkload]) -> StateCounts:
+def _count_states(name: str, workloads: Sequence[ReportedWorkload]) -> StateCounts:
     counted = Counter(workload.state for workload in workloads)
     # The page draws the segments of its bars in the order of these keys.
     by_state = WorkloadsByState(
@@ -74,13 +74,17 @@ def _counts(name: str, workloads: Sequence[ReportedWorkload]) -> StateCounts:
     return StateCounts(name, len(workloads), by_state)
 
 
-def _namespaces(workloads: Sequence[ReportedWorkload]) -> list[StateCounts]:
-    """Return the counts of each namespace. The namespace with the most unverified workloads comes first."""
+def _count_by_namespace(workloads: Sequence[ReportedWorkload]) -> list[StateCounts]:
+    """Return the counts per namespace. The namespace with the most unverified workloads comes first."""
     by_namespace: dict[str, list[ReportedWorkload]] = defaultdict(list)
     for workload in workloads:
         by_namespace[workload.namespace].append(workload)
-    counts = [_counts(name, members) for name, members in by_namespace.items()]
-    return sorted(counts, key=lambda row: (-(row.workloads - row.states["Verified"]), row.name))
+    counts = [_count_states(name, members) for name, members in by_namespace.items()]
+    return sorted(counts, key=lambda row: (-_unverified_count(row), row.name))
+
+
+def _unverified_count(counts: StateCounts) -> int:
+    return counts.workloads - counts.states["Verified"]
 
 
 def _frequent_reasons(workloads: Sequence[ReportedWorkload]) -> list[FrequentReason]:
@@ -88,16 +92,16 @@ def _frequent_reasons(workloads: Sequence[ReportedWorkload]) -> list[FrequentRea
 
     A workload counts once for a pair. The example of a pair is its most frequent message.
     """
-    affected: Counter[tuple[str, str]] = Counter()
-    texts: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+    workload_counts: Counter[tuple[str, str]] = Counter()
+    message_counts: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
     for workload in workloads:
         problems = [problem for image in workload.images for problem in image.problems]
         # Sorting makes the order of equally frequent pairs the same in every run.
-        affected.update(sorted({(problem.code, problem.kind) for problem in problems}))
+        workload_counts.update(sorted({(problem.code, problem.kind) for problem in problems}))
         for problem in problems:
-            texts[problem.code, problem.kind][problem.why] += 1
+            message_counts[problem.code, problem.kind][problem.why] += 1
     reasons = []
-    for (code, kind), count in affected.most_common(_REASONS_SHOWN):
-        example, _ = texts[code, kind].most_common(1)[0]
+    for (code, kind), count in workload_counts.most_common(_REASONS_SHOWN):
+        example, _ = message_counts[code, kind].most_common(1)[0]
         reasons.append(FrequentReason(code, kind, count, example))
     return reasons

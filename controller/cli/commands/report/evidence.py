@@ -1,6 +1,6 @@
 """Two tables of `sigward report`: signatures, SBOMs and provenance by registry, and the signers.
 
-The input is the `Report` of each image, which has the outcome of every requirement. Sigward reads only evidence that a
+The input is the `Report` of every image, which has the outcome of every requirement. Sigward reads only evidence that a
 policy requires. So an image without an SBOM requirement counts as "not required", whether or not it has an SBOM.
 """
 
@@ -26,25 +26,29 @@ _PREDICATE_TYPES: Final[Mapping[_Kind, tuple[str, ...]]] = {
 
 
 def by_registry(reports: Iterable[Report], snapshot: Snapshot) -> list[RegistryEvidence]:
-    """Count the distinct images of each registry by the results of their requirements."""
-    required = _required_kinds(snapshot)
-    registries: dict[str, dict[str, _Outcomes]] = defaultdict(dict)  # by registry, then by image
+    """Count the distinct images per registry by the results of their requirements."""
+    required_kinds = _required_kinds(snapshot)
+    images_by_registry: dict[str, dict[str, _Outcomes]] = defaultdict(dict)
     for report in reports:
         if report.reference is None:
             continue
-        images = registries[report.reference.repository.registry]
-        outcomes = images.setdefault(_image_key(report), defaultdict(set))
+        outcomes_by_image = images_by_registry[report.reference.repository.registry]
+        outcomes = outcomes_by_image.setdefault(_image_key(report), defaultdict(set))
         for policy in report.policies:
-            for name, kind in required.get(policy.policy, {}).items():
-                results = {result.outcome for result in policy.requirements if result.name == name}
-                # A policy can fail before its requirements are evaluated, for example if the digest is revoked or unknown.
-                # `results` is then empty, and the outcome of the whole policy stands in for it.
-                outcomes[kind] |= results or {policy.outcome}
-    counted = []
-    for name, images in registries.items():
-        signature, sbom, provenance = (_count(images.values(), kind) for kind in ("signature", "sbom", "provenance"))
-        counted.append(RegistryEvidence(name, len(images), signature, sbom, provenance))
-    return sorted(counted, key=lambda registry: (-registry.images, registry.name))
+            for requirement_name, kind in required_kinds.get(policy.policy, {}).items():
+                requirement_outcomes = {result.outcome for result in policy.requirements if result.name == requirement_name}
+                if requirement_outcomes:
+                    outcomes[kind].update(requirement_outcomes)
+                else:  # the policy failed before its requirements were evaluated, for example for a revoked digest
+                    outcomes[kind].add(policy.outcome)
+    rows = []
+    for registry, outcomes_by_image in images_by_registry.items():
+        images = outcomes_by_image.values()
+        signature = _count_outcomes(images, "signature")
+        sbom = _count_outcomes(images, "sbom")
+        provenance = _count_outcomes(images, "provenance")
+        rows.append(RegistryEvidence(registry, len(images), signature, sbom, provenance))
+    return sorted(rows, key=lambda row: (-row.images, row.name))
 
 
 def _required_kinds(snapshot: Snapshot) -> dict[PolicyId, dict[str, _Kind]]:
@@ -75,7 +79,7 @@ def _image_key(report: Report) -> str:
     return str(report.reference)
 
 
-def _count(images: Iterable[_Outcomes], kind: _Kind) -> EvidenceCounts:
+def _count_outcomes(images: Iterable[_Outcomes], kind: _Kind) -> EvidenceCounts:
     """Count the images by the outcomes of their requirements for one kind of evidence."""
     counts: Counter[str] = Counter()
     for image in images:
@@ -91,8 +95,8 @@ def _count(images: Iterable[_Outcomes], kind: _Kind) -> EvidenceCounts:
     return EvidenceCounts(counts["verified"], counts["failing"], counts["unknown"], counts["not required"])
 
 
-class _SignerUse(Struct):
-    """What a signer has signed, and the authorities and kinds of requirements that accepted it."""
+class _SignerActivity(Struct):
+    """The images of a signer, and the authorities and kinds of requirements that accepted it."""
 
     authorities: set[str] = field(default_factory=set)
     kinds: set[str] = field(default_factory=set)
@@ -101,24 +105,32 @@ class _SignerUse(Struct):
 
 
 def signers(reports: Sequence[Report]) -> list[ReportedSigner]:
-    """Return the signers whose evidence meets a requirement. The signer of the most images is the first."""
-    uses: dict[tuple[str, str], _SignerUse] = defaultdict(_SignerUse)
+    """Return the signers of evidence that meets a requirement. The signer of the most images is the first."""
+    activity_by_signer: dict[tuple[str, str], _SignerActivity] = defaultdict(_SignerActivity)
     for report in reports:
         if report.reference is None:
             continue
         requirements = [requirement for policy in report.policies for requirement in policy.requirements]
         for requirement in requirements:
-            if requirement.outcome is not Outcome.PASS:  # a failed one may list signers that the policy rejected
+            if requirement.outcome is not Outcome.PASS:  # a failed requirement may list signers that the policy rejected
                 continue
-            for signer in (signed.signer for signed in requirement.signed):
-                use = uses[signer.name, signer.issuer]
-                verified = (check for check in requirement.checks if check.reason is None)
-                use.authorities.update(check.authority for check in verified if check.signer == signer.name)
-                use.kinds.add(requirement.kind)
-                use.images.add(_image_key(report))
-                use.repositories.add(str(report.reference.repository))
+            passed_checks = [check for check in requirement.checks if check.reason is None]
+            for signed in requirement.signed:
+                signer = signed.signer
+                activity = activity_by_signer[signer.name, signer.issuer]
+                activity.authorities.update(check.authority for check in passed_checks if check.signer == signer.name)
+                activity.kinds.add(requirement.kind)
+                activity.images.add(_image_key(report))
+                activity.repositories.add(str(report.reference.repository))
     rows = [
-        ReportedSigner(name, issuer, sorted(use.authorities), sorted(use.kinds), len(use.images), sorted(use.repositories))
-        for (name, issuer), use in uses.items()
+        ReportedSigner(
+            name,
+            issuer,
+            sorted(activity.authorities),
+            sorted(activity.kinds),
+            len(activity.images),
+            sorted(activity.repositories),
+        )
+        for (name, issuer), activity in activity_by_signer.items()
     ]
     return sorted(rows, key=lambda row: (-row.images, row.name))

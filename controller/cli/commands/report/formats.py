@@ -37,7 +37,7 @@ LOOKS: Final[Mapping[ReportState, StateLook]] = {
     "Undecided": StateLook("Undecided", "?", "open", "the check could not be completed"),
     "Refused": StateLook("Would be refused", "✕", "bad", "denied in mode Enforce"),
 }
-_NARROWEST: Final = 0.01
+_MIN_SEGMENT_SHARE: Final = 0.01
 """The least share of a bar that a segment takes, so that one refused workload among thousands stays visible."""
 _TICKS: Final = {"today": 0, "1 week": 7, "1 month": 30, "1 year": 365, "10 years": 3650}
 """The labels on the timeline of expiry dates, with their number of days from now."""
@@ -59,18 +59,18 @@ def markdown(report: ClusterReport) -> str:
 
 
 def csv(report: ClusterReport) -> str:
-    """Return a row for each image of each workload."""
+    """Return a row per workload and image."""
     rows = []
     for workload in report.workloads:
-        place = (workload.namespace, workload.kind, workload.name, workload.owner)
-        verdict = (workload.state, "true" if workload.denied else "false")
+        workload_cells = (workload.namespace, workload.kind, workload.name, workload.owner)
+        verdict_cells = (workload.state, "true" if workload.denied else "false")
         for image in workload.images:
             signers = [signer for requirement in image.passed for signer in requirement.signers]
             codes = [problem.code for problem in image.problems]
             reasons = [f"{problem.place}: {problem.why}" if problem.place else problem.why for problem in image.problems]
             advice = [problem.next for problem in image.problems]
             joined_cells = (" | ".join(dict.fromkeys(texts)) for texts in (signers, codes, reasons, advice))
-            rows.append((*place, *verdict, image.image, image.digest, image.state, *joined_cells))
+            rows.append((*workload_cells, *verdict_cells, image.image, image.digest, image.state, *joined_cells))
     return csv_text(_CSV_HEADINGS, rows)
 
 
@@ -92,34 +92,39 @@ def _template_values(report: ClusterReport) -> dict[str, Any]:
         "segments": segments,
         "timeline_position": timeline_position,
         "ticks": _TICKS,
-        "counted": _counted,
+        "counted": _count_with_noun,
         "time_left": _time_left,
     }
 
 
 def _headline(report: ClusterReport) -> str:
     verified = report.total.states["Verified"]
-    return f"{verified:,} of {_counted(report.total.workloads, 'workload')} {'is' if verified == 1 else 'are'} verified"
+    return (
+        f"{verified:,} of {_count_with_noun(report.total.workloads, 'workload')} {'is' if verified == 1 else 'are'} verified"
+    )
 
 
 def _consequences(report: ClusterReport) -> str:
-    """Say what the present modes do with the other workloads. The states alone assume mode Enforce."""
-    others = [workload for workload in report.workloads if workload.state != "Verified"]
-    if not others:
+    """Say how many unverified workloads are admitted and denied today.
+
+    The state "Would be refused" assumes mode Enforce. A policy in mode Audit still admits such a workload.
+    """
+    unverified = [workload for workload in report.workloads if workload.state != "Verified"]
+    if not unverified:
         return ""
-    denied = sum(workload.denied for workload in others)
-    admitted = len(others) - denied
+    denied = sum(1 for workload in unverified if workload.denied)
+    admitted = len(unverified) - denied
     return f"Of the rest, the policies admit {admitted:,} and deny {denied:,} in their present modes."
 
 
-def _counted(count: int, noun: str) -> str:
+def _count_with_noun(count: int, noun: str) -> str:
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
 
 
 def _time_left(days: int) -> str:
     if days < 0:
         return "expired"
-    return f"in {_counted(days, 'day')}" if days else "within a day"
+    return f"in {_count_with_noun(days, 'day')}" if days else "within a day"
 
 
 def percent(count: int, total: int) -> str:
@@ -129,23 +134,26 @@ def percent(count: int, total: int) -> str:
     share = round(100 * count / total)
     if share == 0:
         return "<1%"
-    return ">99%" if share == 100 and count < total else f"{share}%"  # noqa: PLR2004 - all
+    if share == 100 and count < total:  # noqa: PLR2004 - 100 percent
+        return ">99%"
+    return f"{share}%"
 
 
 def segments(counts: Sequence[tuple[ReportState, int]]) -> list[BarSegment]:
-    """Return a segment for each state with a count above 0. Together they fill the bar.
+    """Return a segment for every state with a count above 0. Together they fill the bar.
 
-    A very small count is drawn as if it were 1% of the total (`_NARROWEST`), and the other segments shrink to make room.
+    A very small count is drawn as if it were 1% of the total, and the remaining segments shrink to make room.
     """
-    least = _NARROWEST * sum(count for _, count in counts)
-    sizes = [(state, count, max(count, least)) for state, count in counts if count]
-    whole = sum(size for _, _, size in sizes)
-    parts, start = [], 0.0
-    for state, count, size in sizes:
-        width = 100 * size / whole
-        parts.append(BarSegment(LOOKS[state], count, round(start, 2), round(width, 2)))
+    min_size = _MIN_SEGMENT_SHARE * sum(count for _, count in counts)
+    visible_counts = [(state, count) for state, count in counts if count]
+    total_size = sum(max(count, min_size) for _, count in visible_counts)
+    bar_segments = []
+    start = 0.0
+    for state, count in visible_counts:
+        width = 100 * max(count, min_size) / total_size
+        bar_segments.append(BarSegment(LOOKS[state], count, start=round(start, 2), width=round(width, 2)))
         start += width
-    return parts
+    return bar_segments
 
 
 def timeline_position(days: int) -> float:
@@ -153,5 +161,6 @@ def timeline_position(days: int) -> float:
 
     The scale is logarithmic, so that the next days and weeks do not crowd together at the left edge.
     """
-    last = max(_TICKS.values())
-    return round(100 * math.log1p(min(max(days, 0), last)) / math.log1p(last), 1)
+    last_day = max(_TICKS.values())
+    clamped_days = min(max(days, 0), last_day)
+    return round(100 * math.log1p(clamped_days) / math.log1p(last_day), 1)

@@ -2,8 +2,8 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
-from typing import Final, Literal
+from collections.abc import Sequence
+from typing import Final, Literal, NamedTuple
 
 from controller.base.model.validity import format_time
 from controller.base.model.verified import ListsTrusted
@@ -14,20 +14,27 @@ from controller.report.cluster_report_models import ReportedExpiry, ReportedPoli
 from controller.verify.authorities.x509 import X509Authority
 
 _DAY: Final = 86400
-_TrustedKind = Literal["Key", "Certificate"]
 
 
-def matches(workloads: Sequence[Evaluated], snapshot: Snapshot) -> list[ReportedPolicy]:
-    """Return every policy, also one that matches nothing. A workload passes a policy if all its matched images do.
+class _ExpiringTrust(NamedTuple):
+    """A trusted key or certificate that expires at `until` (POSIX seconds)."""
 
-    Invalid policies come first, then those with the most workloads.
+    kind: Literal["Key", "Certificate"]
+    sha256: str
+    until: float
+
+
+def reported_policies(workloads: Sequence[Evaluated], snapshot: Snapshot) -> list[ReportedPolicy]:
+    """Return every policy, even if it matches nothing. A workload passes a policy if all its matched images do.
+
+    Invalid policies come first, then the policies with the most workloads.
     """
-    matched: Counter[PolicyId] = Counter()
-    failing: Counter[PolicyId] = Counter()
+    matched_workloads: Counter[PolicyId] = Counter()
+    failing_workloads: Counter[PolicyId] = Counter()
     for workload in workloads:
         results = [result for report in workload.reports for result in report.policies]
-        matched.update({result.policy for result in results})
-        failing.update({result.policy for result in results if result.outcome is not Outcome.PASS})
+        matched_workloads.update({result.policy for result in results})
+        failing_workloads.update({result.policy for result in results if result.outcome is not Outcome.PASS})
     policies = [
         ReportedPolicy(
             kind=policy.id.kind,
@@ -35,8 +42,8 @@ def matches(workloads: Sequence[Evaluated], snapshot: Snapshot) -> list[Reported
             name=policy.id.name,
             mode=policy.mode.value,
             patterns=[pattern.text for pattern in policy.scope.images or ()],
-            workloads=matched[policy.id],
-            passing=matched[policy.id] - failing[policy.id],
+            workloads=matched_workloads[policy.id],
+            passing=matched_workloads[policy.id] - failing_workloads[policy.id],
             invalid=str(policy.invalid_reason or ""),
         )
         for policy in snapshot.policies
@@ -48,26 +55,30 @@ def expiries(snapshot: Snapshot, now: float) -> list[ReportedExpiry]:
     """Return everything in the policies that expires or has expired, the earliest first."""
     rows = []
     for exception in snapshot.exceptions:
-        note = "; ".join(filter(None, (exception.reason, exception.owner, exception.ticket)))
-        days = math.floor((exception.until - now) / _DAY)
-        rows.append(ReportedExpiry("Exception", exception.name, note, format_time(exception.until), days))
-
-    # A key that several authorities trust gets one row, which names them all.
-    places: dict[tuple[_TrustedKind, str, float], list[str]] = defaultdict(list)
-    for kind, sha256, until, place in _expiring_trust(snapshot):
-        places[kind, sha256, until].append(place)
-    for (kind, sha256, until), names in places.items():
-        days = math.floor((until - now) / _DAY)
-        rows.append(ReportedExpiry(kind, f"SHA256:{sha256[:12]}…", "; ".join(names), format_time(until), days))
+        note = "; ".join(text for text in (exception.reason, exception.owner, exception.ticket) if text)
+        rows.append(_expiry_row("Exception", exception.name, note, exception.until, now))
+    for trust, authorities in _authorities_by_expiring_trust(snapshot).items():
+        rows.append(_expiry_row(trust.kind, f"SHA256:{trust.sha256[:12]}…", "; ".join(authorities), trust.until, now))
     return sorted(rows, key=lambda expiry: (expiry.expires, expiry.name))
 
 
-def _expiring_trust(snapshot: Snapshot) -> Iterator[tuple[_TrustedKind, str, float, str]]:
-    """Yield kind, fingerprint, expiry and place of each key and certificate that has an expiry."""
+def _expiry_row(
+    kind: Literal["Exception", "Key", "Certificate"], name: str, note: str, until: float, now: float
+) -> ReportedExpiry:
+    return ReportedExpiry(kind, name, note, expires=format_time(until), days=math.floor((until - now) / _DAY))
+
+
+def _authorities_by_expiring_trust(snapshot: Snapshot) -> dict[_ExpiringTrust, list[str]]:
+    """Return the keys and certificates that have an expiry, with the names of the authorities that trust them."""
+    authorities: dict[_ExpiringTrust, list[str]] = defaultdict(list)
     for policy in snapshot.policies:
-        for verifier in (authority.verifier for authority in policy.authorities):
-            place = f"authority {verifier.name} of policy {policy.id}"
-            kind: _TrustedKind = "Certificate" if isinstance(verifier, X509Authority) else "Key"
-            # Only some kinds of authorities can list their keys or certificates. A keyless one has none.
-            trusted = verifier.trusted if isinstance(verifier, ListsTrusted) else ()
-            yield from ((kind, entry.sha256, entry.until, place) for entry in trusted if entry.until is not None)
+        for authority in policy.authorities:
+            verifier = authority.verifier
+            if not isinstance(verifier, ListsTrusted):  # a keyless authority, for example, has no list of keys
+                continue
+            kind: Literal["Key", "Certificate"] = "Certificate" if isinstance(verifier, X509Authority) else "Key"
+            for entry in verifier.trusted:
+                if entry.until is not None:
+                    trust = _ExpiringTrust(kind, entry.sha256, entry.until)
+                    authorities[trust].append(f"authority {verifier.name} of policy {policy.id}")
+    return authorities

@@ -1,6 +1,6 @@
 """The state of an image and of a workload, as if every mode were Enforce, and the problems behind it.
 
-An image's `Report` has findings: the reasons why requirements did not pass. Each becomes a problem with a state, and an
+An image's `Report` has findings: the reasons why requirements did not pass. A finding becomes a problem with a state. An
 image or workload has the worst state of its problems. For example, an unsigned image under a policy in mode Audit is
 admitted today, but its state is `Refused`.
 """
@@ -26,7 +26,7 @@ WORST_FIRST: Final[tuple[ReportState, ...]] = ("Refused", "Undecided", "NotCover
 
 
 def worst(states: Iterable[ReportState]) -> ReportState:
-    """Return the worst state. Without any it is Undecided, because empty input is never a pass (rule 2)."""
+    """Return the worst state. For no states, return Undecided: empty input must never count as a pass."""
     return min(states, key=WORST_FIRST.index, default="Undecided")
 
 
@@ -50,7 +50,8 @@ def reported_workload(workload: Evaluated) -> ReportedWorkload:
 
 def reported_image(report: Report) -> ReportedImage:
     """Return an image with its problems, the worst first. It is verified only if it has none, and every policy passed."""
-    problems = sorted(map(_problem, _findings(report)), key=lambda problem: WORST_FIRST.index(problem.state))
+    problems = [_as_problem(finding) for finding in _all_findings(report)]
+    problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
     is_verified = report.passed and not problems
     return ReportedImage(
         image=report.named.image,
@@ -58,35 +59,40 @@ def reported_image(report: Report) -> ReportedImage:
         digest=str(report.digest or ""),
         state="Verified" if is_verified else worst(problem.state for problem in problems),
         problems=problems,
-        passed=_passed(report),
+        passed=_passed_requirements(report),
     )
 
 
-def _findings(report: Report) -> Iterator[Finding]:
+def _all_findings(report: Report) -> Iterator[Finding]:
     """Yield all findings of a report, whether the mode of their policy makes them deny, warn, or only be logged."""
     denials = refusals(report) if report.verdict is Verdict.DENY else ()
     yield from (replace(finding, denies=True) for finding in denials)
     yield from findings(report, Effect.WARN)
     yield from findings(report, Effect.AUDIT)
     if not report.passed:
-        # Add the unmet requirements that the policy ignores. But a requirement that passed has the effect IGNORE, too. It
-        # has no reason, so `findings` gives it the placeholder code INTERNAL, by which it is left out here.
-        yield from (finding for finding in findings(report, Effect.IGNORE) if finding.reason.code is not Code.INTERNAL)
-    # The report may have a reason of its own, outside any policy, such as "no policy matches". Yield it once.
-    if report.reason and report.reason not in [finding.reason for finding in denials]:
+        for finding in findings(report, Effect.IGNORE):
+            # Two kinds of requirements have the effect IGNORE: unmet requirements that the policy ignores, and passed
+            # requirements. A passed requirement has no reason, so `findings` fills in the code INTERNAL.
+            is_passed_requirement = finding.reason.code is Code.INTERNAL
+            if not is_passed_requirement:
+                yield finding
+    # `report.reason` belongs to no policy, such as "no policy matches". If it denies the image, it was yielded above.
+    denial_reasons = [finding.reason for finding in denials]
+    if report.reason and report.reason not in denial_reasons:
         yield Finding(report.reason)
 
 
-def _problem(finding: Finding) -> ImageProblem:
+def _as_problem(finding: Finding) -> ImageProblem:
     step = finding.next_step
     why = finding.why
-    if finding.reason.code is Code.UNMATCHED:  # `why` adds a guess at the intended policy, which only its author needs
+    if finding.reason.code is Code.UNMATCHED:
+        # For an unmatched image, `finding.why` also guesses which policy was meant to match. The report omits the guess.
         why = finding.reason.message
     advice = f"{step.text}; {step.more}" if step.more else step.text
-    return ImageProblem(_state(finding), finding.reason.code.value, finding.kind, finding.place, why, advice)
+    return ImageProblem(_state_of(finding), finding.reason.code.value, finding.kind, finding.place, why, advice)
 
 
-def _state(finding: Finding) -> ReportState:
+def _state_of(finding: Finding) -> ReportState:
     """Return the state that a finding causes. A finding is `settled` if another attempt would give the same result."""
     code = finding.reason.code
     if code in {Code.EXCEPTED, Code.UNSIGNED_ALLOWED}:
@@ -98,7 +104,7 @@ def _state(finding: Finding) -> ReportState:
     return "NotCovered" if code is Code.UNMATCHED else "Warned"
 
 
-def _passed(report: Report) -> list[PassedRequirement]:
+def _passed_requirements(report: Report) -> list[PassedRequirement]:
     """Return the requirements that passed without any remark, with their signers."""
     passed = []
     for policy in report.policies:

@@ -103,35 +103,42 @@ def _render(document: Suggestion, form: str) -> str:
 async def _suggest(arguments: argparse.Namespace) -> Suggestion:
     """Read the workloads from files or from the cluster, inspect their images, and return the policies and the report."""
     keys = [key for path in arguments.key for key in flag_policy.read_keys(path)]
-    cluster_policies, has_settings = None, bool(arguments.config)
-    if paths := [*arguments.file, *arguments.filename]:
+    paths = [*arguments.file, *arguments.filename]
+    cluster_policies = None
+    has_settings = bool(arguments.config)
+    if paths:
         if len(arguments.namespace) > 1:
             raise Invalid(Code.INVALID_USAGE, "is repeated", field="--namespace", expected="one namespace for files")
         settings = options.settings(arguments)
-        # The list has at most one namespace here, so the join gives that name or an empty text.
-        to_survey = workloads.read_files(paths, "".join(arguments.namespace), settings)
+        default_namespace = arguments.namespace[0] if arguments.namespace else ""
+        input_workloads = workloads.read_files(paths, default_namespace, settings)
     else:
-        async with running.open_running(arguments, arguments.namespace) as (cluster, to_survey):
-            settings, has_settings = cluster.settings, has_settings or cluster.has_settings
-            cluster_policies = await _applied_policies(cluster, to_survey)
+        async with running.open_running(arguments, arguments.namespace) as (cluster, input_workloads):
+            settings = cluster.settings
+            has_settings = has_settings or cluster.has_settings
+            cluster_policies = await _read_cluster_policies(cluster, input_workloads)
     limits = settings.limits
-    trusted_roots = [_own_root(root) for path in arguments.trusted_root for root in flag_policy.read_roots(path, limits)]
+    trusted_roots = [
+        _name_by_content(root) for path in arguments.trusted_root for root in flag_policy.read_roots(path, limits)
+    ]
     trusted_roots += [flag_policy.built_in_root(name, limits) for name in roots.BUILT_IN]
     command_roots = CommandRoots(settings)
-    signers = SignerFinder(
+    signer_finder = SignerFinder(
         keys, trusted_roots, command_roots, needs_second_opinion=settings.second_opinion is SecondOpinion.REQUIRE
     )
-    # The empty set lists the registries that may have a private address. Other people chose these images, so an image name
-    # must not make us call an internal host. Only flags and settings can allow that.
-    async with session.open_session(settings, arguments.timeout, frozenset()) as opened:
-        survey = Survey(opened, signers, settings, list(read_publishers().values()))
-        images = await survey.images(to_survey.items, arguments.parallel)
-        # This first grouping only tells whose stored documents to look for. The report groups the images again.
+    # Other people chose these images, so an image name must not make us call an internal host. No registry counts as named
+    # by the user, and only flags and settings can allow a private address.
+    async with session.open_session(settings, arguments.timeout, named_registries=frozenset()) as gate_session:
+        survey = Survey(gate_session, signer_finder, settings, list(read_publishers().values()))
+        images = await survey.images(input_workloads.items, arguments.parallel)
+        # This grouping only chooses the signers for the search of stored documents. The report groups the images again.
         sources, _ = find_sources(images, arguments.signer)
-        images = await StoredDocumentFinder(opened, command_roots, arguments.parallel).complete(images, sources)
+        images = await StoredDocumentFinder(gate_session, command_roots, arguments.parallel).add_documents(images, sources)
     enforcement = None if cluster_policies is None else enforcement_of(images, cluster_policies, time.time())
-    surroundings = report.Surroundings(to_survey.gaps, settings.unmatched_images if has_settings else None, enforcement)
-    document = report.suggestion(images, arguments.signer, surroundings, limits)
+    context = report.SurveyContext(
+        gaps=input_workloads.gaps, unmatched=settings.unmatched_images if has_settings else None, enforcement=enforcement
+    )
+    document = report.suggestion(images, arguments.signer, context, limits)
     unknown_ids = set(arguments.signer) - {signer.id for signer in document.signers}
     # A signer of `--signer` that was not found is a typing error, unless it may have signed an image that was not read.
     if unknown_ids and not any(image.undecided for image in images):
@@ -142,14 +149,14 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
     return document
 
 
-async def _applied_policies(cluster: LiveCluster, found: workloads.Workloads) -> Snapshot | None:
+async def _read_cluster_policies(cluster: LiveCluster, input_workloads: workloads.Workloads) -> Snapshot | None:
     """Return the policies of the cluster; None if Sigward is not installed, or they cannot be read."""
     try:
-        return await cluster.policies({workload.namespace for workload in found.items})
+        return await cluster.policies({workload.namespace for workload in input_workloads.items})
     except SigwardError:
         return None  # the report says that they were not read
 
 
-def _own_root(root: flag_policy.Root) -> flag_policy.Root:
-    """Name a root after its content, so that applying it never replaces the root of other policies."""
+def _name_by_content(root: flag_policy.Root) -> flag_policy.Root:
+    """Name a root after its content, so that applying it never replaces a different root in the cluster."""
     return replace(root, name=f"sigstore-{hashlib.sha256(root.text.encode()).hexdigest()[:10]}")

@@ -1,7 +1,7 @@
-"""Compare the signers of images with those that their publishers document. No I/O.
+"""Compare the signers of images with the signers that their publishers document. No I/O.
 
 Sigward ships a list of publishers (`sigward publishers`): projects such as cert-manager, with their images and the signers
-that their documentation names. An image is known if it belongs to one of them. A `Fact` is a verified signature or
+that their documentation names. An image is known if it belongs to such a project. A `Fact` is a verified signature or
 attestation. If another signer has signed a known image, `sigward suggest` warns of it.
 """
 
@@ -26,29 +26,39 @@ def undocumented_facts(image: ObservedImage) -> list[Fact]:
     if image.publisher is None:
         return []
     has_documented = any(fact.is_documented for fact in image.facts)
-    others = (fact for fact in image.facts if not fact.is_documented and not fact.signer.is_given)
-    return [fact for fact in others if fact.type == SIGNATURE or not has_documented]
+    foreign_facts = [fact for fact in image.facts if not fact.is_documented and not fact.signer.is_user_key]
+    if has_documented:
+        return [fact for fact in foreign_facts if fact.type == SIGNATURE]
+    return foreign_facts
 
 
 def unexpected_signers(images: Sequence[ObservedImage]) -> list[UnexpectedSigner]:
-    """Return each signer of known images that the publisher does not document."""
+    """Return the signers of known images that the publisher does not document."""
     images_by_signer: dict[tuple[str, str, str], set[str]] = defaultdict(set)
     for image in images:
         if image.publisher is None:
             continue
-        # Print the whole subject with its Git ref, such as `release.yml@refs/heads/test`. The signer's name lacks the ref,
-        # so the documented workflow on a wrong branch would look like the documented signer.
-        signers = {str(replace(fact.signer, name=fact.subject or fact.signer.name)) for fact in undocumented_facts(image)}
+        signers = {_describe_with_ref(fact) for fact in undocumented_facts(image)}
         # The image has evidence that did not verify, and none by a documented signer. So somebody unknown has signed it.
         if image.unverified and not any(fact.is_documented for fact in image.facts):
             signers.add(_UNKNOWN_SIGNER)
         for signer in signers:
             images_by_signer[image.publisher.name, image.publisher.source, signer].add(str(image.reference))
-    # A key is the publisher's name, the address of its documentation, and the signer.
-    return [UnexpectedSigner(*key, sorted(images_by_signer[key])) for key in sorted(images_by_signer)]
+    return [
+        UnexpectedSigner(publisher_name, documentation_url, signer, sorted(image_names))
+        for (publisher_name, documentation_url, signer), image_names in sorted(images_by_signer.items())
+    ]
 
 
-def documented_by(images: Sequence[ObservedImage]) -> dict[str, str]:
+def _describe_with_ref(fact: Fact) -> str:
+    """Describe the signer of a fact by its whole subject, such as `release.yml@refs/heads/test`.
+
+    The signer's name lacks the Git ref, so the documented workflow on a wrong branch would look like the documented signer.
+    """
+    return str(replace(fact.signer, name=fact.subject or fact.signer.name))
+
+
+def publisher_names_by_signer(images: Sequence[ObservedImage]) -> dict[str, str]:
     """Return the publishers' names by the IDs of their signers. A signer with an undocumented fact is left out."""
     publishers = {}
     for image in images:

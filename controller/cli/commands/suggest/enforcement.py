@@ -1,7 +1,7 @@
-"""What the policies of a cluster enforce for the images that run in it. No I/O.
+"""Count the running images for which the policies of a cluster enforce signatures. No I/O.
 
 `maturity.py` needs these numbers to tell whether signatures are only made, or also enforced. The same image may run in
-several namespaces under different policies. Then the weakest of them decides.
+several namespaces under different policies. Then the namespace with the weakest policies decides.
 """
 
 from collections.abc import Iterator, Sequence
@@ -22,34 +22,34 @@ class ClusterEnforcement(Struct, frozen=True):
     """Numbers of images. An image counts only if the statement holds for every workload that uses it.
 
     Attributes:
-        signature: The images that would be denied without a signature.
-        threshold: The images that would be denied with only one signer.
-        new_signers: Of the images in `signature`, those for which a new signer causes a warning or a denial.
+        needing_signature: The images that would be denied without a signature.
+        needing_several_signers: The images that would be denied with only one signer.
+        watching_new_signers: The images that need a signature, and for which a new signer causes a warning or a denial.
     """
 
-    signature: int
-    threshold: int
-    new_signers: int
+    needing_signature: int
+    needing_several_signers: int
+    watching_new_signers: int
 
 
 def enforcement_of(images: Sequence[ObservedImage], policies: Snapshot, now: float) -> ClusterEnforcement:
-    """Count the images by what the policies demand at `now` (POSIX seconds)."""
-    signature = threshold = new_signers = 0
+    """Count the images by the demands of the policies at `now` (POSIX seconds)."""
+    needing_signature = needing_several_signers = watching_new_signers = 0
     for image in images:
-        matches_by_container = list(_uses(image, policies, now))
+        matches_by_container = list(_match_containers(image, policies, now))
         needed_signers = min(map(_needed_signers, matches_by_container), default=0)
         if needed_signers == 0:
             continue
-        signature += 1
+        needing_signature += 1
         if needed_signers > 1:
-            threshold += 1
+            needing_several_signers += 1
         if all(map(_acts_on_new_signers, matches_by_container)):
-            new_signers += 1
-    return ClusterEnforcement(signature, threshold, new_signers)
+            watching_new_signers += 1
+    return ClusterEnforcement(needing_signature, needing_several_signers, watching_new_signers)
 
 
-def _uses(image: ObservedImage, policies: Snapshot, now: float) -> Iterator[MatchedPolicies]:
-    """Yield the matching policies for each container that runs an image of this repository."""
+def _match_containers(image: ObservedImage, policies: Snapshot, now: float) -> Iterator[MatchedPolicies]:
+    """Yield the matching policies for every container that runs an image of this repository."""
     for workload in image.workloads:
         for subject in workload.subjects:
             with suppress(Invalid):  # an invalid image name, which `survey.py` has already reported
@@ -58,17 +58,17 @@ def _uses(image: ObservedImage, policies: Snapshot, now: float) -> Iterator[Matc
                     yield match_policies(policies, subject.workload, reference, now)
 
 
-def _needed_signers(matched: MatchedPolicies) -> int:
-    """Return the highest number of signers that an enforced requirement demands; 0 without one, or under an exception."""
-    if matched.exceptions:
+def _needed_signers(matched_policies: MatchedPolicies) -> int:
+    """Return the highest threshold of an enforced signature requirement; 0 if there is none, or under an exception."""
+    if matched_policies.exceptions:
         return 0
     thresholds = [0]
-    for policy in matched.evaluated:
+    for policy in matched_policies.evaluated:
         # `ceiling` is the strictest effect that the modes allow: DENY only in mode Enforce.
         enforced = (requirement.rule for requirement in policy.requirements if requirement.ceiling is Effect.DENY)
         thresholds += [rule.threshold for rule in enforced if isinstance(rule, CompiledSignature)]
     return max(thresholds)
 
 
-def _acts_on_new_signers(matched: MatchedPolicies) -> bool:
-    return any(policy.new_signers is not Effect.IGNORE for policy in matched.evaluated)
+def _acts_on_new_signers(matched_policies: MatchedPolicies) -> bool:
+    return any(policy.new_signers is not Effect.IGNORE for policy in matched_policies.evaluated)

@@ -1,7 +1,7 @@
 """The maturity of artifact signing, in the usual five levels. No I/O.
 
-The levels describe an organisation, and Sigward sees only images and policies. So each level says what was observed and
-what cannot be. An image that was not read, or whose evidence needs another key, counts neither for nor against a level.
+The levels describe an organisation, and Sigward sees only images and policies. So a level lists the observations, and the
+criteria that cannot be observed. An image that was not read, or that needs an unknown key, does not affect a level.
 
 A level is `Reached` or `NotReached` only if the observations prove it, and else `Unknown`. For example, one unsigned image
 proves that level 3 (all images signed) is not reached. If all are signed but no cluster was read, it is unknown.
@@ -30,18 +30,26 @@ def assess(images: Sequence[ObservedImage], enforcement: ClusterEnforcement | No
     ]
     # The true level lies between `reached` and `at_most`. If levels 1 and 2 are Reached, 3 is Unknown and 4 is NotReached,
     # they are 2 and 3. If even level 1 is Unknown, no level is reported as reached (None).
-    reached = next((level.level - 1 for level in levels if level.state != "Reached"), len(levels))
-    at_most = next((level.level - 1 for level in levels if level.state == "NotReached"), len(levels))
-    return Maturity(None if levels[0].state == "Unknown" else reached, at_most, levels)
+    reached = _count_levels_before(levels, {"Unknown", "NotReached"})
+    at_most = _count_levels_before(levels, {"NotReached"})
+    return Maturity(level=None if levels[0].state == "Unknown" else reached, at_most=at_most, levels=levels)
+
+
+def _count_levels_before(levels: Sequence[MaturityLevel], states: set[LevelState]) -> int:
+    """Count the levels before the first level in any of these states."""
+    for position, level in enumerate(levels):
+        if level.state in states:
+            return position
+    return len(levels)
 
 
 class _SignedImages:
-    """The signers of the images, and whether the other images are known to be unsigned.
+    """The signers of the images, and whether the remaining images are known to be unsigned.
 
     Attributes:
-        signers_by_image: The signers of each signed image.
+        signers_by_image: A set of signers per signed image.
         unknown: The number of images without a verified signature that were not read fully, or have unverified evidence.
-        is_complete: Whether all workloads were read, there are images, and each is known to be signed or unsigned.
+        is_complete: Whether all workloads were read, there are images, and all are known to be signed or unsigned.
     """
 
     def __init__(self, images: Sequence[ObservedImage], *, is_complete: bool) -> None:
@@ -60,16 +68,16 @@ class _SignedImages:
         self.none_signed = self.is_complete and not self.signed
 
 
-def _state(*, is_reached: bool, is_missed: bool) -> LevelState:
-    if is_missed:
+def _state(*, is_reached: bool, is_disproved: bool) -> LevelState:
+    if is_disproved:
         return "NotReached"
     return "Reached" if is_reached else "Unknown"
 
 
 def _ad_hoc(counts: _SignedImages) -> MaturityLevel:
-    state = _state(is_reached=counts.signed > 0, is_missed=counts.none_signed)
+    state = _state(is_reached=counts.signed > 0, is_disproved=counts.none_signed)
     observed = f"images: {counts.signed} signed, {counts.unsigned} unsigned, {counts.unknown} unknown"
-    return MaturityLevel(1, "Ad hoc", "occasional signatures, no enforcement", state, observed, "")
+    return MaturityLevel(1, "Ad hoc", "occasional signatures, no enforcement", state, observed, not_observable="")
 
 
 def _repeatable(counts: _SignedImages) -> MaturityLevel:
@@ -78,21 +86,23 @@ def _repeatable(counts: _SignedImages) -> MaturityLevel:
     A pipeline is visible only in a keyless certificate, which names its source repository. Sigward does not know which
     images are critical, but if all are signed, the critical ones are.
     """
-    in_pipelines = sum(any(signer.repository for signer in signers) for signers in counts.signers_by_image)
-    state = _state(is_reached=in_pipelines > 0 or counts.all_signed, is_missed=counts.none_signed)
+    in_pipelines = sum(1 for signers in counts.signers_by_image if any(signer.repository for signer in signers))
+    state = _state(is_reached=in_pipelines > 0 or counts.all_signed, is_disproved=counts.none_signed)
     observed = f"images signed by a CI run: {in_pipelines}"
     not_observable = "which images are critical; whether a pipeline uses a key"
     return MaturityLevel(2, "Repeatable", "critical images signed in pipelines", state, observed, not_observable)
 
 
 def _defined(counts: _SignedImages, enforcement: ClusterEnforcement | None) -> MaturityLevel:
-    """Assess level 3. It is reached if all images are signed, and the cluster would deny each without a signature."""
-    all_enforced = enforcement is not None and enforcement.signature == counts.total
+    """Assess level 3. It is reached if all images are signed, and the cluster would deny them without a signature."""
+    all_enforced = enforcement is not None and enforcement.needing_signature == counts.total
     some_unenforced = enforcement is not None and not all_enforced
-    state = _state(is_reached=counts.all_signed and all_enforced, is_missed=counts.unsigned > 0 or some_unenforced)
-    enforced = f"signature enforced: {enforcement.signature} of {counts.total}" if enforcement else _NO_POLICIES
+    state = _state(is_reached=counts.all_signed and all_enforced, is_disproved=counts.unsigned > 0 or some_unenforced)
+    enforced = f"signature enforced: {enforcement.needing_signature} of {counts.total}" if enforcement else _NO_POLICIES
     observed = f"unsigned images: {counts.unsigned}; {enforced}"
-    return MaturityLevel(3, "Defined", "all images signed, verification enforced", state, observed, "checks by other tools")
+    return MaturityLevel(
+        3, "Defined", "all images signed, verification enforced", state, observed, not_observable="checks by other tools"
+    )
 
 
 def _managed(counts: _SignedImages, enforcement: ClusterEnforcement | None) -> MaturityLevel:
@@ -100,15 +110,15 @@ def _managed(counts: _SignedImages, enforcement: ClusterEnforcement | None) -> M
 
     The level also asks for metrics and the detection of changed signers. Sigward provides both wherever it enforces.
     """
-    signers = len(set[CandidateSigner]().union(*counts.signers_by_image))
-    all_enforced = enforcement is not None and enforcement.signature == counts.total
-    state = _state(is_reached=signers > 1 and all_enforced, is_missed=counts.is_complete and signers <= 1)
-    changes = f"newSigners is Warn or Deny: {enforcement.new_signers} of {counts.total}" if enforcement else _NO_POLICIES
-    goal, not_observable = (
-        "several signers, metrics, detection of changed signers",
-        "whether metrics and reports are watched",
+    signer_count = len({signer for signers in counts.signers_by_image for signer in signers})
+    all_enforced = enforcement is not None and enforcement.needing_signature == counts.total
+    state = _state(is_reached=signer_count > 1 and all_enforced, is_disproved=counts.is_complete and signer_count <= 1)
+    changes = (
+        f"newSigners is Warn or Deny: {enforcement.watching_new_signers} of {counts.total}" if enforcement else _NO_POLICIES
     )
-    return MaturityLevel(4, "Managed", goal, state, f"signers: {signers}; {changes}", not_observable)
+    goal = "several signers, metrics, detection of changed signers"
+    not_observable = "whether metrics and reports are watched"
+    return MaturityLevel(4, "Managed", goal, state, f"signers: {signer_count}; {changes}", not_observable)
 
 
 def _optimising(counts: _SignedImages, enforcement: ClusterEnforcement | None) -> MaturityLevel:
@@ -116,11 +126,17 @@ def _optimising(counts: _SignedImages, enforcement: ClusterEnforcement | None) -
 
     Only keyless signatures count as logged. For a signature by a key, `suggest` knows no log in which to verify it.
     """
-    logged = sum(any(signer.root and signer.root.has_logs for signer in signers) for signers in counts.signers_by_image)
-    has_threshold = enforcement is not None and enforcement.threshold > 0
+    logged = 0
+    for signers in counts.signers_by_image:
+        if any(signer.root and signer.root.has_logs for signer in signers):
+            logged += 1
+    has_threshold = enforcement is not None and enforcement.needing_several_signers > 0
     lacks_threshold = enforcement is not None and not has_threshold
-    state = _state(is_reached=has_threshold and logged == counts.total, is_missed=lacks_threshold)
-    thresholds = f"threshold above 1: {enforcement.threshold} of {counts.total}" if enforcement else _NO_POLICIES
+    state = _state(is_reached=has_threshold and logged == counts.total, is_disproved=lacks_threshold)
+    thresholds = (
+        f"threshold above 1: {enforcement.needing_several_signers} of {counts.total}" if enforcement else _NO_POLICIES
+    )
     observed = f"images in a transparency log: {logged}; {thresholds}"
-    goal, not_observable = "thresholds, key rotation, transparency logs", "key rotation; log entries of signatures by keys"
+    goal = "thresholds, key rotation, transparency logs"
+    not_observable = "key rotation; log entries of signatures by keys"
     return MaturityLevel(5, "Optimising", goal, state, observed, not_observable)

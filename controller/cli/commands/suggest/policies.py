@@ -1,7 +1,7 @@
 """Write the ClusterTrustPolicy for a source of images.
 
 A source (`ImageSource`) is a group of repositories with the same signers and the same kinds of evidence. Its policy is in
-mode Audit, has authorities for these signers, and requires what the images already have. For example, if one key has signed
+mode Audit, has authorities for these signers, and requires the evidence that they have. For example, if one key has signed
 all images and attested their CycloneDX SBOMs, the policy has one authority and two requirements.
 
 A `Fact` is a verified signature or attestation. Policies are built as plain dictionaries, and printed as YAML.
@@ -14,8 +14,8 @@ from typing import Any, Final
 
 from controller.base.model.document_places import StoredAs
 from controller.base.settings import Limits
-from controller.cli.commands.suggest.documented import documented_by
-from controller.cli.commands.suggest.signers import SIGNATURE, CandidateSigner, Fact
+from controller.cli.commands.suggest.documented import publisher_names_by_signer
+from controller.cli.commands.suggest.signers import SIGNATURE, CandidateSigner, Claims, Fact
 from controller.cli.commands.suggest.sources import ImageSource
 from controller.cli.evaluation import session
 from controller.cli.inputs.flag_policy import SIGNED, policy_name
@@ -26,44 +26,53 @@ from controller.policy.api.predicate_types import ALIASES
 
 _VERSION_TAG: Final = re.compile(r"@refs/tags/v[0-9][^/@]*")
 _SHORT_NAMES: Final = {uri: name for name, uri in ALIASES.items()}
-_IDENTITIES: Final = 32
+_MAX_IDENTITIES: Final = 32
 """The maximum length of `keyless.identities`."""
 
 
-def name_of(source: ImageSource) -> str:
+def policy_name_of(source: ImageSource) -> str:
     """Return a name that stays the same when images are added, and differs between the sources in a folder."""
     parts = (
         source.folder,
         [signer.id for signer in source.signers],
         source.required,
-        source.part,
+        source.first_repository_position,
         *source.signature_repositories,
     )
-    # The end of the folder's name, and a hash of everything that tells the sources of one folder apart.
-    return f"{policy_name([source.folder])[-50:].strip('-')}-{hashlib.sha256(repr(parts).encode()).hexdigest()[:10]}"
+    readable_prefix = policy_name([source.folder])[-50:].strip("-")
+    unique_suffix = hashlib.sha256(repr(parts).encode()).hexdigest()[:10]
+    return f"{readable_prefix}-{unique_suffix}"
 
 
-def check(source: ImageSource, limits: Limits) -> None:
+def check_compiles(source: ImageSource, limits: Limits) -> None:
     """Compile the policy.
 
     Raises:
         Invalid: The webhook would reject it, for example because a signer's name is too long.
     """
-    session.compile_all([Document(resource, "its policy") for resource in (*_roots([source]), _policy(source))], limits)
+    session.compile_all(
+        [Document(resource, "its policy") for resource in (*_trust_root_resources([source]), _policy_resource(source))],
+        limits,
+    )
 
 
-def trial(source: ImageSource, signer: CandidateSigner, documents: Mapping[str, tuple[str, StoredAs]]) -> list[Document]:
+def trial_policy(
+    source: ImageSource, signer: CandidateSigner, documents: Mapping[str, tuple[str, StoredAs]]
+) -> list[Document]:
     """Return a policy that requires documents by one signer, after its TrustRoot.
 
-    `documents` maps the name of each requirement to its predicate type and the place of the document.
+    `documents` maps the name of a requirement to its predicate type and its value of `storedAs`.
 
     This policy is never printed. `stored_documents.py` evaluates it to learn which documents an image has.
     """
     authorities = [{"name": f"signer-{number}", **fields} for number, fields in enumerate(_authorities(signer, source))]
     authority_names = [authority["name"] for authority in authorities]
     require = [
-        {"name": name, "attestation": {"predicateType": predicate_type, "of": authority_names, "storedAs": [place.value]}}
-        for name, (predicate_type, place) in documents.items()
+        {
+            "name": name,
+            "attestation": {"predicateType": predicate_type, "of": authority_names, "storedAs": [stored_as.value]},
+        }
+        for name, (predicate_type, stored_as) in documents.items()
     ]
     spec = {
         "match": {"images": source.repositories},
@@ -73,26 +82,27 @@ def trial(source: ImageSource, signer: CandidateSigner, documents: Mapping[str, 
         "require": require,
     }
     return [
-        Document(resource, "its policy") for resource in (*_roots([source]), _resource("ClusterTrustPolicy", "trial", spec))
+        Document(resource, "its policy")
+        for resource in (*_trust_root_resources([source]), _resource("ClusterTrustPolicy", "trial", spec))
     ]
 
 
-def as_file(sources: Sequence[ImageSource], warnings: Iterable[str], confirmed: Collection[str]) -> str:
+def as_file(sources: Sequence[ImageSource], warnings: Iterable[str], confirmed_ids: Collection[str]) -> str:
     """Return the warnings as comments, the TrustRoots that the policies need, and the policies with their comments."""
-    parts = [as_yaml(root) for root in _roots(sources)]
-    parts += [as_comment(_remarks(source, confirmed)) + as_yaml(_policy(source)) for source in sources]
+    parts = [as_yaml(root) for root in _trust_root_resources(sources)]
+    parts += [as_comment(_policy_comments(source, confirmed_ids)) + as_yaml(_policy_resource(source)) for source in sources]
     return as_comment(warnings) + "---\n".join(parts)
 
 
-def _remarks(source: ImageSource, confirmed: Collection[str]) -> Iterator[str]:
-    """Yield the comments above a policy. `confirmed` are the IDs of the signers that the user has named with `--signer`."""
+def _policy_comments(source: ImageSource, confirmed_ids: Collection[str]) -> Iterator[str]:
+    """Yield the comments above a policy. `confirmed_ids` are the signers that the user has named with `--signer`."""
     total = len(source.images)
-    yield f"Covers {total} image{'' if total == 1 else 's'}: {source.covered} with the required evidence."
-    publishers = documented_by(source.images)
+    yield f"Covers {total} image{'' if total == 1 else 's'}: {source.covered_count} with the required evidence."
+    publishers = publisher_names_by_signer(source.images)
     for signer in source.signers:
         if publisher := publishers.get(signer.id):
             yield f"The signer is documented by the publisher. `sigward publishers {publisher}` covers all its releases."
-        elif not signer.is_given and signer.id not in confirmed:
+        elif not signer.is_user_key and signer.id not in confirmed_ids:
             yield "Check that you know this signer. Everybody who may push an image can sign it."
         exact_values = []
         for identity in _identities(signer, source):
@@ -101,60 +111,60 @@ def _remarks(source: ImageSource, confirmed: Collection[str]) -> Iterator[str]:
             yield "An identity names a single Git tag. Widen it, or the next release is refused."
 
 
-def _roots(sources: Sequence[ImageSource]) -> list[dict[str, Any]]:
-    """Return a TrustRoot for each root of `--trusted-root` that a signer uses. Built-in roots (no text) need none."""
+def _trust_root_resources(sources: Sequence[ImageSource]) -> list[dict[str, Any]]:
+    """Return a TrustRoot for every root of `--trusted-root` that a signer uses. Built-in roots (no text) need none."""
     signers = [signer for source in sources for signer in source.signers]
-    own_roots = dict.fromkeys(signer.root for signer in signers if signer.root and signer.root.text)
-    return [_resource(TRUST_ROOT, root.name, {"inline": root.text}) for root in own_roots]
+    custom_roots = dict.fromkeys(signer.root for signer in signers if signer.root and signer.root.text)
+    return [_resource(TRUST_ROOT, root.name, {"inline": root.text}) for root in custom_roots]
 
 
 def _resource(kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
     return {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
-def _policy(source: ImageSource) -> dict[str, Any]:
+def _policy_resource(source: ImageSource) -> dict[str, Any]:
     """Return the ClusterTrustPolicy of a source. If it has several authorities, their names get a number."""
-    unnamed = [(signer, authority) for signer in source.signers for authority in _authorities(signer, source)]
+    unnamed_authorities = [(signer, authority) for signer in source.signers for authority in _authorities(signer, source)]
     authorities = []
     signer_by_authority: dict[str, CandidateSigner] = {}
-    for number, (signer, authority) in enumerate(unnamed, start=1):
+    for number, (signer, authority) in enumerate(unnamed_authorities, start=1):
         name = signer.key.name if signer.key else "identity"
-        if len(unnamed) > 1:
+        if len(unnamed_authorities) > 1:
             name += f"-{number}"
         authorities.append({"name": name, **authority})
         signer_by_authority[name] = signer
 
     require = []
-    for wanted in source.required:
+    for evidence_type in source.required:
         # A requirement names only the signers of its type: a key that only attests SBOMs must not become able to sign.
-        signers = {fact.signer for fact in _facts(source) if fact.is_a(wanted)}
+        signers = {fact.signer for fact in _required_facts(source) if fact.has_type(evidence_type)}
         authority_names = [name for name, signer in signer_by_authority.items() if signer in signers]
-        require.append(_requirement(wanted, authority_names, source))
+        require.append(_requirement(evidence_type, authority_names, source))
     spec: dict[str, Any] = {"mode": Mode.AUDIT.value, "match": {"images": source.repositories}}
     if source.signature_repositories:
         spec["signatureRepositories"] = list(source.signature_repositories)
-    return _resource("ClusterTrustPolicy", name_of(source), {**spec, "authorities": authorities, "require": require})
+    return _resource("ClusterTrustPolicy", policy_name_of(source), {**spec, "authorities": authorities, "require": require})
 
 
-def _requirement(wanted: str, of: list[str], source: ImageSource) -> dict[str, Any]:
+def _requirement(evidence_type: str, authority_names: list[str], source: ImageSource) -> dict[str, Any]:
     """Return the requirement for a signature or a predicate type, with the fields that the source's images need."""
-    requirement: dict[str, Any] = {"name": SIGNED if wanted == SIGNATURE else _SHORT_NAMES[wanted]}
-    # `of_platforms` has the evidence that is on every platform but not on the index. The requirement must look there, too.
-    if any(fact.is_a(wanted) for image in source.images for fact in image.of_platforms & image.facts):
+    requirement: dict[str, Any] = {"name": SIGNED if evidence_type == SIGNATURE else _SHORT_NAMES[evidence_type]}
+    # `platform_facts` has the evidence that is on every platform but not on the index. The requirement must look there, too.
+    if any(fact.has_type(evidence_type) for image in source.images for fact in image.platform_facts & image.facts):
         requirement["platforms"] = Platforms.INDEX_OR_EACH.value
-    if wanted == SIGNATURE:
-        requirement["signature"] = {"threshold": 1, "of": of}
+    if evidence_type == SIGNATURE:
+        requirement["signature"] = {"threshold": 1, "of": authority_names}
     else:
-        requirement["attestation"] = {"predicateType": wanted, "of": of}
-        places = {fact.stored_as for fact in _facts(source) if fact.is_a(wanted)}
-        if places != {StoredAs.ATTESTATION}:
-            requirement["attestation"]["storedAs"] = [place.value for place in StoredAs if place in places]
+        requirement["attestation"] = {"predicateType": evidence_type, "of": authority_names}
+        storages = {fact.stored_as for fact in _required_facts(source) if fact.has_type(evidence_type)}
+        if storages != {StoredAs.ATTESTATION}:
+            requirement["attestation"]["storedAs"] = [storage.value for storage in StoredAs if storage in storages]
     return requirement
 
 
-def _facts(source: ImageSource) -> set[Fact]:
-    """Return the signatures and attestations of the source's images whose types its policy requires."""
-    return {fact for image in source.images for fact in image.facts if any(map(fact.is_a, source.required))}
+def _required_facts(source: ImageSource) -> set[Fact]:
+    """Return the signatures and attestations of the source's images, of the types that its policy requires."""
+    return {fact for image in source.images for fact in image.facts if any(map(fact.has_type, source.required))}
 
 
 def _authorities(signer: CandidateSigner, source: ImageSource) -> Iterator[dict[str, Any]]:
@@ -163,29 +173,42 @@ def _authorities(signer: CandidateSigner, source: ImageSource) -> Iterator[dict[
         yield {"keys": [{"pem": signer.key.pem}]}
     elif signer.root:
         identities = _identities(signer, source)
-        log = {} if signer.root.has_logs else {"transparencyLog": TransparencyLog.OPTIONAL.value}
-        for start in range(0, len(identities), _IDENTITIES):
-            yield {"keyless": {"trustRoot": signer.root.name, "identities": identities[start : start + _IDENTITIES]}, **log}
+        for start in range(0, len(identities), _MAX_IDENTITIES):
+            authority: dict[str, Any] = {
+                "keyless": {"trustRoot": signer.root.name, "identities": identities[start : start + _MAX_IDENTITIES]}
+            }
+            if not signer.root.has_logs:
+                authority["transparencyLog"] = TransparencyLog.OPTIONAL.value
+            yield authority
 
 
 def _identities(signer: CandidateSigner, source: ImageSource) -> list[dict[str, Any]]:
-    """Return the entries of `keyless.identities` for a signer: each subject and ref claim exactly as they were seen.
+    """Return the entries of `keyless.identities` for a signer: the subjects and ref claims exactly as they were seen.
 
     Only several version tags of the same workflow become a pattern: `release.yml@refs/tags/v1.0` and
     `release.yml@refs/tags/v1.1` give `release.yml@refs/tags/v*`. A name that contains `*` stays exact, because as a pattern
-    it would match other signers.
+    it would match further signers.
     """
     # `fact.ref` is the certificate's claim with the Git ref. It is empty if the subject already ends with that ref.
-    seen = {(fact.subject, fact.ref) for fact in _facts(source) if fact.signer == signer}
-    # A subject is the signer's name followed by a ref, so the pattern is matched from the end of that name on.
-    releases = {(subject, ref) for subject, ref in seen if not ref and _VERSION_TAG.fullmatch(subject, len(signer.name))}
-    is_pattern = len(releases) > 1 and "*" not in signer.name
-    subjects = [({"exact": subject}, ref) for subject, ref in sorted(seen - releases if is_pattern else seen)]
-    if is_pattern:
-        subjects.append(({"glob": f"{signer.name}@refs/tags/v*"}, ()))
-    identities = []
-    for pattern, ref in subjects:
-        # Both are tuples of (claim name, value) pairs: the claim of the source repository, and that of the ref.
-        claims = dict(signer.repository + ref)
-        identities.append({"issuer": {"exact": signer.issuer}, "subject": pattern, **({"claims": claims} if claims else {})})
+    subjects_and_refs = {(fact.subject, fact.ref) for fact in _required_facts(source) if fact.signer == signer}
+    releases = set()
+    for subject, ref_claim in subjects_and_refs:
+        subject_suffix = subject[len(signer.name) :]  # such as `@refs/tags/v1.0`
+        if not ref_claim and _VERSION_TAG.fullmatch(subject_suffix):
+            releases.add((subject, ref_claim))
+    uses_pattern = len(releases) > 1 and "*" not in signer.name
+    if uses_pattern:
+        subjects_and_refs -= releases
+
+    identities = [_identity(signer, {"exact": subject}, ref_claim) for subject, ref_claim in sorted(subjects_and_refs)]
+    if uses_pattern:
+        identities.append(_identity(signer, {"glob": f"{signer.name}@refs/tags/v*"}, ref_claim=()))
     return identities
+
+
+def _identity(signer: CandidateSigner, subject_pattern: dict[str, str], ref_claim: Claims) -> dict[str, Any]:
+    identity = {"issuer": {"exact": signer.issuer}, "subject": subject_pattern}
+    claims = dict(signer.repository) | dict(ref_claim)
+    if claims:
+        identity["claims"] = claims
+    return identity

@@ -4,7 +4,7 @@ BuildKit, for example, stores an SBOM as a plain manifest in the image's index, 
 accepts such a document only if its field `storedAs` names the place: `SignedIndex` or `SignedManifest`.
 
 Whether the document is then accepted depends on many checks. This module does not repeat them. It evaluates a trial policy
-with one requirement for each type and place, with the same code as an admission, and sees which of them pass.
+with a requirement per type and place, with the same code as an admission, and sees which requirements pass.
 """
 
 from collections.abc import Iterator, Sequence
@@ -25,86 +25,95 @@ from controller.cli.output.progress import map_parallel
 from controller.gate.decision.report import Outcome
 from controller.policy.compile.compiled import Snapshot
 
-_PLACES: Final = (StoredAs.SIGNED_INDEX, StoredAs.SIGNED_MANIFEST)
-_DOCUMENTS: Final = {f"document-{number}": pair for number, pair in enumerate(product((*SBOM, *PROVENANCE), _PLACES))}
-"""The predicate type and the place for each requirement of the trial policy."""
+_STORED_AS: Final = (StoredAs.SIGNED_INDEX, StoredAs.SIGNED_MANIFEST)
+_TRIAL_REQUIREMENTS: Final = {
+    f"document-{number}": (predicate_type, stored_as)
+    for number, (predicate_type, stored_as) in enumerate(product((*SBOM, *PROVENANCE), _STORED_AS))
+}
+"""The requirements of the trial policy by name: every predicate type with both values of `_STORED_AS`."""
 
 
 class StoredDocumentFinder:
     """Searches the images of the chosen signers. A registry that has reached its rate limit gets no further request."""
 
-    def __init__(self, opened: session.Session, roots: CommandRoots, parallel: int) -> None:
-        self._session = opened
+    def __init__(self, gate_session: session.Session, roots: CommandRoots, parallel: int) -> None:
+        self._session = gate_session
         self._roots = roots
         self._parallel = parallel
         self._snapshot_numbers = count(1)
-        # The registries that have reached their rate limit.
-        self._exhausted: set[str] = set()
+        self._rate_limited_registries: set[str] = set()
 
-    async def complete(self, images: Sequence[ObservedImage], sources: Sequence[ImageSource]) -> list[ObservedImage]:
+    async def add_documents(self, images: Sequence[ObservedImage], sources: Sequence[ImageSource]) -> list[ObservedImage]:
         """Return the images with the facts that the signers of the sources have stored in an index or manifest."""
         for image in images:
             if image.problem and image.problem.code is Code.RATE_LIMITED:
-                self._exhausted.add(image.reference.repository.registry)
-        by_name = {image.reference: image for image in images}
+                self._rate_limited_registries.add(image.reference.repository.registry)
+        images_by_reference = {image.reference: image for image in images}
         for source in sources:
             images_lacking_documents = [image for image in source.images if image.has(SIGNATURE) and _lacking_types(image)]
             if not images_lacking_documents:
                 continue
-            for signer, snapshot in self._trials(source):
-                facts_by_image = await map_parallel(
-                    partial(self._try, signer, snapshot), images_lacking_documents, self._parallel, "images"
-                )
+            for signer, snapshot in self._compile_trial_policies(source):
+                find_for_image = partial(self._find_documents, signer, snapshot)
+                facts_by_image = await map_parallel(find_for_image, images_lacking_documents, self._parallel, "images")
                 for image, facts in zip(images_lacking_documents, facts_by_image, strict=True):
-                    by_name[image.reference] = _with_facts(by_name[image.reference], facts)
-        return list(by_name.values())
+                    images_by_reference[image.reference] = _with_facts(images_by_reference[image.reference], facts)
+        return list(images_by_reference.values())
 
-    def _trials(self, source: ImageSource) -> Iterator[tuple[CandidateSigner, Snapshot]]:
-        """Yield each signer of a source with its compiled trial policy.
+    def _compile_trial_policies(self, source: ImageSource) -> Iterator[tuple[CandidateSigner, Snapshot]]:
+        """Yield the signers of a source with their compiled trial policies.
 
         The gate, which evaluates images, caches its reports by the number of the snapshot. If two trial policies had the
         same number, the second would get the results of the first.
         """
         for signer in source.signers:
-            documents, number = policies.trial(source, signer, _DOCUMENTS), next(self._snapshot_numbers)
+            documents = policies.trial_policy(source, signer, _TRIAL_REQUIREMENTS)
+            number = next(self._snapshot_numbers)
             try:
                 snapshot = session.compile_all(documents, self._roots.limits, number, roots=self._roots)
             except Invalid:
                 continue  # no policy can name this signer
             yield signer, snapshot
 
-    async def _try(self, signer: CandidateSigner, snapshot: Snapshot, image: ObservedImage) -> frozenset[Fact]:
-        """Evaluate a signer's trial policy for an image, and return a fact for each lacking document that it finds.
+    async def _find_documents(self, signer: CandidateSigner, snapshot: Snapshot, image: ObservedImage) -> frozenset[Fact]:
+        """Evaluate a signer's trial policy for an image, and return facts for the lacking documents that it finds.
 
-        A document counts if its requirement passes for all platforms. If it passes in both places, the first is taken.
+        A document is found if its requirement passes for all platforms. If it passes in both places, the first is taken.
         """
         repository = image.reference.repository
         signatures = [fact for fact in image.facts if fact.signer == signer and fact.type == SIGNATURE]
-        if not signatures or repository.registry in self._exhausted:
+        if not signatures or repository.registry in self._rate_limited_registries:
             return frozenset()
-        (report,) = await self._session.evaluate(session.subjects_of([f"{repository}@{image.digest}"], ""), snapshot)
+        subjects = session.subjects_of([f"{repository}@{image.digest}"], namespace="")
+        (report,) = await self._session.evaluate(subjects, snapshot)
         results = [result for policy in report.policies for result in policy.requirements]
         if any(result.reason and result.reason.code is Code.RATE_LIMITED for result in results):
-            self._exhausted.add(repository.registry)
+            self._rate_limited_registries.add(repository.registry)
 
-        by_type: dict[str, Fact] = {}
-        for name, (predicate_type, place) in _DOCUMENTS.items():
+        facts_by_type: dict[str, Fact] = {}
+        for name, (predicate_type, stored_as) in _TRIAL_REQUIREMENTS.items():
             outcomes = {result.outcome for result in results if result.name == name}
             if outcomes == {Outcome.PASS} and predicate_type in _lacking_types(image):
                 # The document has no signature of its own, so its fact copies the signer from the image's signature.
-                by_type.setdefault(predicate_type, replace(signatures[0], type=predicate_type, stored_as=place))
-        return frozenset(by_type.values())
+                facts_by_type.setdefault(predicate_type, replace(signatures[0], type=predicate_type, stored_as=stored_as))
+        return frozenset(facts_by_type.values())
 
 
 def _lacking_types(image: ObservedImage) -> list[str]:
     """Return all predicate types of SBOMs if the image has no SBOM in any format, and likewise for provenance."""
-    return [predicate_type for kind in (SBOM, PROVENANCE) if not image.has(*kind) for predicate_type in kind]
+    lacking_types: list[str] = []
+    if not image.has(*SBOM):
+        lacking_types += SBOM
+    if not image.has(*PROVENANCE):
+        lacking_types += PROVENANCE
+    return lacking_types
 
 
 def _with_facts(image: ObservedImage, facts: frozenset[Fact]) -> ObservedImage:
-    """Add facts to an image. For an index they also go into `of_platforms`.
+    """Add facts to an image. For an index they also go into `platform_facts`.
 
-    That gives the suggested requirement `platforms: IndexOrEach`, the value with which the trial policy passed.
+    The trial policy passed with `platforms: IndexOrEach`, so the suggested policy needs that value, too. `policies.py` sets
+    it for the types in `platform_facts`.
     """
-    of_platforms = image.of_platforms | facts if image.is_index else image.of_platforms
-    return replace(image, facts=image.facts | facts, of_platforms=of_platforms)
+    platform_facts = (image.platform_facts | facts) if image.is_index else image.platform_facts
+    return replace(image, facts=image.facts | facts, platform_facts=platform_facts)

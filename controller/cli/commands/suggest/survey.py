@@ -1,7 +1,7 @@
-"""Fetch and verify the evidence of every image, once for each digest.
+"""Fetch and verify the evidence of every image, once per digest.
 
-This is the first step of `sigward suggest`. It turns workloads into `ObservedImage`s, whose facts are the signatures and
-attestations that verified, each with its signer. An image that cannot be read does not end the survey: it is returned with
+This is the first step of `sigward suggest`. It turns workloads into `ObservedImage`s. Their facts are the signatures
+and attestations that verified, with the signers. An image that cannot be read does not end the survey: it is returned with
 a `problem`.
 """
 
@@ -46,8 +46,8 @@ class ObservedImage(Struct, frozen=True):
         problem: Why the image or a part of its evidence could not be read.
         undecided: Whether another attempt may read more.
         workloads: The workloads that use it.
-        of_platforms: The facts that the index lacks, and that each of its platforms has. They are part of `facts`.
-        has_rival: Whether one of its platforms has a signature by a signer that is not in `facts`.
+        platform_facts: The facts that the index lacks, and that all its platforms have. They are part of `facts`.
+        has_other_platform_signer: Whether a platform has a signature by a signer that is not in `facts`.
         publisher: Its known publisher.
         is_index: Whether it has several platforms.
     """
@@ -59,26 +59,26 @@ class ObservedImage(Struct, frozen=True):
     problem: Reason | None = None
     undecided: bool = False
     workloads: tuple[OwnedWorkload, ...] = ()
-    of_platforms: frozenset[Fact] = frozenset()
-    has_rival: bool = False
+    platform_facts: frozenset[Fact] = frozenset()
+    has_other_platform_signer: bool = False
     publisher: Publisher | None = None
     is_index: bool = False
 
     def has(self, *types: str) -> bool:
-        """Whether a fact has one of the types."""
-        return any(fact.is_a(wanted_type) for fact in self.facts for wanted_type in types)
+        """Whether a fact has any of the types."""
+        return any(fact.has_type(wanted_type) for fact in self.facts for wanted_type in types)
 
 
 class Survey:
-    """Reads images through the registry client of the webhook, whose limits and pauses apply."""
+    """Reads images through the registry client of the webhook, with its limits and pauses."""
 
     def __init__(self, session: Session, finder: SignerFinder, settings: Settings, publishers: Sequence[Publisher]) -> None:
         self._session = session
         self._finder = finder
         self._settings = settings
         self._publishers = publishers
-        self._exhausted: dict[str, Reason] = {}  # the registries that have reached their rate limit
-        self._read: dict[tuple[Repository, Digest], ObservedImage] = {}
+        self._rate_limits_by_registry: dict[str, Reason] = {}
+        self._observed_images: dict[tuple[Repository, Digest], ObservedImage] = {}
         self._locks: dict[tuple[Repository, Digest], asyncio.Lock] = defaultdict(asyncio.Lock)
 
     async def images(self, workloads: Sequence[OwnedWorkload], parallel: int) -> list[ObservedImage]:
@@ -91,148 +91,172 @@ class Survey:
                 except Invalid as error:
                     note(f"{workload.title}: skipped an image: {error.reason}")
         # Merge the tags of a repository that have the same digest.
-        distinct: dict[object, ObservedImage] = {}
-        for image in await map_parallel(self._inspect, sorted(workloads_by_image, key=str), parallel, "images"):
+        distinct_images: dict[object, ObservedImage] = {}
+        for image in await map_parallel(self._observe, sorted(workloads_by_image, key=str), parallel, "images"):
             key = (image.reference.repository, image.digest or image.reference)
-            first_image = distinct.get(key, image)
-            distinct[key] = replace(
+            first_image = distinct_images.get(key, image)
+            distinct_images[key] = replace(
                 first_image,
                 workloads=(*first_image.workloads, *workloads_by_image[image.reference]),
                 publisher=self._publisher(image.reference),
             )
-        return list(distinct.values())
+        return list(distinct_images.values())
 
     def _publisher(self, reference: Reference) -> Publisher | None:
         return publisher_of(self._settings.origin(reference).repository, self._publishers)
 
-    async def _inspect(self, reference: Reference) -> ObservedImage:
+    async def _observe(self, reference: Reference) -> ObservedImage:
         """Read one image within the time limit. An error becomes its `problem`."""
         registry = reference.repository.registry
-        if registry in self._exhausted:
-            return ObservedImage(reference, problem=self._exhausted[registry], undecided=True)
+        if registry in self._rate_limits_by_registry:
+            return ObservedImage(reference, problem=self._rate_limits_by_registry[registry], undecided=True)
         try:
             async with asyncio.timeout(self._session.time_limit):
-                return await self._fetch(reference)
+                return await self._resolve_and_verify(reference)
         except TimeoutError:
             return ObservedImage(reference, problem=Reason(Code.DEADLINE, "no answer within --timeout"), undecided=True)
         except (Refused, Undecided) as error:
-            self._stop_at_rate_limit(registry, [error.reason])
+            self._record_rate_limit(registry, [error.reason])
             return ObservedImage(reference, problem=error.reason, undecided=isinstance(error, Undecided))
 
-    async def _fetch(self, reference: Reference) -> ObservedImage:
+    async def _resolve_and_verify(self, reference: Reference) -> ObservedImage:
         """Resolve an image and verify its evidence. Another tag of the same digest waits for this result, and reuses it."""
         source = self._session.source
         manifest = await source.resolve(reference)
         repository = self._settings.origin(reference).repository
         key = (repository, manifest.digest)
         async with self._locks[key]:
-            if key not in self._read:
-                image = await self._verify(reference, manifest, await self._discover(reference, manifest.digest))
-                self._read[key] = await self._with_platforms(image, manifest) if manifest.is_index else image
-        return replace(self._read[key], reference=reference)
+            if key not in self._observed_images:
+                discovery = await self._discover(reference, manifest.digest)
+                image = await self._verify(reference, manifest, discovery)
+                if manifest.is_index:
+                    image = await self._add_platform_facts(image, manifest)
+                self._observed_images[key] = image
+        return replace(self._observed_images[key], reference=reference)
 
     async def _discover(self, reference: Reference, digest: Digest) -> Discovery:
-        """Fetch the evidence for a digest from the image's repository, and from those of its publisher's signatures."""
+        """Fetch the evidence for a digest from the image's repository, and from its publisher's signature repositories."""
         repositories = [self._settings.origin(reference).repository]
         if publisher := self._publisher(reference):
             repositories += map(Repository.parse, publisher.signature_repositories)
         discovery = await discover_all(self._session.source, repositories, digest, self._settings.limits)
-        self._stop_at_rate_limit(reference.repository.registry, (gap.reason for gap in discovery.gaps))
+        self._record_rate_limit(reference.repository.registry, (gap.reason for gap in discovery.gaps))
         return discovery
 
-    async def _with_platforms(self, image: ObservedImage, index: Manifest) -> ObservedImage:
-        """Add the signatures, SBOMs and provenance that the index lacks and that each of its platforms has.
+    async def _add_platform_facts(self, image: ObservedImage, index: Manifest) -> ObservedImage:
+        """Add the signatures, SBOMs and provenance that the index lacks and that all its platforms have.
 
         If the index is not signed, its platforms decide whether the image is. Only then do their unread or unverified
         evidence count as problems of the image.
         """
         is_signed = image.has(SIGNATURE)
-        lacking: list[str] = []
+        lacking_types: list[str] = []
         for types in ((SIGNATURE,), SBOM, PROVENANCE):
             if not image.has(*types):
-                lacking += types
+                lacking_types += types
+        if not lacking_types:
+            return image
         try:
-            platforms = await self._platforms(image.reference, index, lacking) if lacking else []
+            platforms = await self._observe_platforms(image.reference, index, lacking_types)
         except (Refused, Undecided) as error:
-            self._stop_at_rate_limit(image.reference.repository.registry, [error.reason])
-            # One entry without facts stands for all platforms. It carries the error, and no fact counts as shared.
+            self._record_rate_limit(image.reference.repository.registry, [error.reason])
+            # Continue as if the index had a single, unreadable platform. It has no facts, so nothing is added.
             platforms = [ObservedImage(image.reference, problem=error.reason, undecided=isinstance(error, Undecided))]
         if not platforms:
             return image
 
-        shared = _shared_facts(platforms, lacking)
-        signers = {fact.signer for fact in image.facts} | {fact.signer for fact in shared if fact.type == SIGNATURE}
+        shared_facts = _shared_facts(platforms, lacking_types)
+        signers = {fact.signer for fact in image.facts} | {fact.signer for fact in shared_facts if fact.type == SIGNATURE}
         # Everybody who may push can add a keyless attestation to each platform. So keep a keyless fact only if its identity
         # has also signed or attested the index, or signed every platform. A fact by a key is always kept, because the only
         # keys that were tried are the user's and the publisher's.
-        shared = frozenset(fact for fact in shared if fact.signer.key or fact.signer in signers)
-        platform_signers = {fact.signer for part in platforms for fact in part.facts if fact.type == SIGNATURE}
-        image = replace(image, facts=image.facts | shared, of_platforms=shared, has_rival=not platform_signers <= signers)
-        if is_signed:
-            return image
-        parts = (image, *platforms)
-        return replace(
+        shared_facts = frozenset(fact for fact in shared_facts if fact.signer.key or fact.signer in signers)
+        platform_signers = {fact.signer for platform in platforms for fact in platform.facts if fact.type == SIGNATURE}
+        image = replace(
             image,
-            unverified=sum(part.unverified for part in parts),
-            problem=next((part.problem for part in parts if part.problem), None),
-            undecided=any(part.undecided for part in parts),
+            facts=image.facts | shared_facts,
+            platform_facts=shared_facts,
+            has_other_platform_signer=not platform_signers.issubset(signers),
         )
+        return image if is_signed else _with_platform_problems(image, platforms)
 
-    async def _platforms(self, reference: Reference, index: Manifest, wanted: Sequence[str]) -> list[ObservedImage]:
-        """Read the platforms of an index, and stop as soon as those read so far share no fact of a `wanted` type.
+    async def _observe_platforms(
+        self, reference: Reference, index: Manifest, wanted_types: Sequence[str]
+    ) -> list[ObservedImage]:
+        """Read the platforms of an index, and stop as soon as the platforms read so far share no fact of the wanted types.
 
         Usually the first platform has none already, and stopping saves requests under a registry's rate limit.
         """
         source, limits = self._session.source, self._settings.limits
         nested = await nested_indexes(source, reference.repository, index, limits)
-        listed = buildkit.platforms(entry for level in (index, *nested) for entry in level.manifests)
+        platform_entries = buildkit.platforms(
+            entry for current_index in (index, *nested) for entry in current_index.manifests
+        )
         # Too many platforms to read. The image is then judged by the evidence of its index alone.
-        if len(listed) > limits.platforms_per_index:
+        if len(platform_entries) > limits.platforms_per_index:
             return []
         platforms = []
-        for _, digest in listed:
+        for _, digest in platform_entries:
             discovery = await self._discover(reference, digest)
             if discovery.attachments or discovery.gaps:
-                manifest = await source.resolve(Reference(reference.repository, None, digest))
+                manifest = await source.resolve(Reference(reference.repository, digest=digest))
                 platforms.append(await self._verify(reference, manifest, discovery))
             else:
                 platforms.append(ObservedImage(reference, digest))
-            if not _shared_facts(platforms, wanted):
+            if not _shared_facts(platforms, wanted_types):
                 break
         return platforms
 
-    def _stop_at_rate_limit(self, registry: str, reasons: Iterable[Reason]) -> None:
+    def _record_rate_limit(self, registry: str, reasons: Iterable[Reason]) -> None:
         """If a reason is a rate limit, note that further images of this registry are to be skipped.
 
         The client has already waited and tried again. Further requests would use the quota that nodes pull with.
         """
-        self._exhausted.update((registry, reason) for reason in reasons if reason.code is Code.RATE_LIMITED)
+        for reason in reasons:
+            if reason.code is Code.RATE_LIMITED:
+                self._rate_limits_by_registry[registry] = reason
 
-    async def _verify(self, reference: Reference, manifest: Manifest, found: Discovery) -> ObservedImage:
-        """Verify the discovered evidence. `results` has the facts of each piece, and an empty set if it did not verify."""
+    async def _verify(self, reference: Reference, manifest: Manifest, discovery: Discovery) -> ObservedImage:
+        """Verify the discovered evidence."""
         publisher = self._publisher(reference)
-        results: list[set[Fact]] = []
-        for attachment in found.attachments:
+        facts: set[Fact] = set()
+        unverified_count = 0
+        for attachment in discovery.attachments:
             await asyncio.sleep(0)  # lets the timeout and Ctrl-C act
             try:
                 for piece in formats.read(attachment, self._settings.limits):
                     evidence = formats.with_artifact(piece, manifest.raw, manifest.media_type)
-                    results.append(self._finder.facts(evidence, manifest.digest, time.time(), publisher))
+                    new_facts = self._finder.facts(evidence, manifest.digest, time.time(), publisher)
+                    facts.update(new_facts)
+                    if not new_facts:
+                        unverified_count += 1
             except Refused:
-                results.append(set())
+                unverified_count += 1
         return ObservedImage(
             reference,
             manifest.digest,
-            frozenset(fact for facts in results for fact in facts),
-            unverified=results.count(set()),
-            problem=next((gap.reason for gap in found.gaps), None),
-            undecided=any(not gap.is_final for gap in found.gaps),
+            frozenset(facts),
+            unverified=unverified_count,
+            problem=discovery.gaps[0].reason if discovery.gaps else None,
+            undecided=any(not gap.is_final for gap in discovery.gaps),
             is_index=manifest.is_index,
         )
+
+
+def _with_platform_problems(index: ObservedImage, platforms: Sequence[ObservedImage]) -> ObservedImage:
+    """Return the index with the unread and unverified evidence of its platforms added. The first problem is reported."""
+    parts = (index, *platforms)
+    problems = [part.problem for part in parts if part.problem]
+    return replace(
+        index,
+        unverified=sum(part.unverified for part in parts),
+        problem=problems[0] if problems else None,
+        undecided=any(part.undecided for part in parts),
+    )
 
 
 def _shared_facts(platforms: Sequence[ObservedImage], types: Sequence[str]) -> frozenset[Fact]:
     """Return the facts of these types that every platform has."""
     first, *others = platforms
     common = first.facts.intersection(*(platform.facts for platform in others))
-    return frozenset(fact for fact in common if any(map(fact.is_a, types)))
+    return frozenset(fact for fact in common if any(map(fact.has_type, types)))
