@@ -19,57 +19,42 @@ from controller.verify.roots import BUILT_IN
 
 HEAD: Final = "# Generated from the models by `make crds`. Do not edit.\n"
 """The first line of every file."""
-_RELEASED_HEADS: Final = ("# Made from the models by `make crds`; changes here are lost.\n",)
-"""The first lines of files by earlier releases."""
+_EARLIER_HEADS: Final = ("# Made from the models by `make crds`; changes here are lost.\n",)
+"""The first lines of the files that earlier releases generated."""
 _CATEGORY: Final = "sigward"
-Column = tuple[str, str, str, str]
-"""A column of `kubectl get`: name, type, JSON path and description."""
-_MODE: Final = ("Mode", "string", ".spec.mode", "Effect of a refusal.")
-_READY: Final = (
-    "Ready",
-    "string",
-    f'.status.conditions[?(@.type=="{READY}")].status',
-    "Whether the object is valid and in use.",
-)
-_FAILING: Final = ("Failing", "integer", ".status.failing", "Number of images that fail; empty while unknown.")
-_UNDECIDED: Final = ("Undecided", "integer", ".status.images.undecided", "Number of images without a result.")
-_IMAGES: Final = ("Images", "integer", ".status.matched", "Number of running images that the policy matches.")
-_WORKLOADS: Final = (
-    "Failing-Workloads",
-    "integer",
-    ".status.failingWorkloads",
-    "Number of workloads that the policy refuses, or would refuse in mode Enforce.",
-)
-_POLICY_COLUMNS: Final = (_MODE, _READY, _FAILING, _UNDECIDED, _IMAGES, _WORKLOADS)
-_WARNING: Final = ("Warning", "string", f'.status.conditions[?(@.type=="{WARNING}")].reason', "A name that does not exist.")
-_EXPIRES: Final = ("Expires", "string", ".spec.expiresAt", "Time at which the exception ends.")
-_OWNER: Final = ("Owner", "string", ".spec.owner", "Person or team that is responsible for the exception.")
-_AGE: Final = ("Age", "date", ".metadata.creationTimestamp", "Time since the creation.")
-_WIDTH: Final = 120
-# The dumper in C is missing from some builds of PyYAML. It writes the same bytes as the other, ten times as fast.
+_YAML_LINE_WIDTH: Final = 120
+# The dumper in C is missing from some builds of PyYAML. It writes the same bytes as the dumper in Python, ten times as fast.
 _DUMPER: Final = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
 def is_generated(text: str) -> bool:
     """Return whether this or an earlier release generated the file with this text."""
-    return text.startswith((HEAD, *_RELEASED_HEADS))
+    return text.startswith((HEAD, *_EARLIER_HEADS))
+
+
+class PrinterColumn(Struct, frozen=True):
+    """A column of `kubectl get`."""
+
+    name: str
+    type: str
+    json_path: str
+    description: str
 
 
 class Definition(Struct, frozen=True):
     """A kind of resource: its names, scope, description and models.
 
-    `short` is the abbreviation for kubectl, and `cluster` says whether the kind is cluster-scoped. `rules` apply to the
-    whole object; those for parts of `spec` come from `validations`.
+    `rules` are the CEL rules for the whole object. `structural` adds the rules for the parts of `spec`.
     """
 
     kind: str
     plural: str
-    short: str
-    cluster: bool
+    short_name: str
+    is_cluster_scoped: bool
     description: str
     spec: type[BaseModel]
     status: type[BaseModel] | None
-    columns: tuple[Column, ...]
+    columns: tuple[PrinterColumn, ...]
     rules: tuple[ValidationRule, ...] = ()
 
     @property
@@ -85,13 +70,13 @@ class Definition(Struct, frozen=True):
             "metadata": {"name": f"{self.plural}.{GROUP}"},
             "spec": {
                 "group": GROUP,
-                "scope": "Cluster" if self.cluster else "Namespaced",
+                "scope": "Cluster" if self.is_cluster_scoped else "Namespaced",
                 "names": {
                     "kind": self.kind,
                     "listKind": f"{self.kind}List",
                     "plural": self.plural,
                     "singular": self.kind.lower(),
-                    "shortNames": [self.short],
+                    "shortNames": [self.short_name],
                     "categories": [_CATEGORY],
                 },
                 "versions": [self._version()],
@@ -103,7 +88,7 @@ class Definition(Struct, frozen=True):
         # The round trip through JSON copies objects that appear twice. YAML would otherwise write them as anchors and
         # aliases.
         document = json.loads(json.dumps(self.document()))
-        return HEAD + str(yaml.dump(document, Dumper=_DUMPER, sort_keys=False, allow_unicode=True, width=_WIDTH))
+        return HEAD + str(yaml.dump(document, Dumper=_DUMPER, sort_keys=False, allow_unicode=True, width=_YAML_LINE_WIDTH))
 
     def _version(self) -> dict[str, Any]:
         return {
@@ -112,8 +97,8 @@ class Definition(Struct, frozen=True):
             "storage": True,
             "subresources": {"status": {}} if self.status else {},
             "additionalPrinterColumns": [
-                {"name": name, "type": kind, "jsonPath": path, "description": description}
-                for name, kind, path, description in self.columns
+                {"name": column.name, "type": column.type, "jsonPath": column.json_path, "description": column.description}
+                for column in self.columns
             ],
             "schema": {"openAPIV3Schema": self._schema()},
         }
@@ -128,35 +113,56 @@ class Definition(Struct, frozen=True):
                 "apiVersion": {"description": "Version of this schema of the object.", "type": "string"},
                 "kind": {"description": "Kind of the object.", "type": "string"},
                 "metadata": {"type": "object"},  # the API server allows no description here
-                "spec": structural(self.spec, cluster=self.cluster, strict=True),
+                "spec": structural(self.spec, cluster=self.is_cluster_scoped, strict=True),
             },
             # By default the API server silently drops unknown fields, such as a restriction that is outside `spec` because
             # of a wrong indentation. We keep them, so that Sigward's webhook sees them and refuses the object.
             "x-kubernetes-preserve-unknown-fields": True,
         }
         if self.status:
-            schema["properties"]["status"] = structural(self.status, cluster=self.cluster, strict=False)
+            schema["properties"]["status"] = structural(self.status, cluster=self.is_cluster_scoped, strict=False)
         if self.rules:
             schema["x-kubernetes-validations"] = [rule.document() for rule in self.rules]
         return schema
 
 
+_MODE: Final = PrinterColumn("Mode", "string", ".spec.mode", "Effect of a refusal.")
+_READY: Final = PrinterColumn(
+    "Ready", "string", f'.status.conditions[?(@.type=="{READY}")].status', "Whether the object is valid and in use."
+)
+_FAILING: Final = PrinterColumn("Failing", "integer", ".status.failing", "Number of images that fail; empty while unknown.")
+_UNDECIDED: Final = PrinterColumn("Undecided", "integer", ".status.images.undecided", "Number of images without a result.")
+_IMAGES: Final = PrinterColumn("Images", "integer", ".status.matched", "Number of running images that the policy matches.")
+_WORKLOADS: Final = PrinterColumn(
+    "Failing-Workloads",
+    "integer",
+    ".status.failingWorkloads",
+    "Number of workloads that the policy refuses, or would refuse in mode Enforce.",
+)
+_POLICY_COLUMNS: Final = (_MODE, _READY, _FAILING, _UNDECIDED, _IMAGES, _WORKLOADS)
+_WARNING: Final = PrinterColumn(
+    "Warning", "string", f'.status.conditions[?(@.type=="{WARNING}")].reason', "A name that does not exist."
+)
+_EXPIRES: Final = PrinterColumn("Expires", "string", ".spec.expiresAt", "Time at which the exception ends.")
+_OWNER: Final = PrinterColumn("Owner", "string", ".spec.owner", "Person or team that is responsible for the exception.")
+_AGE: Final = PrinterColumn("Age", "date", ".metadata.creationTimestamp", "Time since the creation.")
+
 DEFINITIONS: Final = (
     Definition(
-        "ClusterTrustPolicy",
-        "clustertrustpolicies",
-        "ctp",
-        cluster=True,
+        kind="ClusterTrustPolicy",
+        plural="clustertrustpolicies",
+        short_name="ctp",
+        is_cluster_scoped=True,
         description="Signatures and attestations that images need, in all namespaces or in selected ones.",
         spec=Spec,
         status=PolicyStatus,
         columns=(*_POLICY_COLUMNS, _AGE),
     ),
     Definition(
-        "TrustPolicy",
-        "trustpolicies",
-        "tp",
-        cluster=False,
+        kind="TrustPolicy",
+        plural="trustpolicies",
+        short_name="tp",
+        is_cluster_scoped=False,
         description=(
             "Further signatures and attestations that images need in this namespace. It can only make the rules stricter."
         ),
@@ -165,10 +171,10 @@ DEFINITIONS: Final = (
         columns=(*_POLICY_COLUMNS, _AGE),
     ),
     Definition(
-        TRUST_ROOT,
-        "trustroots",
-        "tr",
-        cluster=True,
+        kind=TRUST_ROOT,
+        plural="trustroots",
+        short_name="tr",
+        is_cluster_scoped=True,
         description="The trusted root of a private Sigstore instance. Policies refer to it by its name.",
         spec=TrustRootSpec,
         status=Status,
@@ -176,14 +182,14 @@ DEFINITIONS: Final = (
         rules=(ValidationRule(f"!(self.metadata.name in {list(BUILT_IN)})", "is the name of a built-in trust root"),),
     ),
     Definition(
-        TRUST_EXCEPTION,
-        "trustexceptions",
-        "tx",
-        cluster=True,
+        kind=TRUST_EXCEPTION,
+        plural="trustexceptions",
+        short_name="tx",
+        is_cluster_scoped=True,
         description="Break-glass: admits images that policies refuse, with a warning and for a limited time.",
         spec=TrustExceptionSpec,
         status=ExceptionStatus,
         columns=(_EXPIRES, _OWNER, _READY, _WARNING, _AGE),
     ),
 )
-"""All resources of this version."""
+"""The resources for policies. `history.py` and `signing.py` define the remaining resources."""

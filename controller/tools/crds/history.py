@@ -1,17 +1,17 @@
-"""The definition of SignerHistory. Unlike policies, only the operator writes these objects."""
+"""The definition of SignerHistory. Only Sigward's operator writes these objects."""
 
 from typing import Final
 
 from controller.policy.api.history import HistorySpec
-from controller.tools.crds.definition import Definition
+from controller.tools.crds.definition import Definition, PrinterColumn
 
 HISTORY: Final = Definition(
-    "SignerHistory",
-    "signerhistories",
-    "sgh",
-    cluster=False,
+    kind="SignerHistory",
+    plural="signerhistories",
+    short_name="sgh",
+    is_cluster_scoped=False,
     description="The signers of the images that ran in this namespace. No verdict depends on it.",
     spec=HistorySpec,
     status=None,
-    columns=(("Age", "date", ".metadata.creationTimestamp", "Time since the creation."),),
+    columns=(PrinterColumn("Age", "date", ".metadata.creationTimestamp", "Time since the creation."),),
 )

@@ -7,21 +7,26 @@ from msgspec import Struct
 
 
 class TokenScope(Struct, frozen=True):
-    """The permissions for a request: actions (`pull`, `push`, `delete`) on a repository. A ping needs only a login."""
+    """The permissions for a request: actions (`pull`, `push`, `delete`) on a repository.
+
+    The empty scope names no repository. It is the scope of `GET /v2/`, which needs only a login.
+    """
 
     repository: str = ""
     actions: frozenset[str] = frozenset()
 
     @classmethod
     def parse(cls, value: str) -> "TokenScope":
-        """Parse `repository:<path>:<action>,<action>`. Any other text gives no permissions."""
+        """Parse `repository:<path>:<action>,<action>`. Text of a different form gives the empty scope."""
         kind, _, rest = value.partition(":")
         path, _, actions = rest.rpartition(":")
-        return cls(path, frozenset(actions.split(","))) if kind == "repository" and path else cls()
+        if kind != "repository" or not path:
+            return cls()
+        return cls(path, frozenset(actions.split(",")))
 
     def __str__(self) -> str:
-        order = [action for action in ("pull", "push", "delete") if action in self.actions]
-        return f"repository:{self.repository}:{','.join(order)}" if self.repository else ""
+        ordered_actions = [action for action in ("pull", "push", "delete") if action in self.actions]
+        return f"repository:{self.repository}:{','.join(ordered_actions)}" if self.repository else ""
 
 
 class Authentication(Protocol):

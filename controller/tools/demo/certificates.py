@@ -21,8 +21,12 @@ _ATTRIBUTES: Final = {
     "CN": NameOID.COMMON_NAME,
 }
 
-Extension = tuple[x509.ExtensionType, bool]
-"""An extension, and whether it is critical."""
+
+class DemoExtension(Struct, frozen=True):
+    """An extension of a certificate."""
+
+    value: x509.ExtensionType
+    critical: bool
 
 
 class CertificateAuthority(Struct, frozen=True):
@@ -35,30 +39,35 @@ class CertificateAuthority(Struct, frozen=True):
     def create(cls, subject: str, now: datetime, *, days: int = 1) -> "CertificateAuthority":
         """Create a CA that is valid from an hour ago, for `days`. The subject has the form `C=DE, O=Acme`."""
         key = SigningKey.generate()
-        extensions = [(x509.BasicConstraints(ca=True, path_length=0), True), (usage(certificates=True), True)]
-        own_name = name(subject)
-        return cls(_issue(_builder(own_name, own_name, key, now - HOUR, now + days * 24 * HOUR), extensions, key), key)
+        extensions = [
+            DemoExtension(x509.BasicConstraints(ca=True, path_length=0), critical=True),
+            DemoExtension(_key_usage(is_ca=True), critical=True),
+        ]
+        ca_name = parse_name(subject)
+        builder = _builder(subject=ca_name, issuer=ca_name, key=key, start=now - HOUR, end=now + days * 24 * HOUR)
+        return cls(_sign(builder, extensions, key), key)
 
     def issue(
-        self, subject: x509.Name, key: SigningKey, start: datetime, end: datetime, extensions: Sequence[Extension]
+        self, subject: x509.Name, key: SigningKey, start: datetime, end: datetime, extensions: Sequence[DemoExtension]
     ) -> x509.Certificate:
         """Issue a certificate for `subject` and `key`."""
         builder = _builder(subject, self.certificate.subject, key, start, end)
-        return _issue(builder, [(usage(certificates=False), True), *extensions], self.key)
+        key_usage = DemoExtension(_key_usage(is_ca=False), critical=True)
+        return _sign(builder, [key_usage, *extensions], self.key)
 
 
-def name(text: str) -> x509.Name:
+def parse_name(text: str) -> x509.Name:
     """Parse a name such as `C=DE, ST=Berlin`."""
     pairs = (part.split("=") for part in text.split(", "))
     return x509.Name([x509.NameAttribute(_ATTRIBUTES[kind], value) for kind, value in pairs])
 
 
-def usage(*, certificates: bool) -> x509.KeyUsage:
-    """Return the key usage of a CA (`certificates`), or of another signer."""
+def _key_usage(*, is_ca: bool) -> x509.KeyUsage:
+    """Return the key usage of a CA or of a leaf certificate."""
     return x509.KeyUsage(
-        digital_signature=not certificates,
-        key_cert_sign=certificates,
-        crl_sign=certificates,
+        digital_signature=not is_ca,
+        key_cert_sign=is_ca,
+        crl_sign=is_ca,
         content_commitment=False,
         key_encipherment=False,
         data_encipherment=False,
@@ -82,10 +91,10 @@ def _builder(
     )
 
 
-def _issue(builder: x509.CertificateBuilder, extensions: Sequence[Extension], by: SigningKey) -> x509.Certificate:
-    private = by.private
+def _sign(builder: x509.CertificateBuilder, extensions: Sequence[DemoExtension], issuer_key: SigningKey) -> x509.Certificate:
+    private = issuer_key.private
     if not isinstance(private, ec.EllipticCurvePrivateKey):
         raise TypeError("the demo's authorities sign with ECDSA")
-    for extension, critical in extensions:
-        builder = builder.add_extension(extension, critical=critical)
+    for extension in extensions:
+        builder = builder.add_extension(extension.value, critical=extension.critical)
     return builder.sign(private, hashes.SHA256())

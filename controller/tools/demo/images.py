@@ -25,7 +25,6 @@ from controller.tools.demo.media_types import (
     STATEMENT_V01,
 )
 from controller.tools.demo.registry import EmbeddedRegistry
-from controller.tools.demo.store import StoredManifest
 
 _EPOCH: Final = "1970-01-01T00:00:00Z"
 
@@ -86,7 +85,7 @@ class Image(Struct, frozen=True):
         return Reference(self.repository, None, self.digest)
 
     def descriptor(self) -> dict[str, Any]:
-        """Return the descriptor, by which other manifests refer to the image."""
+        """Return the descriptor, by which a manifest refers to the image."""
         return {"mediaType": self.media_type, "size": self.size, "digest": str(self.digest)}
 
 
@@ -111,17 +110,20 @@ class ImageBuilder:
         platform: Platform = AMD64,
         config: Mapping[str, Any] | None = None,
     ) -> Image:
-        """Push an image. Its digest depends only on the arguments. `config` has members such as `User` and `Labels`."""
+        """Push an image. Its digest depends only on the arguments.
+
+        `config` has the members of `config` in the image configuration, such as `User` and `Labels`.
+        """
         # Without content, the name serves as content, so that different images have different digests.
         seed = content or f"{path}:{tag}".encode()
         layer = _layer(seed, platform)
         manifest = {
             "schemaVersion": 2,
             "mediaType": self._types.manifest,
-            "config": self._blob(path, self._types.config, _config(layer, platform, config or {})),
-            "layers": [self._blob(path, self._types.layer, layer)],
+            "config": self._push_blob(path, self._types.config, _config(layer, platform, config or {})),
+            "layers": [self._push_blob(path, self._types.layer, layer)],
         }
-        return self._image(self._put(path, tag, manifest), path, tag)
+        return self._push_manifest(path, manifest, tag=tag)
 
     def index(
         self,
@@ -133,14 +135,14 @@ class ImageBuilder:
         attestations: Sequence[str] = (),
         configs: Sequence[Mapping[str, Any]] = (),
     ) -> Image:
-        """Push an image for each platform, and their index.
+        """Push an image per platform, and their index.
 
-        With `attestations` (predicate types), the index also has BuildKit's unsigned attestations for each image.
-        `configs` has the `config` of each platform.
+        With `attestations` (predicate types), the index also has BuildKit's unsigned attestations for every image.
+        `configs` has the `config` argument of the method `image` for every platform, in order.
+        Platforms beyond the end of `configs` get no `config`.
         """
         images = tuple(
             self.image(path, content=content or f"{path}:{tag}".encode(), platform=platform, config=config)
-            # `configs` may be shorter than `platforms`. The remaining platforms get None, which means no further members.
             for platform, config in zip_longest(platforms, configs)
         )
         entries = [
@@ -148,21 +150,21 @@ class ImageBuilder:
             for image, platform in zip(images, platforms, strict=True)
         ]
         if attestations:
-            entries += [self._attestation(path, image, attestations) for image in images]
+            entries += [self._push_attestations(path, image, attestations) for image in images]
         index = {"schemaVersion": 2, "mediaType": self._types.index, "manifests": entries}
-        return self._image(self._put(path, tag, index), path, tag, images)
+        return self._push_manifest(path, index, tag=tag, platforms=images)
 
-    def _attestation(self, path: str, image: Image, predicate_types: Sequence[str]) -> dict[str, Any]:
-        """Return an entry as BuildKit writes it (attestation-storage.md), with an unsigned statement for each type."""
+    def _push_attestations(self, path: str, image: Image, predicate_types: Sequence[str]) -> dict[str, Any]:
+        """Push unsigned statements as BuildKit does (attestation-storage.md), and return their entry for the index."""
         subject = {"name": path, "digest": {image.digest.algorithm: image.digest.hex}}
         layers = []
-        for kind in predicate_types:
-            statement = {"_type": STATEMENT_V01, "predicateType": kind, "subject": [subject], "predicate": {}}
-            layer = self._blob(path, IN_TOTO, json.dumps(statement).encode())
-            layers.append({**layer, "annotations": {"in-toto.io/predicate-type": kind}})
-        config = self._blob(path, self._types.config, json.dumps({"architecture": "unknown", "os": "unknown"}).encode())
+        for predicate_type in predicate_types:
+            statement = {"_type": STATEMENT_V01, "predicateType": predicate_type, "subject": [subject], "predicate": {}}
+            layer = self._push_blob(path, IN_TOTO, json.dumps(statement).encode())
+            layers.append({**layer, "annotations": {"in-toto.io/predicate-type": predicate_type}})
+        config = self._push_blob(path, self._types.config, json.dumps({"architecture": "unknown", "os": "unknown"}).encode())
         manifest = {"schemaVersion": 2, "mediaType": self._types.manifest, "config": config, "layers": layers}
-        stored = self._image(self._put(path, "", manifest), path, "")
+        stored = self._push_manifest(path, manifest)
         return {
             **stored.descriptor(),
             "annotations": {
@@ -172,14 +174,15 @@ class ImageBuilder:
             "platform": {"architecture": "unknown", "os": "unknown"},
         }
 
-    def _put(self, path: str, tag: str, document: dict[str, Any]) -> StoredManifest:
-        return self._registry.put_manifest(path, json.dumps(document).encode(), tag=tag)
-
-    def _blob(self, path: str, media_type: str, content: bytes) -> dict[str, Any]:
+    def _push_blob(self, path: str, media_type: str, content: bytes) -> dict[str, Any]:
+        """Push a blob, and return its descriptor."""
         digest = self._registry.put_blob(path, content)
         return {"mediaType": media_type, "size": len(content), "digest": str(digest)}
 
-    def _image(self, stored: StoredManifest, path: str, tag: str, platforms: tuple[Image, ...] = ()) -> Image:
+    def _push_manifest(
+        self, path: str, document: dict[str, Any], *, tag: str = "", platforms: tuple[Image, ...] = ()
+    ) -> Image:
+        stored = self._registry.put_manifest(path, json.dumps(document).encode(), tag=tag)
         repository = self._registry.repository(path)
         return Image(repository, stored.digest, stored.media_type, len(stored.content), tag, platforms)
 
@@ -191,20 +194,20 @@ def _layer(content: bytes, platform: Platform) -> bytes:
         entry = tarfile.TarInfo("srv/content")
         entry.size = len(content)
         archive.addfile(entry, io.BytesIO(content))
-        marker = platform.architecture.encode()
+        architecture = platform.architecture.encode()
         entry = tarfile.TarInfo("etc/architecture")
-        entry.size = len(marker)
-        archive.addfile(entry, io.BytesIO(marker))
+        entry.size = len(architecture)
+        archive.addfile(entry, io.BytesIO(architecture))
     return gzip.compress(unpacked.getvalue(), mtime=0)
 
 
-def _config(layer: bytes, platform: Platform, execution: Mapping[str, Any]) -> bytes:
+def _config(layer: bytes, platform: Platform, config_members: Mapping[str, Any]) -> bytes:
     """Return the image configuration (OCI image specification). A diff ID is the digest of the unpacked layer."""
     diff_id = f"sha256:{hashlib.sha256(gzip.decompress(layer)).hexdigest()}"
     config: dict[str, Any] = {
         "created": _EPOCH,
         **platform.document(),
-        "config": {"Entrypoint": ["/srv/content"], **execution},
+        "config": {"Entrypoint": ["/srv/content"], **config_members},
         "rootfs": {"type": "layers", "diff_ids": [diff_id]},
         "history": [{"created": _EPOCH, "created_by": "sigward demo"}],
     }

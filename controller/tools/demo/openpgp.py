@@ -16,8 +16,8 @@ from controller.tools.demo.payloads import encode
 from controller.tools.demo.registry import EmbeddedRegistry, Handler
 from controller.tools.demo.registry_errors import failure
 
-_EXTENSION: Final = "/extensions/v2/"
-_SUPPORTS: Final = "X-Registry-Supports-Signatures"
+_EXTENSION_PATH: Final = "/extensions/v2/"
+_SUPPORT_HEADER: Final = "X-Registry-Supports-Signatures"
 
 
 def installed() -> bool:
@@ -42,7 +42,7 @@ class Vendor:
         return str(armor(bytes(self._key.extract_certificate()), ArmorKind.PublicKey))
 
     def signature(self, image: Image, name: str = "") -> bytes:
-        """Return a signed message for an image; `name` is the signed name, by default the image's own."""
+        """Return a signed message for an image. `name` is the image name in the message; by default `image.reference`."""
         from pysequoia import SignatureMode, sign  # noqa: PLC0415 - as above
 
         claim = {
@@ -61,7 +61,7 @@ class ExtensionRegistry(EmbeddedRegistry):
 
     Attributes:
         advertised: The value of the header `X-Registry-Supports-Signatures`.
-        listing: A response that replaces every list of signatures, if set.
+        listing: If set, the body that the registry sends instead of any list of signatures.
         entries: The signatures, by the path under which they are listed: `REPOSITORY/signatures/DIGEST`.
     """
 
@@ -86,24 +86,25 @@ class ExtensionRegistry(EmbeddedRegistry):
 
     async def serve(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         """Answer as `EmbeddedRegistry.serve`, and list signatures."""
-        if request.path.startswith(_EXTENSION):
-            return self._list(request)
+        if request.path.startswith(_EXTENSION_PATH):
+            return self._list_signatures(request)
         # Clients look for the header in every answer of the registry, including errors such as 401.
         try:
             response = await super().serve(request, handler)
         except web.HTTPException as error:
-            error.headers[_SUPPORTS] = self.advertised
+            error.headers[_SUPPORT_HEADER] = self.advertised
             raise
-        response.headers[_SUPPORTS] = self.advertised
+        response.headers[_SUPPORT_HEADER] = self.advertised
         return response
 
-    def _list(self, request: web.Request) -> web.StreamResponse:
-        name = request.path.removeprefix(_EXTENSION)
+    def _list_signatures(self, request: web.Request) -> web.StreamResponse:
+        listing_path = request.path.removeprefix(_EXTENSION_PATH)
         if self.authentication is not None:
-            scope = TokenScope(name.partition("/signatures/")[0], frozenset({"pull"}))
+            repository = listing_path.partition("/signatures/")[0]
+            scope = TokenScope(repository, frozenset({"pull"}))
             challenge = self.authentication.challenge(request, scope)
             if challenge is not None:
                 raise failure(401, "UNAUTHORIZED", "authentication required", {"WWW-Authenticate": challenge})
         if self.listing is not None:
             return web.Response(body=self.listing, content_type="application/json")
-        return web.json_response({"signatures": self.entries.get(name, [])})
+        return web.json_response({"signatures": self.entries.get(listing_path, [])})

@@ -74,16 +74,11 @@ def envelope(payload: bytes, *keys: SigningKey, payload_type: str = IN_TOTO, key
     `key_ids` are the key IDs of the signatures, in order. Further signatures have an empty key ID, as with cosign 2.
     """
     encoding = pre_authentication_encoding(payload_type, payload)
-    # Pad with enough empty IDs. `zip` below stops after the last key.
-    identifiers = [*key_ids, *[""] * len(keys)]
-    return {
-        "payloadType": payload_type,
-        "payload": _base64(payload),
-        "signatures": [
-            {"keyid": identifier, "sig": _base64(key.sign(encoding))}
-            for key, identifier in zip(keys, identifiers, strict=False)
-        ],
-    }
+    signatures = []
+    for position, key in enumerate(keys):
+        key_id = key_ids[position] if position < len(key_ids) else ""
+        signatures.append({"keyid": key_id, "sig": _base64(key.sign(encoding))})
+    return {"payloadType": payload_type, "payload": _base64(payload), "signatures": signatures}
 
 
 def bundle(content: Mapping[str, Any], hint: str, *, media_type: str = SIGSTORE_BUNDLE, **material: object) -> bytes:
@@ -101,7 +96,7 @@ def bundle(content: Mapping[str, Any], hint: str, *, media_type: str = SIGSTORE_
 
 
 def bundle_envelope(dsse: Mapping[str, Any]) -> dict[str, Any]:
-    """Return an envelope as in protobuf JSON, without empty key IDs."""
+    """Return a DSSE envelope as the `content` for `bundle`. Empty key IDs are left out, as in protobuf JSON."""
     signatures = [{name: value for name, value in entry.items() if value} for entry in dsse["signatures"]]
     return {"dsseEnvelope": {**dsse, "signatures": signatures}}
 

@@ -60,7 +60,7 @@ def cyclonedx(image: Image, created: datetime, components: Sequence[DemoComponen
     return {
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",
-        "serialNumber": f"urn:uuid:{_identifier(image, 'cyclonedx')}",
+        "serialNumber": f"urn:uuid:{_stable_uuid(image, 'cyclonedx')}",
         "version": 1,
         "metadata": {
             "timestamp": format_time(created.timestamp()),
@@ -81,22 +81,25 @@ def cyclonedx(image: Image, created: datetime, components: Sequence[DemoComponen
 
 def spdx(image: Image, created: datetime, components: Sequence[DemoComponent] = COMPONENTS) -> dict[str, Any]:
     """Return an SPDX 2.3 document for `image`. The subject is the package that the document describes."""
-    root = "SPDXRef-Image"
-    names = [f"SPDXRef-Package-{number}" for number in range(len(components))]
-    image_package = _spdx_package(root, str(image.repository), str(image.digest), _purl(image), "NOASSERTION", "")
+    image_id = "SPDXRef-Image"
+    package_ids = [f"SPDXRef-Package-{number}" for number in range(len(components))]
+    image_package = _spdx_package(
+        image_id, str(image.repository), str(image.digest), _purl(image), licence="NOASSERTION", supplier=""
+    )
     image_package["checksums"] = [{"algorithm": "SHA256", "checksumValue": image.digest.hex}]
     image_package["primaryPackagePurpose"] = "CONTAINER"
     packages = [
-        _spdx_package(name, component.name, component.version, component.purl, component.license, component.supplier)
-        for name, component in zip(names, components, strict=True)
+        _spdx_package(package_id, component.name, component.version, component.purl, component.license, component.supplier)
+        for package_id, component in zip(package_ids, components, strict=True)
     ]
-    relations = [("SPDXRef-DOCUMENT", "DESCRIBES", root), *((root, "CONTAINS", name) for name in names)]
+    relations = [("SPDXRef-DOCUMENT", "DESCRIBES", image_id)]
+    relations += [(image_id, "CONTAINS", package_id) for package_id in package_ids]
     return {
         "spdxVersion": "SPDX-2.3",
         "dataLicense": "CC0-1.0",
         "SPDXID": "SPDXRef-DOCUMENT",
         "name": str(image.repository),
-        "documentNamespace": f"https://sigward.dev/demo/spdx/{_identifier(image, 'spdx')}",
+        "documentNamespace": f"https://sigward.dev/demo/spdx/{_stable_uuid(image, 'spdx')}",
         "creationInfo": {"created": format_time(created.timestamp()), "creators": [f"Tool: {_TOOL}"]},
         "packages": [image_package, *packages],
         "relationships": [
@@ -129,7 +132,7 @@ def provenance(
         "runDetails": {
             "builder": {"id": builder},
             "metadata": {
-                "invocationId": f"{repository}/runs/{_identifier(image, 'run')}",
+                "invocationId": f"{repository}/runs/{_stable_uuid(image, 'run')}",
                 "startedOn": format_time(created.timestamp()),
                 "finishedOn": format_time(created.timestamp()),
             },
@@ -137,15 +140,16 @@ def provenance(
     }
 
 
-def scan(image: Image, created: datetime, found: Sequence[DemoFinding]) -> dict[str, Any]:
+def scan(image: Image, created: datetime, findings: Sequence[DemoFinding]) -> dict[str, Any]:
     """Return a scan of `image` in Trivy's format, as cosign attests it (cosign, COSIGN_VULN_ATTESTATION_SPEC.md)."""
+    vulnerabilities = [_trivy_vulnerability(finding) for finding in findings]
     result = {
         "SchemaVersion": 2,
         "CreatedAt": format_time(created.timestamp()),
         "ArtifactName": str(image.repository),
         "ArtifactType": "container_image",
         "Metadata": {"RepoDigests": [str(image.pinned)]},
-        "Results": [{"Target": "debian", "Class": "os-pkgs", "Type": "debian", "Vulnerabilities": list(map(_trivy, found))}],
+        "Results": [{"Target": "debian", "Class": "os-pkgs", "Type": "debian", "Vulnerabilities": vulnerabilities}],
     }
     return {
         "invocation": {"parameters": None, "uri": "", "event_id": "", "builder.id": ""},
@@ -158,7 +162,7 @@ def openvex(image: Image, created: datetime, finding: DemoFinding) -> dict[str, 
     """Return an OpenVEX 0.2.0 document: `image` does not execute the vulnerable code of `finding`."""
     return {
         "@context": "https://openvex.dev/ns/v0.2.0",
-        "@id": f"https://sigward.dev/demo/vex/{_identifier(image, 'vex')}",
+        "@id": f"https://sigward.dev/demo/vex/{_stable_uuid(image, 'vex')}",
         "author": _TOOL,
         "timestamp": format_time(created.timestamp()),
         "version": 1,
@@ -173,15 +177,15 @@ def openvex(image: Image, created: datetime, finding: DemoFinding) -> dict[str, 
     }
 
 
-def _trivy(found: DemoFinding) -> dict[str, Any]:
+def _trivy_vulnerability(finding: DemoFinding) -> dict[str, Any]:
     return {
-        "VulnerabilityID": found.identifier,
-        "PkgName": found.package,
-        "PkgIdentifier": {"PURL": found.purl},
-        "InstalledVersion": found.version,
-        "FixedVersion": found.fixed,
-        "Status": "fixed" if found.fixed else "affected",
-        "Severity": found.severity,
+        "VulnerabilityID": finding.identifier,
+        "PkgName": finding.package,
+        "PkgIdentifier": {"PURL": finding.purl},
+        "InstalledVersion": finding.version,
+        "FixedVersion": finding.fixed,
+        "Status": "fixed" if finding.fixed else "affected",
+        "Severity": finding.severity,
     }
 
 
@@ -218,9 +222,10 @@ def _purl(image: Image) -> str:
     """Return the package URL of an image (purl-spec, type `oci`)."""
     name = image.path.rpartition("/")[2]
     digest = str(image.digest).replace(":", "%3A")
-    return f"pkg:oci/{name}@{digest}?repository_url={str(image.repository).replace(':', '%3A').replace('/', '%2F')}"
+    repository_url = str(image.repository).replace(":", "%3A").replace("/", "%2F")
+    return f"pkg:oci/{name}@{digest}?repository_url={repository_url}"
 
 
-def _identifier(image: Image, kind: str) -> uuid.UUID:
+def _stable_uuid(image: Image, kind: str) -> uuid.UUID:
     """Return a UUID that is always the same for an image and a kind of document."""
     return uuid.uuid5(uuid.NAMESPACE_URL, f"{kind}:{image.pinned}")

@@ -4,7 +4,7 @@
         registry.put_manifest("shop/web", content, tag="1.4")
         registry.host  # "127.0.0.1:43121"
 
-It works with real clients. Manifests that are pushed over HTTP are checked; those that are stored by method calls are not.
+It works with real clients. Manifests that are pushed over HTTP are checked; manifests from `put_manifest` are not.
 """
 
 import io
@@ -29,14 +29,14 @@ from controller.tools.demo.uploads import Uploads, parse_digest
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 # The part of an aiohttp route that matches the path of a repository, as the variable `name`.
-_NAME: Final = r"{name:[a-z0-9]+(?:[._/-]+[a-z0-9]+)*}"
+_REPOSITORY_ROUTE: Final = r"{name:[a-z0-9]+(?:[._/-]+[a-z0-9]+)*}"
 _MANIFEST_LIMIT: Final = 4 * 1024 * 1024
 """Bytes. The specification requires at least 4 MiB."""
 _BLOB_LIMIT: Final = 256 * 1024 * 1024
-_ONE_PIECE: Final = 64 * 1024
-"""Bytes. Longer content is sent as a stream, in pieces."""
-_STOP_AFTER: Final = 0.5
-"""Seconds to finish requests when the registry stops."""
+_STREAM_ABOVE_BYTES: Final = 64 * 1024
+"""Longer content is sent as a stream."""
+_SHUTDOWN_SECONDS: Final = 0.5
+"""The time to finish open requests when the registry stops."""
 
 
 class EmbeddedRegistry(Store):
@@ -48,7 +48,7 @@ class EmbeddedRegistry(Store):
         tls: The TLS context for HTTPS; None for HTTP.
         page_size: The maximum number of referrers, and of tags, on a page.
         address: The address to listen on.
-        port: The port; 0 selects a free one, which stays the same after a restart.
+        port: The port; 0 selects a free port, which stays the same after a restart.
 
     Attributes:
         requests: All requests.
@@ -92,7 +92,9 @@ class EmbeddedRegistry(Store):
 
     async def start(self) -> None:
         """Start to listen. After a `stop`, port and content are the same as before."""
-        runner = web.AppRunner(self._application(), access_log=None, handle_signals=False, shutdown_timeout=_STOP_AFTER)
+        runner = web.AppRunner(
+            self._application(), access_log=None, handle_signals=False, shutdown_timeout=_SHUTDOWN_SECONDS
+        )
         await runner.setup()
         site = web.TCPSite(runner, self._address, self._port, ssl_context=self._tls, reuse_address=True)
         try:
@@ -101,7 +103,7 @@ class EmbeddedRegistry(Store):
             await runner.cleanup()
             raise
         self._runner = runner
-        self._port = runner.addresses[0][1]
+        _, self._port, *_ = runner.addresses[0]  # the host and the port; IPv6 has two further items
 
     async def stop(self) -> None:
         """Close the port and all connections. The content is kept."""
@@ -127,22 +129,22 @@ class EmbeddedRegistry(Store):
         """Raise the 401 response if a request is not permitted."""
         if self.authentication is None or kind_of(request.path) in {Kind.TOKEN, Kind.OTHER}:
             return
-        challenge = self.authentication.challenge(request, _scope(request))
+        challenge = self.authentication.challenge(request, _required_scope(request))
         if challenge is not None:
             raise failure(401, "UNAUTHORIZED", "authentication required", {"WWW-Authenticate": challenge})
 
     def _application(self) -> web.Application:
-        application = web.Application(middlewares=[self._record], client_max_size=_MANIFEST_LIMIT)
+        application = web.Application(middlewares=[self._serve_and_record], client_max_size=_MANIFEST_LIMIT)
         uploads = self._uploads
-        session = f"/v2/{_NAME}/blobs/uploads/{{session}}"
-        manifest = f"/v2/{_NAME}/manifests/{{reference}}"
-        blob = f"/v2/{_NAME}/blobs/{{digest}}"
+        session = f"/v2/{_REPOSITORY_ROUTE}/blobs/uploads/{{session}}"
+        manifest = f"/v2/{_REPOSITORY_ROUTE}/manifests/{{reference}}"
+        blob = f"/v2/{_REPOSITORY_ROUTE}/blobs/{{digest}}"
         application.add_routes(
             [
                 web.get("/v2/", self._ping),
                 web.get("/token", self._token),
                 web.post("/token", self._token),
-                web.post(f"/v2/{_NAME}/blobs/uploads/", uploads.start),
+                web.post(f"/v2/{_REPOSITORY_ROUTE}/blobs/uploads/", uploads.start),
                 web.patch(session, uploads.chunk),
                 web.put(session, uploads.finish),
                 web.get(session, uploads.status),
@@ -152,14 +154,14 @@ class EmbeddedRegistry(Store):
                 web.get(manifest, self._get_manifest),
                 web.put(manifest, self._put_manifest),
                 web.delete(manifest, self._delete_manifest),
-                web.get(f"/v2/{_NAME}/referrers/{{digest}}", self._list_referrers),
-                web.get(f"/v2/{_NAME}/tags/list", self._list_tags),
+                web.get(f"/v2/{_REPOSITORY_ROUTE}/referrers/{{digest}}", self._list_referrers),
+                web.get(f"/v2/{_REPOSITORY_ROUTE}/tags/list", self._list_tags),
             ]
         )
         return application
 
     @web.middleware
-    async def _record(self, request: web.Request, handler: Handler) -> web.StreamResponse:
+    async def _serve_and_record(self, request: web.Request, handler: Handler) -> web.StreamResponse:
         """Serve a request, and add it to `requests` with its status: 0 if it was cancelled before an answer."""
         status = 0
         try:
@@ -190,7 +192,7 @@ class EmbeddedRegistry(Store):
         content = self.blob(request.match_info["name"], digest)
         if content is None:
             raise failure(404, "BLOB_UNKNOWN", f"no blob {digest}")
-        return _content(content, "application/octet-stream", digest)
+        return _content_response(content, "application/octet-stream", digest)
 
     async def _delete_blob(self, request: web.Request) -> web.StreamResponse:
         if not self.delete_blob(request.match_info["name"], parse_digest(request.match_info["digest"])):
@@ -198,19 +200,20 @@ class EmbeddedRegistry(Store):
         return web.Response(status=HTTPStatus.ACCEPTED)
 
     async def _get_manifest(self, request: web.Request) -> web.StreamResponse:
-        manifest = self.manifest(request.match_info["name"], _wanted(request))
+        manifest = self.manifest(request.match_info["name"], _tag_or_digest(request))
         if manifest is None:
             raise failure(404, "MANIFEST_UNKNOWN", f"no manifest {request.match_info['reference']}")
-        return _content(manifest.content, manifest.media_type, manifest.digest)
+        return _content_response(manifest.content, manifest.media_type, manifest.digest)
 
     async def _put_manifest(self, request: web.Request) -> web.StreamResponse:
-        path, wanted = request.match_info["name"], _wanted(request)
+        path = request.match_info["name"]
+        reference = _tag_or_digest(request)
         content = await _manifest_body(request)
         self._check_pushed(path, content, request.content_type)
-        digest = wanted if isinstance(wanted, Digest) else Digest.of(content)
+        digest = reference if isinstance(reference, Digest) else Digest.of(content)
         if Digest.of(content, digest.algorithm) != digest:
             raise failure(400, "DIGEST_INVALID", f"the manifest is not {digest}")
-        tag = wanted if isinstance(wanted, str) else ""
+        tag = reference if isinstance(reference, str) else ""
         manifest = self.put_manifest(path, content, media_type=request.content_type, tag=tag, digest=digest)
         headers = {"Location": f"/v2/{path}/manifests/{digest}", "Docker-Content-Digest": str(digest)}
         if manifest.subject and self.referrers_api:
@@ -218,28 +221,34 @@ class EmbeddedRegistry(Store):
         return web.Response(status=HTTPStatus.CREATED, headers=headers)
 
     def _check_pushed(self, path: str, content: bytes, media_type: str) -> None:
-        """Check a manifest as the specification permits: JSON, a single media type, and all its parts were pushed before."""
+        """Check that a manifest is JSON, declares the media type of its request, and refers only to pushed content."""
         try:
             document = json.loads(content)
-            parts = [*document.get("layers", []), *([document["config"]] if "config" in document else [])]
+            parts = list(document.get("layers", []))
+            if "config" in document:
+                parts.append(document["config"])
             # A layer with `urls` is stored elsewhere, so it need not have been pushed.
             blobs = [Digest.parse(part["digest"]) for part in parts if not part.get("urls")]
             manifests = [Digest.parse(part["digest"]) for part in document.get("manifests", [])]
-            declared = document.get("mediaType", media_type)
+            declared_type = document.get("mediaType", media_type)
         except (ValueError, RecursionError, AttributeError, KeyError, TypeError) as error:
             raise failure(400, "MANIFEST_INVALID", f"not an image manifest or index: {error!r}") from None
-        if declared != media_type:
-            raise failure(400, "MANIFEST_INVALID", f"sent as {media_type}, but says {declared}")
+        if declared_type != media_type:
+            raise failure(400, "MANIFEST_INVALID", f"sent as {media_type}, but says {declared_type}")
         missing = [digest for digest in blobs if self.blob(path, digest) is None]
         missing += [digest for digest in manifests if self.manifest(path, digest) is None]
         if missing:
             raise failure(400, "MANIFEST_BLOB_UNKNOWN", f"not here: {missing[0]}")
 
     async def _delete_manifest(self, request: web.Request) -> web.StreamResponse:
-        path, wanted = request.match_info["name"], _wanted(request)
-        known = self.delete_manifest(path, wanted) if isinstance(wanted, Digest) else self.delete_tag(path, wanted)
-        if not known:
-            raise failure(404, "MANIFEST_UNKNOWN", f"no manifest {wanted}")
+        path = request.match_info["name"]
+        reference = _tag_or_digest(request)
+        if isinstance(reference, Digest):
+            existed = self.delete_manifest(path, reference)
+        else:
+            existed = self.delete_tag(path, reference)
+        if not existed:
+            raise failure(404, "MANIFEST_UNKNOWN", f"no manifest {reference}")
         return web.Response(status=HTTPStatus.ACCEPTED)
 
     async def _list_referrers(self, request: web.Request) -> web.StreamResponse:
@@ -253,34 +262,40 @@ class EmbeddedRegistry(Store):
         if artifact_type:
             referrers = tuple(manifest for manifest in referrers if manifest.artifact_type == artifact_type)
             headers["OCI-Filters-Applied"] = "artifactType"
-        start = _number(request, "offset", 0)
-        end = start + min(_number(request, "n", self.page_size), self.page_size)
+        start = _query_number(request, "offset", default=0)
+        end = start + min(_query_number(request, "n", default=self.page_size), self.page_size)
         if end < len(referrers):
             next_page = request.url.relative().update_query(offset=end)
             headers["Link"] = f'<{next_page}>; rel="next"'
-        return _index(referrers[start:end], headers)
+        return _index_response(referrers[start:end], headers)
 
     async def _list_tags(self, request: web.Request) -> web.StreamResponse:
         path = request.match_info["name"]
         tags = self.tags(path, after=request.query.get("last", ""))
         if tags is None:
             raise failure(404, "NAME_UNKNOWN", f"no repository {path}")
-        size = min(_number(request, "n", self.page_size), self.page_size)
+        size = min(_query_number(request, "n", default=self.page_size), self.page_size)
         headers = {}
-        if size and size < len(tags):
+        if 0 < size < len(tags):
             next_page = request.url.relative().update_query(n=size, last=tags[size - 1])
             headers["Link"] = f'<{next_page}>; rel="next"'
         return web.json_response({"name": path, "tags": tags[:size]}, headers=headers)
 
 
-def _scope(request: web.Request) -> TokenScope:
-    """Return the permissions that a request needs. Writing also needs reading, because clients request both."""
-    actions = {"GET": {"pull"}, "HEAD": {"pull"}, "DELETE": {"delete"}}.get(request.method, {"pull", "push"})
+def _required_scope(request: web.Request) -> TokenScope:
+    """Return the permissions that a request needs."""
     path = request.match_info.get("name", "")
-    return TokenScope(path, frozenset(actions)) if path else TokenScope()
+    if not path:
+        return TokenScope()
+    if request.method in {"GET", "HEAD"}:
+        return TokenScope(path, frozenset({"pull"}))
+    if request.method == "DELETE":
+        return TokenScope(path, frozenset({"delete"}))
+    # Clients request both actions in order to push.
+    return TokenScope(path, frozenset({"pull", "push"}))
 
 
-def _wanted(request: web.Request) -> str | Digest:
+def _tag_or_digest(request: web.Request) -> str | Digest:
     """Return the tag or the digest in the path of a request for a manifest."""
     reference = request.match_info["reference"]
     return parse_digest(reference) if ":" in reference else reference
@@ -293,18 +308,18 @@ async def _manifest_body(request: web.Request) -> bytes:
         raise too_large("MANIFEST_INVALID", _MANIFEST_LIMIT, request.content_length or 0) from error
 
 
-def _number(request: web.Request, name: str, default: int) -> int:
+def _query_number(request: web.Request, name: str, default: int) -> int:
     value = request.query.get(name, "")
     return int(value) if value.isascii() and value.isdigit() else default
 
 
-def _content(content: bytes, media_type: str, digest: Digest) -> web.StreamResponse:
+def _content_response(content: bytes, media_type: str, digest: Digest) -> web.StreamResponse:
     """Return the response with a blob or manifest. It also serves HEAD: aiohttp keeps the length and drops the body."""
     headers = {"Docker-Content-Digest": str(digest), "Content-Type": media_type, "ETag": f'"{digest}"'}
-    return web.Response(body=content if len(content) <= _ONE_PIECE else io.BytesIO(content), headers=headers)
+    return web.Response(body=content if len(content) <= _STREAM_ABOVE_BYTES else io.BytesIO(content), headers=headers)
 
 
-def _index(manifests: tuple[StoredManifest, ...], headers: dict[str, str]) -> web.StreamResponse:
+def _index_response(manifests: tuple[StoredManifest, ...], headers: dict[str, str]) -> web.StreamResponse:
     index = {
         "schemaVersion": 2,
         "mediaType": OCI_INDEX,

@@ -1,4 +1,7 @@
-"""A release for `sigward batch`: an image, an npm package and two firmware files, of which one changed after signing."""
+"""A demo release for `sigward batch`: an image, an npm package and two firmware files.
+
+The manifest is the JSON file that lists these artifacts. The firmware sensor.bin is changed after signing, and so fails.
+"""
 
 import base64
 import hashlib
@@ -23,18 +26,20 @@ def write(stage: Stage, manifest: Path) -> None:
     """Push the image, and write the manifest and all files into a new folder."""
     folder = manifest.parent
     folder.mkdir()
-    stage.signer.sign(stage.image("shop/release:1.4"), stage.release)
-    (folder / "release.pub").write_text(stage.release.public_pem, encoding="utf-8")
-    image = {"type": "container", "image": stage.name("shop/release:1.4"), "public_key": "release.pub"}
-    entries = [image, _package(folder), *_firmware(folder, stage.release)]
+    stage.signer.sign(stage.push_image("shop/release:1.4"), stage.release_key)
+    (folder / "release.pub").write_text(stage.release_key.public_pem, encoding="utf-8")
+    image_entry = {"type": "container", "image": stage.full_name("shop/release:1.4"), "public_key": "release.pub"}
+    entries = [image_entry, _write_npm_package(folder), *_write_firmware(folder, stage.release_key)]
     # The attack: replace the file after its checksum was signed.
     (folder / "sensor.bin").write_bytes(b"other firmware")
-    manifest.write_text('{"artifacts": [\n' + ",\n".join(map(json.dumps, entries)) + "\n]}\n", encoding="utf-8")
+    entry_lines = ",\n".join(json.dumps(entry) for entry in entries)
+    manifest.write_text('{"artifacts": [\n' + entry_lines + "\n]}\n", encoding="utf-8")
 
 
-def _package(folder: Path) -> dict[str, str]:
+def _write_npm_package(folder: Path) -> dict[str, str]:
     """Write an npm package with the signature and the keys of its registry, and return its entry of the manifest."""
-    registry_key, package = SigningKey.generate(), "ui@1.4.0"
+    registry_key = SigningKey.generate()
+    package = "ui@1.4.0"
     (folder / "package.json").write_bytes(payloads.encode({"name": "ui", "version": "1.4.0"}))
     with tarfile.open(folder / "ui.tgz", "w:gz") as archive:
         archive.add(folder / "package.json", "package/package.json")
@@ -48,11 +53,14 @@ def _package(folder: Path) -> dict[str, str]:
     return {"type": "npm", "path": "ui.tgz", "package": package, "signature": "ui.json", "registry_keys": "npm.json"}
 
 
-def _firmware(folder: Path, key: SigningKey) -> list[dict[str, str]]:
+def _write_firmware(folder: Path, key: SigningKey) -> list[dict[str, str]]:
     """Write two files and a signed list of their checksums, and return their entries of the manifest."""
     files = {"gateway.bin": b"gateway 1.4", "sensor.bin": b"sensor 1.4"}
-    listing = "".join(f"{hashlib.sha256(content).hexdigest()}  {name}\n" for name, content in files.items()).encode()
-    for name, content in {**files, "SHA256SUMS": listing, "SHA256SUMS.sig": key.sign(listing)}.items():
+    checksums = "".join(f"{hashlib.sha256(content).hexdigest()}  {name}\n" for name, content in files.items()).encode()
+    checksums_signature = key.sign(checksums)
+    for name, content in files.items():
         (folder / name).write_bytes(content)
-    signed = {"checksums": "SHA256SUMS", "signature": "SHA256SUMS.sig", "public_key": "release.pub"}
-    return [{"type": "file", "path": name, **signed} for name in files]
+    (folder / "SHA256SUMS").write_bytes(checksums)
+    (folder / "SHA256SUMS.sig").write_bytes(checksums_signature)
+    verification_files = {"checksums": "SHA256SUMS", "signature": "SHA256SUMS.sig", "public_key": "release.pub"}
+    return [{"type": "file", "path": name, **verification_files} for name in files]

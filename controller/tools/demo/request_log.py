@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-_LIMIT: Final = 100_000
+_MAX_REQUESTS: Final = 100_000
 
 
 class Kind(StrEnum):
@@ -28,7 +28,7 @@ class Kind(StrEnum):
     OTHER = "other"
 
 
-_KINDS: Final = (
+_PATH_PATTERNS: Final = (
     (Kind.PING, re.compile(r"/v2/?")),
     (Kind.TOKEN, re.compile(r"/token")),
     (Kind.UPLOAD, re.compile(r"/v2/.+/blobs/uploads/.*")),
@@ -41,7 +41,7 @@ _KINDS: Final = (
 
 def kind_of(path: str) -> Kind:
     """Return the endpoint of a path."""
-    return next((kind for kind, pattern in _KINDS if pattern.fullmatch(path)), Kind.OTHER)
+    return next((kind for kind, pattern in _PATH_PATTERNS if pattern.fullmatch(path)), Kind.OTHER)
 
 
 class RecordedRequest(Struct, frozen=True):
@@ -69,14 +69,15 @@ class RecordedRequest(Struct, frozen=True):
         return self.kind in {Kind.PING, Kind.TOKEN} or self.status == 401  # noqa: PLR2004 - Unauthorized
 
     def __str__(self) -> str:
-        return f"{self.method} {self.path}{'?' if self.query else ''}{self.query} -> {self.status or 'no answer'}"
+        target = f"{self.path}?{self.query}" if self.query else self.path
+        return f"{self.method} {target} -> {self.status or 'no answer'}"
 
 
 class RequestLog:
     """The last 100,000 requests, in the order of their responses."""
 
     def __init__(self) -> None:
-        self._entries: deque[RecordedRequest] = deque(maxlen=_LIMIT)
+        self._entries: deque[RecordedRequest] = deque(maxlen=_MAX_REQUESTS)
 
     def append(self, entry: RecordedRequest) -> None:
         """Add a request."""
@@ -92,7 +93,7 @@ class RequestLog:
 
     @property
     def counted(self) -> list[RecordedRequest]:
-        """The requests that count towards a budget: all except those for authentication."""
+        """The requests that count towards a budget: all requests that are not for authentication."""
         return [entry for entry in self._entries if not entry.is_authentication]
 
     @property

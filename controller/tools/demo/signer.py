@@ -39,7 +39,7 @@ from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signing_keys import SigningKey
 from controller.tools.demo.store import StoredManifest, fallback_tag
 
-_NEVER: Final = "0001-01-01T00:00:00Z"
+_GO_ZERO_TIME: Final = "0001-01-01T00:00:00Z"
 """Go's zero time, which cosign 2 writes by default."""
 
 
@@ -56,7 +56,7 @@ class Signer:
 
     Args:
         registry: The registry of the images and their signatures.
-        clock: Returns the time for annotations, which no verifier trusts.
+        clock: Returns the time for the unsigned annotation `created` of referrers.
     """
 
     def __init__(self, registry: EmbeddedRegistry, clock: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
@@ -71,17 +71,17 @@ class Signer:
         annotations: Mapping[str, Any] | None = None,
         docker_reference: str = "",
     ) -> tuple[StoredManifest, ...]:
-        """Add a signature by each key, as `cosign sign --key` does.
+        """Add a signature per key, as `cosign sign --key` does.
 
         Args:
-            image: An image, or an index without its images.
+            image: An image or an index. The images in an index are not signed.
             keys: The keys.
             style: The storage format.
             annotations: Signed annotations (`cosign sign -a`). Message signatures cannot contain any.
             docker_reference: The name in the payload; by default the repository.
 
         Returns:
-            A manifest for each key.
+            A manifest per key.
         """
         return tuple(self._sign(image, key, style, annotations, docker_reference or str(image.repository)) for key in keys)
 
@@ -95,7 +95,7 @@ class Signer:
         statement_type: str = STATEMENT_V01,
         subjects: Sequence[Mapping[str, Any]] | None = None,
     ) -> tuple[StoredManifest, ...]:
-        """Add an attestation by each key, as `cosign attest --key` does.
+        """Add an attestation per key, as `cosign attest --key` does.
 
         Args:
             image: The image to which it is attached.
@@ -107,7 +107,7 @@ class Signer:
             subjects: The subjects of the statement; by default the image with the name of its repository.
 
         Returns:
-            A manifest for each key.
+            A manifest per key.
         """
         subjects = [payloads.subject(image.digest, str(image.repository))] if subjects is None else subjects
         content = payloads.statement(subjects, predicate_type, predicate, kind=statement_type)
@@ -120,9 +120,9 @@ class Signer:
     def add_signature(
         self, image: Image, payload: bytes, key: SigningKey, annotations: Mapping[str, str] | None = None
     ) -> StoredManifest:
-        """Sign any payload, and append it to the `.sig` tag. `annotations` are added to its layer, or replace others."""
-        layer = {COSIGN_SIGNATURE: payloads.signature(payload, key), **(annotations or {})}
-        return self.append(image, "sig", SIMPLE_SIGNING, payload, layer)
+        """Sign any payload, and append it to the `.sig` tag. `annotations` extend or override the layer's annotations."""
+        layer_annotations = {COSIGN_SIGNATURE: payloads.signature(payload, key), **(annotations or {})}
+        return self.append(image, "sig", SIMPLE_SIGNING, payload, layer_annotations)
 
     def add_attestation(self, image: Image, envelope: Mapping[str, Any], predicate_type: str) -> StoredManifest:
         """Append any envelope to the `.att` tag, with an unsigned annotation for `predicate_type`."""
@@ -133,21 +133,20 @@ class Signer:
     def add_bundle(self, image: Image, envelope: Mapping[str, Any], key: SigningKey, predicate_type: str) -> StoredManifest:
         """Attach any envelope as a bundle, with unsigned hints to `key` and `predicate_type`."""
         content = payloads.bundle(payloads.bundle_envelope(envelope), key.hint)
-        hints = {BUNDLE_CONTENT: "dsse-envelope", BUNDLE_PREDICATE_TYPE: predicate_type}
-        return self.refer(image, SIGSTORE_BUNDLE, content, hints)
+        annotations = {BUNDLE_CONTENT: "dsse-envelope", BUNDLE_PREDICATE_TYPE: predicate_type}
+        return self.refer(image, SIGSTORE_BUNDLE, content, annotations)
 
     def append(
         self, image: Image, suffix: str, media_type: str, content: bytes, annotations: Mapping[str, str]
     ) -> StoredManifest:
         """Append a layer to the image's cosign tag (`sha256-<hex>.<suffix>`). Create the manifest if necessary."""
         path, tag = image.path, cosign_tag(image.digest, suffix)
-        known = self._registry.manifest(path, tag)
-        layers = json.loads(known.content)["layers"] if known else []
-        layers.append({**self._blob(path, media_type, content), "annotations": dict(annotations)})
+        layers = self._layers_at_tag(path, tag)
+        layers.append({**self._push_blob(path, media_type, content), "annotations": dict(annotations)})
         manifest = {
             "schemaVersion": 2,
             "mediaType": OCI_MANIFEST,
-            "config": self._blob(path, OCI_CONFIG, _signatures_config(layers)),
+            "config": self._push_blob(path, OCI_CONFIG, _signatures_config(layers)),
             "layers": layers,
         }
         return self._registry.put_manifest(path, payloads.encode(manifest), tag=tag)
@@ -175,41 +174,40 @@ class Signer:
             path: The repository for the manifest; by default the image's.
         """
         path = path or image.path
-        layer = self._blob(path, layer_type or artifact_type, content)
+        layer = self._push_blob(path, layer_type or artifact_type, content)
         layer["annotations"] = {TITLE: f"{layer['digest'].replace(':', '-')}.sigstore.json"}
         created = format_time(self._clock().timestamp())
         manifest = {
             "schemaVersion": 2,
             "mediaType": OCI_MANIFEST,
-            "config": {**self._blob(path, config_type, b"{}"), "artifactType": artifact_type},
+            "config": {**self._push_blob(path, config_type, b"{}"), "artifactType": artifact_type},
             "layers": [layer],
             "annotations": {**annotations, CREATED: created},
             "subject": image.descriptor(),
             "artifactType": artifact_type,
         }
         stored = self._registry.put_manifest(path, payloads.encode(manifest))
-        self._keep_fallback_tag(path, image.digest, stored)
+        self._update_fallback_tag(path, image.digest, stored)
         return stored
 
     def copy(self, source: Image, target: Image) -> None:
         """Copy all signatures and attestations of an image to another image, as an attacker would."""
         for suffix in ("sig", "att"):
-            known = self._registry.manifest(source.path, cosign_tag(source.digest, suffix))
-            for layer in json.loads(known.content)["layers"] if known else []:
-                content = self._content(source.path, layer)
+            for layer in self._layers_at_tag(source.path, cosign_tag(source.digest, suffix)):
+                content = self._layer_content(source.path, layer)
                 self.append(target, suffix, layer["mediaType"], content, layer.get("annotations", {}))
         for referrer in self._registry.referrers(source.path, source.digest):
             for layer in json.loads(referrer.content)["layers"]:
-                content = self._content(source.path, layer)
-                hints = {name: value for name, value in referrer.annotations.items() if name != CREATED}
-                self.refer(target, referrer.artifact_type, content, hints, layer_type=layer["mediaType"])
+                content = self._layer_content(source.path, layer)
+                annotations = {name: value for name, value in referrer.annotations.items() if name != CREATED}
+                self.refer(target, referrer.artifact_type, content, annotations, layer_type=layer["mediaType"])
 
     def _sign(
-        self, image: Image, key: SigningKey, style: Style, annotations: Mapping[str, Any] | None, name: str
+        self, image: Image, key: SigningKey, style: Style, annotations: Mapping[str, Any] | None, docker_reference: str
     ) -> StoredManifest:
         match style:
             case Style.TAG:
-                return self.add_signature(image, payloads.claim(image.digest, name, annotations), key)
+                return self.add_signature(image, payloads.claim(image.digest, docker_reference, annotations), key)
             case Style.BUNDLE:
                 subject = payloads.subject(image.digest, annotations=annotations)
                 content = payloads.statement([subject], COSIGN_SIGN, {}, kind=STATEMENT_V1)
@@ -226,24 +224,33 @@ class Signer:
         content = payloads.bundle(payloads.message_signature(stored.content, key), key.hint)
         return self.refer(image, SIGSTORE_BUNDLE, content, {BUNDLE_CONTENT: "message-signature"})
 
-    def _keep_fallback_tag(self, path: str, subject: Digest, referrer: StoredManifest) -> None:
-        """Add the referrer to the index that replaces the referrers API. It is sorted by digest, as by cosign's library."""
+    def _update_fallback_tag(self, path: str, subject: Digest, referrer: StoredManifest) -> None:
+        """If the registry has no referrers API, add the referrer to the index at the fallback tag.
+
+        The entries are sorted by digest, as cosign's registry library sorts them.
+        """
         if self._registry.referrers_api:
             return
         tag = fallback_tag(subject)
-        known = self._registry.manifest(path, tag)
-        entries = json.loads(known.content)["manifests"] if known else []
+        existing_index = self._registry.manifest(path, tag)
+        entries = json.loads(existing_index.content)["manifests"] if existing_index else []
         # If the same referrer was pushed before, replace its entry.
         entries = [entry for entry in entries if entry["digest"] != str(referrer.digest)]
         entries = sorted([*entries, referrer.descriptor()], key=lambda entry: str(entry["digest"]))
         index = {"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": entries}
         self._registry.put_manifest(path, payloads.encode(index), tag=tag)
 
-    def _blob(self, path: str, media_type: str, content: bytes) -> dict[str, Any]:
+    def _layers_at_tag(self, path: str, tag: str) -> list[dict[str, Any]]:
+        """Return the layer descriptors of the manifest with this tag; an empty list if the tag does not exist."""
+        manifest = self._registry.manifest(path, tag)
+        return json.loads(manifest.content)["layers"] if manifest else []
+
+    def _push_blob(self, path: str, media_type: str, content: bytes) -> dict[str, Any]:
+        """Push a blob, and return its descriptor."""
         digest = self._registry.put_blob(path, content)
         return {"mediaType": media_type, "size": len(content), "digest": str(digest)}
 
-    def _content(self, path: str, layer: Mapping[str, Any]) -> bytes:
+    def _layer_content(self, path: str, layer: Mapping[str, Any]) -> bytes:
         digest = Digest.parse(layer["digest"])
         content = self._registry.blob(path, digest)
         if content is None:
@@ -260,8 +267,8 @@ def _signatures_config(layers: Sequence[Mapping[str, Any]]) -> bytes:
     """Return the image configuration for a manifest of signatures. Such an image is never started."""
     config = {
         "architecture": "",
-        "created": _NEVER,
-        "history": [{"created": _NEVER}] * len(layers),
+        "created": _GO_ZERO_TIME,
+        "history": [{"created": _GO_ZERO_TIME}] * len(layers),
         "os": "",
         "rootfs": {"type": "layers", "diff_ids": [layer["digest"] for layer in layers]},
         "config": {},

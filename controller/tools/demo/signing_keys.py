@@ -4,8 +4,9 @@ cosign has two forms of signatures, and Sigward must verify both:
 
 - Older versions use SHA-256 for all curves, and plain Ed25519. This is the default here.
 - cosign 2.6 and 3 sign with a hash as long as the curve, such as SHA-384 for P-384, and with Ed25519ph
-  (sigstore/pkg/signature, `GetDefaultPublicKeyDetails`), although their own `verify --key` expects the older form.
-  `SigningKey.with_cosign_defaults` selects this form.
+  (sigstore/pkg/signature, `GetDefaultPublicKeyDetails`). `SigningKey.with_cosign_defaults` selects this form.
+
+`cosign verify --key` expects the older form, even in versions 2.6 and 3.
 """
 
 import base64

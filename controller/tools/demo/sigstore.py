@@ -19,17 +19,17 @@ from msgspec import Struct
 from controller.base.model.validity import format_time
 from controller.base.parsing import der
 from controller.tools.demo import payloads
-from controller.tools.demo.certificates import HOUR, CertificateAuthority, Extension
+from controller.tools.demo.certificates import HOUR, CertificateAuthority, DemoExtension
 from controller.tools.demo.images import Image
 from controller.tools.demo.media_types import COSIGN_CERTIFICATE, COSIGN_CHAIN, COSIGN_SIGNATURE, SIMPLE_SIGNING
 from controller.tools.demo.signer import Signer
 from controller.tools.demo.signing_keys import SigningKey
 
-_ISSUER: Final = x509.ObjectIdentifier("1.3.6.1.4.1.57264.1.8")
-_OLD_ISSUER: Final = x509.ObjectIdentifier("1.3.6.1.4.1.57264.1.1")
-"""Fulcio writes the OIDC issuer into both extensions (fulcio, docs/oid-info.md): as a DER string into `_ISSUER`, and as
-plain bytes into `_OLD_ISSUER`, which cosign reads."""
-_NAME: Final = "https://rekor.example.com"
+_ISSUER_OID: Final = x509.ObjectIdentifier("1.3.6.1.4.1.57264.1.8")
+_OLD_ISSUER_OID: Final = x509.ObjectIdentifier("1.3.6.1.4.1.57264.1.1")
+"""Fulcio writes the OIDC issuer into both extensions (fulcio, docs/oid-info.md): as a DER string into `_ISSUER_OID`, and as
+plain bytes into `_OLD_ISSUER_OID`, which cosign reads."""
+_LOG_URL: Final = "https://rekor.example.com"
 _LIFETIME: Final = timedelta(minutes=10)
 """The lifetime of a certificate, which is used for a single signature."""
 
@@ -47,24 +47,29 @@ class Sigstore:
     def __init__(self, clock: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
         """Create an instance. `clock` returns the time for certificates and log entries."""
         self._clock = clock
-        self._log = SigningKey.generate()
+        self._log_key = SigningKey.generate()
         self._authority = CertificateAuthority.create("CN=demo authority", clock())
 
     def trusted_root(self) -> dict[str, Any]:
         """Return the trusted root in the format of `trusted_root.json` (sigstore_trustroot.proto)."""
-        window = {"start": format_time((self._clock() - HOUR).timestamp())}
+        validity = {"start": format_time((self._clock() - HOUR).timestamp())}
         key = {
-            "rawBytes": _base64(self._log.public_der),
+            "rawBytes": _base64(self._log_key.public_der),
             "keyDetails": "PKIX_ECDSA_P256_SHA_256",
-            "validFor": window,
+            "validFor": validity,
         }
         chain = {"certificates": [{"rawBytes": _base64(self._authority.certificate.public_bytes(Encoding.DER))}]}
         return {
             "mediaType": "application/vnd.dev.sigstore.trustedroot+json;version=0.1",
             "tlogs": [
-                {"baseUrl": _NAME, "hashAlgorithm": "SHA2_256", "publicKey": key, "logId": {"keyId": _base64(self._log_id)}}
+                {
+                    "baseUrl": _LOG_URL,
+                    "hashAlgorithm": "SHA2_256",
+                    "publicKey": key,
+                    "logId": {"keyId": _base64(self._log_id)},
+                }
             ],
-            "certificateAuthorities": [{"uri": "https://fulcio.example.com", "certChain": chain, "validFor": window}],
+            "certificateAuthorities": [{"uri": "https://fulcio.example.com", "certChain": chain, "validFor": validity}],
         }
 
     def sign(self, signer: Signer, image: Image, identity: DemoIdentity) -> None:
@@ -72,22 +77,22 @@ class Sigstore:
         key = SigningKey.generate()
         claim = payloads.claim(image.digest, str(image.repository))
         signature = key.sign(claim)
-        certificate = self._certify(identity, key).public_bytes(Encoding.PEM)
+        certificate = self._issue_certificate(identity, key).public_bytes(Encoding.PEM)
         annotations = {
             COSIGN_SIGNATURE: _base64(signature),
             COSIGN_CERTIFICATE: certificate.decode(),
             COSIGN_CHAIN: self._authority.certificate.public_bytes(Encoding.PEM).decode(),
-            "dev.sigstore.cosign/bundle": self._entry(claim, signature, certificate),
+            "dev.sigstore.cosign/bundle": self._log_entry(claim, signature, certificate),
         }
         signer.append(image, "sig", SIMPLE_SIGNING, claim, annotations)
 
     @property
     def _log_id(self) -> bytes:
-        return hashlib.sha256(self._log.public_der).digest()
+        return hashlib.sha256(self._log_key.public_der).digest()
 
-    def _entry(self, message: bytes, signature: bytes, certificate: bytes) -> str:
+    def _log_entry(self, message: bytes, signature: bytes, certificate: bytes) -> str:
         """Return a hashedrekord entry of Rekor 1 with its signed entry timestamp."""
-        recorded = {
+        entry_body = {
             "apiVersion": "0.0.1",
             "kind": "hashedrekord",
             "spec": {
@@ -96,22 +101,26 @@ class Sigstore:
             },
         }
         payload = {
-            "body": _base64(_canonical(recorded)),
+            "body": _base64(_canonical(entry_body)),
             "integratedTime": int(self._clock().timestamp()),
             "logIndex": 1,
             "logID": self._log_id.hex(),
         }
-        return json.dumps({"SignedEntryTimestamp": _base64(self._log.sign(_canonical(payload))), "Payload": payload})
+        return json.dumps({"SignedEntryTimestamp": _base64(self._log_key.sign(_canonical(payload))), "Payload": payload})
 
-    def _certify(self, identity: DemoIdentity, key: SigningKey) -> x509.Certificate:
+    def _issue_certificate(self, identity: DemoIdentity, key: SigningKey) -> x509.Certificate:
         now = self._clock()
-        alternative = x509.SubjectAlternativeName([x509.UniformResourceIdentifier(identity.subject)])
-        issuer = x509.UnrecognizedExtension(_ISSUER, der.encode(der.UTF8_STRING, identity.issuer.encode()))
-        old_issuer = x509.UnrecognizedExtension(_OLD_ISSUER, identity.issuer.encode())
+        alternative_name = x509.SubjectAlternativeName([x509.UniformResourceIdentifier(identity.subject)])
+        issuer = x509.UnrecognizedExtension(_ISSUER_OID, der.encode(der.UTF8_STRING, identity.issuer.encode()))
+        old_issuer = x509.UnrecognizedExtension(_OLD_ISSUER_OID, identity.issuer.encode())
         purpose = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.CODE_SIGNING])
-        # The flag says whether an extension is critical. As with Fulcio, the subject is empty, so the alternative name must
-        # be.
-        extensions: list[Extension] = [(purpose, False), (alternative, True), (issuer, False), (old_issuer, False)]
+        extensions = [
+            DemoExtension(purpose, critical=False),
+            # As with Fulcio, the subject is empty. RFC 5280 then requires the alternative name to be critical.
+            DemoExtension(alternative_name, critical=True),
+            DemoExtension(issuer, critical=False),
+            DemoExtension(old_issuer, critical=False),
+        ]
         return self._authority.issue(x509.Name([]), key, now - timedelta(seconds=1), now + _LIFETIME, extensions)
 
 

@@ -15,8 +15,8 @@ from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Digest
 from controller.tools.demo.media_types import OCI_MANIFEST
 
-FALLBACK_ALGORITHM: Final = 32
-FALLBACK_ENCODED: Final = 64
+_FALLBACK_ALGORITHM_LENGTH: Final = 32
+_FALLBACK_HASH_LENGTH: Final = 64
 """The maximum lengths of the two parts of a digest in `fallback_tag`."""
 
 
@@ -47,7 +47,7 @@ class StoredManifest(Struct, frozen=True):
         return descriptor
 
 
-class _Content(Struct):
+class _RepositoryContent(Struct):
     """The content of a repository. `referrers` maps the digest of a subject to its referrers, by their own digests."""
 
     blobs: dict[Digest, bytes] = field(default_factory=dict)
@@ -60,12 +60,12 @@ class Store:
     """Repositories by path (`shop/web`). The first push creates a repository."""
 
     def __init__(self) -> None:
-        self._repositories: dict[str, _Content] = {}
+        self._repositories: dict[str, _RepositoryContent] = {}
 
     def put_blob(self, path: str, content: bytes, *, algorithm: str = "sha256") -> Digest:
         """Store a blob and return its digest; `algorithm` is `sha256` or `sha512`."""
         digest = Digest.of(content, algorithm)
-        self._repository(path).blobs[digest] = content
+        self._get_or_create_repository(path).blobs[digest] = content
         return digest
 
     def put_manifest(
@@ -76,17 +76,17 @@ class Store:
         Args:
             path: The repository.
             content: The bytes of the manifest.
-            media_type: The media type in responses; by default that in `content`, or else of an OCI image manifest.
+            media_type: The media type in responses; by default the `mediaType` in `content`, or else `OCI_MANIFEST`.
             tag: A tag that is moved to this manifest.
             digest: The digest under which it is stored; by default its SHA-256. Tests can pass a wrong digest.
 
         Returns:
             The stored manifest.
         """
-        manifest = _read(content, media_type, digest or Digest.of(content))
-        repository = self._repository(path)
+        manifest = _parse_manifest(content, media_type, digest or Digest.of(content))
+        repository = self._get_or_create_repository(path)
         # A test may store other content under the same digest. The old manifest must not stay among the referrers.
-        self._forget(repository, manifest.digest)
+        self._remove_manifest(repository, manifest.digest)
         repository.manifests[manifest.digest] = manifest
         if manifest.subject:
             repository.referrers.setdefault(manifest.subject, {})[manifest.digest] = manifest
@@ -96,7 +96,7 @@ class Store:
 
     def put_tag(self, path: str, tag: str, digest: Digest) -> None:
         """Set a tag to `digest`, which need not exist."""
-        self._repository(path).tags[tag] = digest
+        self._get_or_create_repository(path).tags[tag] = digest
 
     def manifest(self, path: str, reference: str | Digest) -> StoredManifest | None:
         """Return the manifest of a tag or digest; None if there is none."""
@@ -130,12 +130,12 @@ class Store:
         return repository is not None and repository.tags.pop(tag, None) is not None
 
     def delete_manifest(self, path: str, digest: Digest) -> bool:
-        """Delete a manifest with its tags, and from the list of referrers. Return whether it existed."""
+        """Delete a manifest, its tags, and its entry in the list of referrers. Return whether it existed."""
         repository = self._repositories.get(path)
         if repository is None or digest not in repository.manifests:
             return False
-        self._forget(repository, digest)
-        repository.tags = {tag: named for tag, named in repository.tags.items() if named != digest}
+        self._remove_manifest(repository, digest)
+        repository.tags = {tag: target for tag, target in repository.tags.items() if target != digest}
         return True
 
     def delete_blob(self, path: str, digest: Digest) -> bool:
@@ -143,17 +143,17 @@ class Store:
         repository = self._repositories.get(path)
         return repository is not None and repository.blobs.pop(digest, None) is not None
 
-    def _repository(self, path: str) -> _Content:
+    def _get_or_create_repository(self, path: str) -> _RepositoryContent:
         if not path:
             raise Invalid(Code.INVALID_REFERENCE, "a repository needs a name")
-        return self._repositories.setdefault(path, _Content())
+        return self._repositories.setdefault(path, _RepositoryContent())
 
     @staticmethod
-    def _forget(repository: _Content, digest: Digest) -> None:
+    def _remove_manifest(repository: _RepositoryContent, digest: Digest) -> None:
         """Remove a manifest, also from the referrers of its subject. Its tags stay."""
-        known = repository.manifests.pop(digest, None)
-        if known and known.subject:
-            repository.referrers[known.subject].pop(digest, None)
+        removed = repository.manifests.pop(digest, None)
+        if removed and removed.subject:
+            repository.referrers[removed.subject].pop(digest, None)
 
 
 def fallback_tag(digest: Digest) -> str:
@@ -161,37 +161,37 @@ def fallback_tag(digest: Digest) -> str:
 
     The algorithm is shortened to 32 characters and the hash to 64, so two SHA-512 digests may have the same tag.
     """
-    return f"{digest.algorithm[:FALLBACK_ALGORITHM]}-{digest.hex[:FALLBACK_ENCODED]}"
+    return f"{digest.algorithm[:_FALLBACK_ALGORITHM_LENGTH]}-{digest.hex[:_FALLBACK_HASH_LENGTH]}"
 
 
-def _read(content: bytes, media_type: str, digest: Digest) -> StoredManifest:
-    """Return a manifest with those fields for a list of referrers that can be read from its content."""
+def _parse_manifest(content: bytes, media_type: str, digest: Digest) -> StoredManifest:
+    """Read the subject, the artifact type and the annotations of a manifest. Missing or malformed fields stay empty."""
     try:
         document = json.loads(content)
     except (ValueError, RecursionError):
         document = None
     if not isinstance(document, dict):
-        return StoredManifest(digest, media_type or OCI_MANIFEST, content)
+        return StoredManifest(digest=digest, media_type=media_type or OCI_MANIFEST, content=content)
     subject = document.get("subject")
     config = document.get("config")
     annotations = document.get("annotations")
     return StoredManifest(
-        digest,
-        media_type or _text(document, "mediaType") or OCI_MANIFEST,
-        content,
-        _digest(_text(subject, "digest")),
+        digest=digest,
+        media_type=media_type or _text_member(document, "mediaType") or OCI_MANIFEST,
+        content=content,
+        subject=_digest_or_none(_text_member(subject, "digest")),
         # The specification takes the media type of the configuration as the artifact type if the manifest names none.
-        _text(document, "artifactType") or _text(config, "mediaType"),
-        annotations if isinstance(annotations, dict) else {},
+        artifact_type=_text_member(document, "artifactType") or _text_member(config, "mediaType"),
+        annotations=annotations if isinstance(annotations, dict) else {},
     )
 
 
-def _text(document: object, name: str) -> str:
+def _text_member(document: object, name: str) -> str:
     value = document.get(name) if isinstance(document, dict) else None
     return value if isinstance(value, str) else ""
 
 
-def _digest(value: str) -> Digest | None:
+def _digest_or_none(value: str) -> Digest | None:
     try:
         return Digest.parse(value)
     except Invalid:

@@ -18,6 +18,9 @@ _RANGE: Final = re.compile(r"(?:bytes )?(\d{1,15})-(\d{1,15})(?:/.*)?", re.ASCII
 
 
 class _Session(Struct):
+    """An upload in progress: its ID, the path of its repository, and the bytes received so far."""
+
+    id: str
     path: str
     content: bytearray = field(default_factory=bytearray)
 
@@ -39,50 +42,52 @@ class Uploads:
         """POST: store the whole blob (`digest`), mount it (`mount`, `from`), or start an upload."""
         path = request.match_info["name"]
         if "digest" in request.query:
-            return self._finish(path, await self._body(request, bytearray()), request.query["digest"])
+            body = bytearray()
+            await self._append_body(request, body)
+            return self._store_blob(path, body, request.query["digest"])
         if "mount" in request.query:
             digest = parse_digest(request.query["mount"])
             content = self._store.blob(request.query.get("from", ""), digest)
             if content is not None:
-                return self._finish(path, content, str(digest))
+                return self._store_blob(path, content, str(digest))
         # If the blob to mount does not exist, the specification lets an ordinary upload start instead.
         if len(self._sessions) >= _MAX_SESSIONS:
             raise failure(429, "TOOMANYREQUESTS", f"{_MAX_SESSIONS} uploads are open", {"Retry-After": "1"})
-        name = str(uuid.uuid4())
-        self._sessions[name] = _Session(path)
-        return self._progress(name, 202)
+        session = _Session(str(uuid.uuid4()), path)
+        self._sessions[session.id] = session
+        return self._progress_response(session.id, status=202)
 
     async def chunk(self, request: web.Request) -> web.StreamResponse:
         """PATCH: append a chunk. It must start at the end of the last chunk."""
-        name, session = self._session(request)
+        session = self._session(request)
         self._check_range(request, session)
-        await self._body(request, session.content)
-        return self._progress(name, 202)
+        await self._append_body(request, session.content)
+        return self._progress_response(session.id, status=202)
 
     async def finish(self, request: web.Request) -> web.StreamResponse:
         """PUT: append the last chunk, if any, and store the blob as `digest`."""
-        name, session = self._session(request)
+        session = self._session(request)
         self._check_range(request, session)
-        content = await self._body(request, session.content)
-        response = self._finish(session.path, content, request.query.get("digest", ""))
-        del self._sessions[name]
+        await self._append_body(request, session.content)
+        response = self._store_blob(session.path, session.content, request.query.get("digest", ""))
+        del self._sessions[session.id]
         return response
 
     async def status(self, request: web.Request) -> web.StreamResponse:
         """GET: return the number of received bytes."""
-        return self._progress(self._session(request)[0], 204)
+        return self._progress_response(self._session(request).id, status=204)
 
     async def cancel(self, request: web.Request) -> web.StreamResponse:
         """DELETE: cancel the upload."""
-        del self._sessions[self._session(request)[0]]
+        session = self._session(request)
+        del self._sessions[session.id]
         return web.Response(status=204)
 
-    def _session(self, request: web.Request) -> tuple[str, _Session]:
-        name = request.match_info["session"]
-        session = self._sessions.get(name)
+    def _session(self, request: web.Request) -> _Session:
+        session = self._sessions.get(request.match_info["session"])
         if session is None or session.path != request.match_info["name"]:
             raise failure(404, "BLOB_UPLOAD_UNKNOWN", "no such upload")
-        return name, session
+        return session
 
     def _check_range(self, request: web.Request, session: _Session) -> None:
         value = request.headers.get("Content-Range")
@@ -92,17 +97,16 @@ class Uploads:
         if not match or int(match[1]) != len(session.content):
             raise failure(416, "BLOB_UPLOAD_INVALID", "the chunk does not continue the upload", self._range_header(session))
 
-    async def _body(self, request: web.Request, into: bytearray) -> bytes | bytearray:
-        """Append the body of the request to `into`, and return `into`: all bytes of the upload so far."""
+    async def _append_body(self, request: web.Request, into: bytearray) -> None:
+        """Append the body of the request to `into`."""
         async for part in request.content.iter_any():
             if len(into) + len(part) > self._limit:
                 raise too_large("BLOB_UPLOAD_INVALID", self._limit, len(into) + len(part))
-            into += part
-        return into
+            into.extend(part)
 
-    def _finish(self, path: str, content: bytes | bytearray, name: str) -> web.StreamResponse:
-        """Store the blob if it has the digest `name`, and return the response 201."""
-        digest = parse_digest(name)
+    def _store_blob(self, path: str, content: bytes | bytearray, expected_digest: str) -> web.StreamResponse:
+        """Store the blob if it has the expected digest, and return the response 201."""
+        digest = parse_digest(expected_digest)
         blob = bytes(content)
         if Digest.of(blob, digest.algorithm) != digest:
             raise failure(400, "DIGEST_INVALID", f"the content is not {digest}")
@@ -110,19 +114,19 @@ class Uploads:
         headers = {"Location": f"/v2/{path}/blobs/{digest}", "Docker-Content-Digest": str(digest)}
         return web.Response(status=201, headers=headers)
 
-    def _progress(self, name: str, status: int) -> web.StreamResponse:
-        """Return the response that tells the address of the upload `name`, and how much of it has arrived."""
-        session = self._sessions[name]
+    def _progress_response(self, session_id: str, status: int) -> web.StreamResponse:
+        """Return the response with the address of an upload and the range that has arrived."""
+        session = self._sessions[session_id]
         headers = {
-            "Location": f"/v2/{session.path}/blobs/uploads/{name}",
-            "Docker-Upload-UUID": name,
+            "Location": f"/v2/{session.path}/blobs/uploads/{session_id}",
+            "Docker-Upload-UUID": session_id,
             **self._range_header(session),
         }
         return web.Response(status=status, headers=headers)
 
     @staticmethod
     def _range_header(session: _Session) -> dict[str, str]:
-        """Return the position of the last byte, as specified. Registries answer `0-0` for an empty upload."""
+        """Return the header with the positions of the first and last byte. Registries answer `0-0` for an empty upload."""
         return {"Range": f"0-{max(len(session.content) - 1, 0)}"}
 
 

@@ -6,35 +6,42 @@ from typing import Final
 
 _KEY: Final = '"-----BEGIN PUBLIC KEY-----…"'
 _CERTIFICATE: Final = '"-----BEGIN CERTIFICATE-----…"'
-_OF: Final = "[release]"
+_AUTHORITY_NAMES: Final = "[release]"
 _DIGEST: Final = f"sha256:{'3f2a' * 16}"
-_REF: Final = {"namespace": "sigward-system", "name": "release-keys", "key": "h1.pem"}
-_MATCHERS: Final = ("matchLabels", "matchExpressions[].key", "matchExpressions[].operator", "matchExpressions[].values")
+_KEY_REFERENCE: Final = {"namespace": "sigward-system", "name": "release-keys", "key": "h1.pem"}
 
 
 def _reference(path: str) -> dict[str, str]:
     """Return the examples for `secretKeyRef` and `configMapKeyRef` below `path`."""
-    return {f"{path}.{kind}.{name}": value for kind in ("secretKeyRef", "configMapKeyRef") for name, value in _REF.items()}
+    examples = {}
+    for kind in ("secretKeyRef", "configMapKeyRef"):
+        for field, value in _KEY_REFERENCE.items():
+            examples[f"{path}.{kind}.{field}"] = value
+    return examples
 
 
 def _selector(path: str, label: str, value: str) -> dict[str, str]:
     """Return the examples for the label selector at `path`."""
-    values = (f"{{{label}: {value}}}", label, "In", f"[{value}]")
-    return {f"{path}.{name}": text for name, text in zip(_MATCHERS, values, strict=True)}
+    return {
+        f"{path}.matchLabels": "{" + f"{label}: {value}" + "}",
+        f"{path}.matchExpressions[].key": label,
+        f"{path}.matchExpressions[].operator": "In",
+        f"{path}.matchExpressions[].values": f"[{value}]",
+    }
 
 
-def _matched(path: str, exact: str, glob: str, regex: str) -> dict[str, str]:
+def _patterns(path: str, exact: str, glob: str, regex: str) -> dict[str, str]:
     """Return the examples for the three kinds of pattern below `path`."""
     return {f"{path}.exact": exact, f"{path}.glob": glob, f"{path}.regex": regex}
 
 
 def _stores(path: str) -> dict[str, str]:
-    names = ("ca", "signingAuthority", "tsa")
-    return {key: text for name in names for key, text in _store(f"{path}.{name}").items()}
-
-
-def _store(path: str) -> dict[str, str]:
-    return {f"{path}.pem": _CERTIFICATE, **_reference(path)}
+    """Return the examples for the three certificate stores below `path`."""
+    examples = {}
+    for store in ("ca", "signingAuthority", "tsa"):
+        examples[f"{path}.{store}.pem"] = _CERTIFICATE
+        examples.update(_reference(f"{path}.{store}"))
+    return examples
 
 
 _WORKFLOW: Final = "https://github.com/acme/shop/.github/workflows/release.yml"
@@ -48,17 +55,17 @@ _AUTHORITIES: Final[Mapping[str, str]] = {
     "authorities[].keys[].notBefore": "2026-07-01T00:00:00Z",
     "authorities[].keys[].notAfter": "2026-12-31T23:59:59Z",
     "authorities[].keyless.trustRoot": "public-good",
-    **_matched(
+    **_patterns(
         "authorities[].keyless.identities[].issuer",
-        "https://token.actions.githubusercontent.com",
-        "https://*.example.com",
-        r"https://accounts\.(example|example-dev)\.com",
+        exact="https://token.actions.githubusercontent.com",
+        glob="https://*.example.com",
+        regex=r"https://accounts\.(example|example-dev)\.com",
     ),
-    **_matched(
+    **_patterns(
         "authorities[].keyless.identities[].subject",
-        f"{_WORKFLOW}@refs/heads/main",
-        f"{_WORKFLOW}@refs/tags/v*",
-        r"https://github\.com/acme/(shop|web)/\.github/workflows/release\.yml@refs/tags/v[0-9.]+",
+        exact=f"{_WORKFLOW}@refs/heads/main",
+        glob=f"{_WORKFLOW}@refs/tags/v*",
+        regex=r"https://github\.com/acme/(shop|web)/\.github/workflows/release\.yml@refs/tags/v[0-9.]+",
     ),
     "authorities[].keyless.identities[].claims": "{sourceRepositoryURI: https://github.com/acme/shop}",
     "authorities[].keyless.identities[].insecureAnySubject": "true",
@@ -88,14 +95,14 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
     "require[].config.validations[].expression": "\"'org.opencontainers.image.source' in config.labels\"",
     "require[].config.validations[].message": "the image does not name its source",
     "require[].attestation.predicateType": "https://acme.example/review/v1",
-    "require[].attestation.of": _OF,
+    "require[].attestation.of": _AUTHORITY_NAMES,
     "require[].attestation.storedAs": "[Attestation, SignedManifest]",
     "require[].attestation.maxAge": "720h",
     "require[].attestation.select": "Newest",
     "require[].sbom.select": "Newest",
     "require[].attestation.validations[].expression": "predicate.approved == true",
     "require[].attestation.validations[].message": "the review is not approved",
-    "require[].sbom.of": _OF,
+    "require[].sbom.of": _AUTHORITY_NAMES,
     "require[].sbom.storedAs": "[Attestation, SignedIndex]",
     "require[].sbom.formats": "[CycloneDX]",
     "require[].sbom.packages.deny": '["pkg:npm/event-stream@3.3.6"]',
@@ -105,14 +112,14 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
     "require[].sbom.requireSupplier": "true",
     "require[].sbom.allowEmpty": "true",
     "require[].sbom.maxAge": "720h",
-    "require[].provenance.of": _OF,
+    "require[].provenance.of": _AUTHORITY_NAMES,
     "require[].provenance.storedAs": "[Attestation, SignedIndex]",
     "require[].provenance.builders": '["https://github.com/acme/shop/.github/workflows/release.yml@refs/tags/v*"]',
     "require[].provenance.source.repository": "https://github.com/acme/shop",
     "require[].provenance.source.refs": '["refs/heads/main", "refs/tags/v*"]',
     "require[].provenance.buildTypes": '["https://actions.github.io/buildtypes/workflow/v1"]',
     "require[].provenance.level": "2",
-    "require[].vulnerabilities.of": _OF,
+    "require[].vulnerabilities.of": _AUTHORITY_NAMES,
     "require[].vulnerabilities.storedAs": "[Attestation, SignedManifest]",
     "require[].vulnerabilities.failOn": "High",
     "require[].vulnerabilities.onlyFixable": "true",
@@ -120,7 +127,7 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
     "require[].vulnerabilities.ignore[].until": "2027-01-31T00:00:00Z",
     "require[].vulnerabilities.ignore[].reason": "the affected code is never called",
     "require[].vulnerabilities.maxAge": "168h",
-    "require[].vulnerabilities.vex.of": _OF,
+    "require[].vulnerabilities.vex.of": _AUTHORITY_NAMES,
     "require[].vulnerabilities.select": "Newest",
     "require[].digests": f'["{_DIGEST}"]',
     "require[].unsafeAllowUnsigned.reason": "the vendor does not sign",
@@ -134,8 +141,8 @@ POLICY: Final[Mapping[str, str]] = MappingProxyType(
         "platforms": "Each",
         "match.images": '["registry.example.com/shop/**"]',
         "match.excludeImages": '["registry.example.com/shop/try-*"]',
-        **_selector("match.namespaceSelector", "tier", "prod"),
-        **_selector("match.objectSelector", "app", "web"),
+        **_selector("match.namespaceSelector", label="tier", value="prod"),
+        **_selector("match.objectSelector", label="app", value="web"),
         "match.matchConditions[].name": "prod",
         "match.matchConditions[].expression": "\"namespace.labels['tier'] == 'prod'\"",
         "signatureRepositories": '["registry.example.com/signatures"]',
@@ -180,53 +187,3 @@ EXCEPTION: Final[Mapping[str, str]] = MappingProxyType(
     }
 )
 """The examples for a TrustException."""
-
-GAINS: Final[tuple[tuple[str, str], ...]] = (
-    ("`onMissing: Deny`", "None: the image is refused, because the attestation is missing."),
-    (
-        "`onMissing: Warn` (the default of `sbom`)",
-        "An image with a failing attestation is admitted with a warning, because the attestation is missing.",
-    ),
-    ("`onMissing: Ignore`", "An image with a failing attestation is admitted without a warning."),
-    (
-        "`select: Any`",
-        (
-            "None for the result, because one passing attestation is enough. But an old attestation stays in use if newer "
-            "ones are hidden, until `maxAge`."
-        ),
-    ),
-    (
-        "`select: Newest`",
-        (
-            "If the newest attestation fails and is hidden, an older one that passes counts again, until `maxAge`. A new "
-            "timestamp does not make the older one newer, unless its first timestamp is hidden, too."
-        ),
-    ),
-    (
-        "`select: All`",
-        "Failing attestations can be hidden one by one. The others must pass, and there must be at least one.",
-    ),
-    (
-        "`select: Newest` or `All`, OpenVEX",
-        (
-            "None by adding more evidence than Sigward reads: if a limit leaves statements unread, `Newest` and `All` fail, "
-            "and OpenVEX suppresses nothing."
-        ),
-    ),
-    (
-        "`onUnavailable: Warn`",
-        "If the registry does not answer at all, every image is admitted with a warning.",
-    ),
-    (
-        "`onUnavailable: Warn`, and Sigward has no login for the repository",
-        (
-            "A tenant can start any image with a warning, by adding the pull secret only after the admission. The registry "
-            "need not hide anything."
-        ),
-    ),
-)
-"""The rows of the table "What a registry that hides evidence gains".
-
-A dishonest registry cannot forge an attestation, but it can withhold one. Each row has a setting of a policy, and what such
-a registry achieves under it. "None" means that it gains nothing.
-"""

@@ -23,9 +23,9 @@ class DocumentedIdentity(Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         subject: The subject of its certificates. `*` matches any text without `/` and `@`.
         issuer: The OIDC issuer.
-        callers: The repositories (`OWNER/NAME`) in which a workflow of GitHub Actions runs. They are required for this
-            issuer, because the subject is not enough: any other repository can call a reusable workflow and then gets a
-            certificate with the same subject, and every workflow can become reusable.
+        callers: The repositories (`OWNER/NAME`) in which a workflow of GitHub Actions runs. They are required if the
+            issuer is GitHub Actions, because its subject is not enough: any repository can call a reusable workflow and
+            then gets a certificate with the same subject. Every workflow can become reusable.
     """
 
     subject: str
@@ -33,7 +33,9 @@ class DocumentedIdentity(Struct, frozen=True, forbid_unknown_fields=True):
     callers: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
-        if bool(self.callers) != (self.issuer == GITHUB_ACTIONS):
+        is_github_workflow = self.issuer == GITHUB_ACTIONS
+        has_callers = bool(self.callers)
+        if has_callers != is_github_workflow:
             raise ValueError("expected `callers` for a workflow of GitHub Actions, and for no other identity")
 
     def matches(self, issuer: str, subject: str, claims: Mapping[str, str]) -> bool:
@@ -54,13 +56,13 @@ class Publisher(Struct, frozen=True, forbid_unknown_fields=True, rename="camel")
         name: Its name on the command line.
         images: Patterns of its signed images, as in `match.images`.
         source: The address of the publisher's documentation or release workflow that names the signer.
-        read: The day on which a copy of `source` was read.
+        read: The date on which the author of the entry read a copy of `source`.
         identities: Keyless signers.
         keys: Public keys as PEM text.
         trust_root: The trusted root of `identities`.
         signature_repositories: Further repositories that hold its signatures.
-        unsigned: Images that are installed with these, and for which no signature is known.
-        note: What else a user of the policy should know.
+        unsigned: Images that are installed together with `images`, but have no known signature.
+        note: Further advice for users of the policy.
         samples: Real images that `make check-publishers` verifies, because it cannot fetch a pattern with `*`. For a
             sample without a tag, it takes the newest version.
     """
@@ -85,10 +87,10 @@ class Publisher(Struct, frozen=True, forbid_unknown_fields=True, rename="camel")
 
     @property
     def checked_images(self) -> tuple[str, ...]:
-        """What `make check-publishers` verifies: the samples, and each plain name in `images` that has no sample."""
-        sampled = {sample.rpartition(":")[0] for sample in self.samples}
-        named = [image for image in self.images if "*" not in image and image not in sampled]
-        return (*self.samples, *named)
+        """The images that `make check-publishers` verifies: the samples, and the repositories that have no sample."""
+        sampled_repositories = {sample.rpartition(":")[0] for sample in self.samples}
+        repositories = [pattern for pattern in self.images if "*" not in pattern]
+        return (*self.samples, *(repository for repository in repositories if repository not in sampled_repositories))
 
     def publishes(self, repository: Repository) -> bool:
         """Whether the repository holds signed images of this publisher."""
@@ -113,8 +115,9 @@ def read_publishers(path: Path | None = None) -> dict[str, Publisher]:
         raise Invalid(Code.INVALID_FILE, f"{path} is no list of publishers", found=str(error)) from None
     by_name: dict[str, Publisher] = {}
     for entry in entries:
-        if by_name.setdefault(entry.name, entry) is not entry:
+        if entry.name in by_name:
             raise Invalid(Code.INVALID_FILE, f"{path} has two entries with the same name", found=entry.name)
+        by_name[entry.name] = entry
     return by_name
 
 

@@ -191,7 +191,7 @@ def test_an_unexpected_verdict_fails_the_command(any_port: None, monkeypatch: py
 
 def test_a_scenario_without_its_extra_is_named_and_skipped(any_port: None, monkeypatch: pytest.MonkeyPatch) -> None:
     able = next(scenario for scenario in SCENARIOS if scenario.name == "unsigned")
-    unable = replace(able, name="signed with magic", needs=lambda: False)
+    unable = replace(able, name="signed with magic", can_run=lambda: False)
     monkeypatch.setattr(demo, "SCENARIOS", (able, unable))
     ran = run("demo")
     assert (ran.code, ran.lines[-1]) == (0, "2 scenarios, all as expected.")  # the second is the release manifest

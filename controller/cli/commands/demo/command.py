@@ -95,8 +95,7 @@ def _select_scenarios(arguments: argparse.Namespace) -> list[Scenario]:
 
     runnable = []
     for scenario in selected:
-        has_required_packages = scenario.needs()
-        if has_required_packages:
+        if scenario.can_run():
             runnable.append(scenario)
         else:
             note(f"skipped, because it needs an extra that is not installed: {scenario.name}")

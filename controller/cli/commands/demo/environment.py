@@ -99,7 +99,7 @@ class Environment(Struct, frozen=True):
         """Write the files for the commands to try, and return a text with the running servers and these commands."""
         admitted_image = _first_image(outcomes, allowed=True)
         denied_image = _first_image(outcomes, allowed=False)
-        self._write_example_files(denied_image or admitted_image or self.stage.name("shop/release:1.4"))
+        self._write_example_files(denied_image or admitted_image or self.stage.full_name("shop/release:1.4"))
         lines = [
             "The registry and the webhook keep running. Ctrl-C stops them and removes the folder.",
             "",
@@ -115,11 +115,10 @@ class Environment(Struct, frozen=True):
 
     def _write_example_files(self, image: str) -> None:
         """Write the settings, the public release key, and an AdmissionReview for a Pod with this image."""
-        # `away` is a second registry, which was stopped to show an outage.
-        hosts = (self.stage.registry.host, self.stage.away.host)
+        hosts = (self.stage.registry.host, self.stage.stopped_registry.host)
         settings = yaml.safe_dump({"registries": {host: {"insecure": True, "privateAddress": True} for host in hosts}})
         review = json.dumps(_admission_review(pod(image)), indent=2)
-        files = {"sigward.yaml": settings, "release.pub": self.stage.release.public_pem, "review.json": review}
+        files = {"sigward.yaml": settings, "release.pub": self.stage.release_key.public_pem, "review.json": review}
         for name, text in files.items():
             (self.folder / name).write_text(text, encoding="utf-8")
 
@@ -160,7 +159,7 @@ async def start(port: int = _ANY_FREE_PORT) -> AsyncIterator[Environment]:
                     (directory / f"{policy}.yaml").write_text(as_yaml(document), encoding="utf-8")
                 plain_http = RegistrySettings(insecure=True)
                 settings = Settings(
-                    registries={stage.registry.host: plain_http, stage.away.host: plain_http},
+                    registries={stage.registry.host: plain_http, stage.stopped_registry.host: plain_http},
                     limits=Limits(lame_duck=0, drain=1),
                 )
                 certificate, key = self_signed([_HOST]).write(folder)

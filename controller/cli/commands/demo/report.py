@@ -37,10 +37,10 @@ async def demo_page(stage: Stage, reports_by_scenario: Mapping[str, Sequence[Rep
     workloads = [_workload(name, reports) for name, reports in reports_by_scenario.items()]
     async with session.open_session(settings, time_limit, snapshot.named_registries) as registry_session:
         for image in _FURTHER_IMAGES:
-            stage.image(image)  # pushes it to the demo's registry, unsigned
+            stage.push_image(image)  # without a signature
             # `monitoring/metrics:3.1` becomes the workload `metrics` in the namespace `monitoring`.
             namespace, name, _ = re.split("[/:]", image)
-            reports = await registry_session.evaluate(session.subjects_of([stage.name(image)], namespace), snapshot)
+            reports = await registry_session.evaluate(session.subjects_of([stage.full_name(image)], namespace), snapshot)
             workloads.append(_workload(name, reports))
     scope = document.ReportScope(workloads_from="the scenarios of sigward demo", policies_from="the demo's company")
     return formats.page(document.cluster_report(workloads, snapshot, scope, now))
@@ -61,7 +61,7 @@ def _exception(stage: Stage, now: float) -> dict[str, object]:
         "kind": "TrustException",
         "metadata": {"name": "legacy-billing", "creationTimestamp": format_time(now - 1)},
         "spec": {
-            "match": {"images": [stage.name(_EXEMPT_IMAGE.partition(":")[0])], "namespaces": ["shop"]},
+            "match": {"images": [stage.full_name(_EXEMPT_IMAGE.partition(":")[0])], "namespaces": ["shop"]},
             "policies": ["corp"],
             "requirements": ["*"],
             "expiresAt": format_time(now + _EXCEPTION_SECONDS),

@@ -133,16 +133,16 @@ async def _approved_release(stage: Stage) -> dict[str, Any]:
     host = stage.registry.host
     image_name = "shop/checkout:1.4"
     namespace, request_name = "shop", "checkout-1-4"
-    people = {"alice": stage.alice.public_pem, "bob": stage.bob.public_pem, "carol": stage.carol.public_pem}
-    cluster = MemoryCluster(two_approvals(host, people), key_secret(stage.release))
+    people = {"alice": stage.alice_key.public_pem, "bob": stage.bob_key.public_pem, "carol": stage.carol_key.public_pem}
+    cluster = MemoryCluster(two_approvals(host, people), key_secret(stage.release_key))
     settings = Settings(registries={host: RegistrySettings(insecure=True)})
     workflow = Workflow(cluster, KeyAccess(cluster.secret), settings, announce=lambda *_: None)
-    image = stage.image(image_name, "checkout")
-    uid = await cluster.create(workflow, (namespace, request_name), stage.name(image_name), user="ci", now=time.time())
-    for approver in (stage.alice, stage.bob):
+    image = stage.push_image(image_name, "checkout")
+    uid = await cluster.create(workflow, (namespace, request_name), stage.full_name(image_name), user="ci", now=time.time())
+    for approver in (stage.alice_key, stage.bob_key):
         stage.signer.sign(image, approver, annotations={APPROVES: uid})
         await workflow.advance(namespace, request_name)
-    return pod(stage.name(image_name))
+    return pod(stage.full_name(image_name))
 
 
 SIGNING_REQUEST: Final = Scenario(

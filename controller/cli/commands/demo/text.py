@@ -48,7 +48,7 @@ def as_text(
 def _scenario_text(number: int, outcome: ScenarioOutcome, style: TerminalStyle, *, with_checks: bool) -> str:
     """Return the story and the lesson of a scenario, the answer of the webhook, and the checks behind it."""
     scenario = outcome.scenario
-    lines = [style.bold(f"{number}. {scenario.name}"), *_wrap(scenario.happened), *_wrap(scenario.lesson), ""]
+    lines = [style.bold(f"{number}. {scenario.name}"), *_wrap(scenario.story), *_wrap(scenario.lesson), ""]
     mark = Mark.BAD
     if outcome.allowed:
         mark = Mark.WARN if outcome.warnings else Mark.GOOD
