@@ -5,8 +5,8 @@ signer to two of them. A threshold is met if the largest matching is large enoug
 both trust Alice and only she has signed, the largest matching has size 1, and a threshold of 2 is not met.
 
 A policy may also require a number of authorities for each *role*. One matching must then meet both the threshold and the
-roles. `gate/decision` still checks them separately, with `matched_authorities` and `roles_met`. That is correct because any
-matching can be grown to the largest size without losing one of its authorities (they form a transversal matroid).
+roles. It is enough to check them separately, with `matched_authorities` and `roles_met`: a matching that meets the roles can
+always be grown to the largest size without losing an authority, so it then meets the threshold, too.
 """
 
 from collections import deque
@@ -24,53 +24,55 @@ _Edges = dict[Hashable, dict[Hashable, int]]
 
 
 def unify_signers(signers: Iterable[Signer]) -> Mapping[str, str]:
-    """Return for the ID of every signer the ID under which it counts.
+    """Map the ID of every signer to a canonical ID.
 
-    Signers that share a public key or another ID count once: a key and a certificate for this key, or a certificate under
-    two trust anchors.
+    Signers that share a public key or another ID get the same canonical ID: a key and a certificate for this key, or a
+    certificate under two trust anchors.
     """
-    # Union-find: IDs of the same signer form a tree, and `find` returns the ID at its root.
+    # Union-find: IDs of the same signer form a tree, and `find_root` returns the ID at its root.
     parents: dict[str, str] = {}
 
-    def find(item: str) -> str:
-        while (parent := parents.setdefault(item, item)) != item:
-            item = parent
+    def find_root(item: str) -> str:
+        parents.setdefault(item, item)
+        while parents[item] != item:
+            item = parents[item]
         return item
 
     all_signers = list(signers)
     for signer in all_signers:
-        representative = find(signer.id)
+        representative = find_root(signer.id)
         # `signer.key` is "" if the signer's key is not known, and that must not join unrelated signers.
         key_ids = {f"key:sha256:{key}" for key in {signer.key, *signer.other_keys} - {""}}
         for alias in key_ids | signer.other_ids:
-            parents[find(alias)] = representative
-    return {signer.id: find(signer.id) for signer in all_signers}
+            parents[find_root(alias)] = representative
+    return {signer.id: find_root(signer.id) for signer in all_signers}
 
 
 def maximum_matching(signers: Sequence[AbstractSet[str]]) -> int:
-    """Return how many authorities can have a signer of their own; `signers[i]` have signed for authority `i`."""
+    """Return the size of the largest matching; `signers[i]` have signed for authority `i`."""
     return len(matched_authorities(signers))
 
 
 def matched_authorities(signers: Sequence[AbstractSet[str]]) -> dict[int, str]:
     """Return a maximum matching: the signer of every matched authority, by the authority's index."""
-    taken: dict[str, int] = {}
+    authority_of: dict[str, int] = {}
     for index in range(len(signers)):
-        _match(index, signers, taken, set())
-    return {index: signer for signer, index in taken.items()}
+        _assign_signer(index, signers, authority_of, tried_signers=set())
+    return {index: signer for signer, index in authority_of.items()}
 
 
-def _match(index: int, signers: Sequence[AbstractSet[str]], taken: dict[str, int], seen: set[str]) -> bool:
-    """Give authority `index` a signer, and record it in `taken`. Return whether that was possible (Kuhn's algorithm).
+def _assign_signer(
+    index: int, signers: Sequence[AbstractSet[str]], authority_of: dict[str, int], tried_signers: set[str]
+) -> bool:
+    """Give authority `index` a signer, and return whether that was possible (Kuhn's algorithm).
 
-    `taken` maps each assigned signer to its authority. A signer who is taken can be freed if that authority finds another
-    one. `seen` has the signers that this search has already tried. The depth of the recursion is at most the number of
-    authorities.
+    `authority_of` maps every assigned signer to its authority. An assigned signer becomes free if its authority can get a
+    different signer. The depth of the recursion is at most the number of authorities.
     """
-    for signer in sorted(signers[index] - seen):
-        seen.add(signer)
-        if signer not in taken or _match(taken[signer], signers, taken, seen):
-            taken[signer] = index
+    for signer in sorted(signers[index] - tried_signers):
+        tried_signers.add(signer)
+        if signer not in authority_of or _assign_signer(authority_of[signer], signers, authority_of, tried_signers):
+            authority_of[signer] = index
             return True
     return False
 

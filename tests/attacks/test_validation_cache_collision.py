@@ -132,7 +132,7 @@ async def test_slow_validations_of_one_namespace_do_not_delay_another() -> None:
     def rule(name: str, number: int) -> ValidationAuthority:
         inner = Slow(f"{name}{number}")
         name_of[inner.fingerprint] = name
-        return ValidationAuthority(inner, (TYPE,), (), LIMITS, tenant=True)
+        return ValidationAuthority(inner, (TYPE,), (), LIMITS, is_namespaced=True)
 
     verification = Verification(Settings(), lambda: 1.0)
     evidence = attestation(statement(TYPE, None), RELEASE)

@@ -106,7 +106,9 @@ def _add_validations(
     validations: tuple[CompiledValidation, ...],
     context: RequirementContext,
 ) -> CompiledAuthority:
-    verifier = ValidationAuthority(authority.verifier, types, validations, context.limits, tenant=context.is_namespaced)
+    verifier = ValidationAuthority(
+        authority.verifier, types, validations, context.limits, is_namespaced=context.is_namespaced
+    )
     return replace(authority, verifier=verifier)
 
 
@@ -163,9 +165,9 @@ def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: Requir
         fail_on=ScanSeverity[rule.fail_on.name],
         only_fixable=rule.only_fixable,
         ignored=MappingProxyType(ignored_until),
-        aged=rule.max_age is not None,
-        most=limits.scan_vulnerabilities,
-        kept=limits.vulnerabilities_kept,
+        requires_time=rule.max_age is not None,
+        max_findings=limits.scan_vulnerabilities,
+        max_blocking_findings=limits.vulnerabilities_kept,
     )
     stored_as = _stored_as_or_default(rule.stored_as)
     scan_verifiers = _add_content_checks(

@@ -5,8 +5,8 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 _SHA256: Final = re.compile(r"[0-9a-f]{64}", re.ASCII)
-_IMAGES: Final = ("pkg:oci/", "pkg:docker/")
-_NAMES: Final = frozenset({"sha256", "sha-256"})
+_IMAGE_PURL_PREFIXES: Final = ("pkg:oci/", "pkg:docker/")
+_SHA256_NAMES: Final = frozenset({"sha256", "sha-256"})
 
 
 def of_text(value: Any) -> str:
@@ -14,20 +14,24 @@ def of_text(value: Any) -> str:
     if not isinstance(value, str):
         return ""
     digest = value.strip().rpartition("@")[2].lower()
+    if not digest.startswith("sha256:"):
+        return ""
     digits = digest.removeprefix("sha256:")
-    return digits if digits != digest and _SHA256.fullmatch(digits) else ""  # they differ if the prefix was there
+    return digits if _SHA256.fullmatch(digits) else ""
 
 
 def of_purl(value: Any) -> str:
     """Return the hex digits in the package URL of an image (purl-spec, types `oci` and `docker`), escaped or not."""
-    if not isinstance(value, str) or not value.strip().lower().startswith(_IMAGES):
+    if not isinstance(value, str) or not value.strip().lower().startswith(_IMAGE_PURL_PREFIXES):
         return ""
-    return of_text(unquote(value.partition("#")[0].partition("?")[0]))
+    without_subpath = value.partition("#")[0]
+    without_qualifiers = without_subpath.partition("?")[0]
+    return of_text(unquote(without_qualifiers))
 
 
 def of_hash(algorithm: Any, value: Any) -> str:
     """Return the hex digits of a hash if its algorithm is `SHA-256` (CycloneDX), `SHA256` (SPDX) or `sha-256` (OpenVEX)."""
-    if not isinstance(algorithm, str) or not isinstance(value, str) or algorithm.strip().lower() not in _NAMES:
+    if not isinstance(algorithm, str) or not isinstance(value, str) or algorithm.strip().lower() not in _SHA256_NAMES:
         return ""
     digits = value.strip().lower()
     return digits if _SHA256.fullmatch(digits) else ""

@@ -22,7 +22,7 @@ def is_wrapped(predicate: Any) -> bool:
     """Whether a predicate is cosign's wrapper, with the document in `Data`.
 
     cosign writes it for the type `custom`, and until 2.0 for SBOMs (https://github.com/sigstore/cosign/pull/2718). An object
-    with further members is no wrapper: `Data` must not replace the document beside it.
+    with further members is no wrapper: it is a document that happens to have a member `Data`.
     """
     return isinstance(predicate, dict) and "Data" in predicate and predicate.keys() <= {"Data", "Timestamp"}
 
@@ -32,10 +32,11 @@ def unwrapped(predicate: Any) -> Any:
     return predicate["Data"] if is_wrapped(predicate) else predicate
 
 
-def read_document(predicate: Any, what: str, members: Sequence[str] = ()) -> Mapping[str, Any]:
-    """Return the JSON object in a predicate, which may be wrapped or a text. `what` is its name in error messages.
+def read_document(predicate: Any, label: str, members: Sequence[str] = ()) -> Mapping[str, Any]:
+    """Return the JSON object in a predicate, which may be wrapped or a text. `label` is its name in error messages.
 
-    `members` are names by which the document is recognised inside a wrapper other than cosign's.
+    `members` are typical names in the document, such as `bomFormat`. If they occur only in a nested object, the refusal says
+    where the document is.
 
     Raises:
         Refused: `Malformed`, `Ambiguous` or `LimitExceeded`.
@@ -43,22 +44,22 @@ def read_document(predicate: Any, what: str, members: Sequence[str] = ()) -> Map
     predicate = unwrapped(predicate)
     if isinstance(predicate, str):
         raw = predicate.encode("utf-8", "surrogatepass")
-        predicate = read_json(raw, what, limit=len(raw), fold_names=False)
+        predicate = read_json(raw, label, limit=len(raw), fold_names=False)
     if members:
-        wrappers.check(predicate, what, members)
-    return mapping(predicate, what)
+        wrappers.refuse_if_wrapped(predicate, label, members)
+    return mapping(predicate, label)
 
 
-def mapping(value: Any, what: str) -> Mapping[str, Any]:
+def mapping(value: Any, label: str) -> Mapping[str, Any]:
     """Return `value` as an object. No two of its names may differ only in letter case, because Go programs ignore it.
 
     Raises:
         Refused: `Malformed` for another value, `Ambiguous`.
     """
     if not isinstance(value, dict):
-        raise Refused(Code.MALFORMED, f"{what} is not a JSON object", found=json_type(value))
+        raise Refused(Code.MALFORMED, f"{label} is not a JSON object", found=json_type(value))
     if not _is_unique_ignoring_case(tuple(value)):
-        check_unique_ignoring_case(value, what)  # raises the error; the cached test above is only faster
+        check_unique_ignoring_case(value, label)  # raises the error; the cached test above is only faster
     return value
 
 
@@ -67,7 +68,7 @@ def _is_unique_ignoring_case(names: tuple[str, ...]) -> bool:
     return len({name.casefold() for name in names}) == len(names)
 
 
-def listed(value: Any, what: str) -> Sequence[Any]:
+def listed(value: Any, label: str) -> Sequence[Any]:
     """Return `value` as a list, which is empty for null or a missing member.
 
     Raises:
@@ -76,7 +77,7 @@ def listed(value: Any, what: str) -> Sequence[Any]:
     if value is None:
         return ()
     if not isinstance(value, list):
-        raise Refused(Code.MALFORMED, f"{what} must be a list", found=json_type(value))
+        raise Refused(Code.MALFORMED, f"{label} must be a list", found=json_type(value))
     return value
 
 
@@ -112,8 +113,8 @@ def posix_time(value: Any) -> float | None:
         return None
 
 
-def first_few(words: Sequence[str], shown: int = 3) -> str:
+def first_few(words: Sequence[str], limit: int = 3) -> str:
     """Return the first few distinct words as a text, with the number of further words."""
     distinct = list(dict.fromkeys(words))
-    more = f" +{len(distinct) - shown} more" if len(distinct) > shown else ""
-    return ", ".join(distinct[:shown]) + more
+    more = f" +{len(distinct) - limit} more" if len(distinct) > limit else ""
+    return ", ".join(distinct[:limit]) + more

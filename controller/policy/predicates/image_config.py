@@ -2,7 +2,7 @@
 
 The members are those of https://github.com/opencontainers/image-spec/blob/006a4a78278692606f9d7ea93790ff6cd8f2373c/config.md
 and Docker's format. Only the labels, the user and the creation time are kept. Further members, such as `Env` and `history`,
-may contain secrets, which the author of a TrustPolicy could read one result at a time.
+may contain secrets. The author of a TrustPolicy could find them out by writing rules and watching which rules pass.
 """
 
 import hashlib
@@ -24,13 +24,13 @@ from controller.policy.cel import StepBudget, Timestamp
 from controller.policy.cel.expression import Path
 from controller.policy.cel.values import SECOND, EvaluationError
 from controller.policy.cel.variables import PLACE
-from controller.policy.predicates.validations import CompiledValidation, PathHashes, request_paths, violation
+from controller.policy.predicates.validations import CompiledValidation, PathHashes, check_rule, request_paths
 
-_WHAT: Final = "image configuration"
+_DOCUMENT_NAME: Final = "image configuration"
 _VIOLATED: Final = "the image's configuration violates a rule of the policy"
-_SHOWN_USER: Final = 64
+_MAX_USER_LENGTH: Final = 64
 _LABEL_BYTES: Final = 160
-"""The memory of a label without its texts."""
+"""The memory that Python needs for a label in addition to the characters of its name and value."""
 
 
 class ImageConfig(Struct, frozen=True):
@@ -55,15 +55,15 @@ class ImageConfig(Struct, frozen=True):
         Raises:
             Refused: `DigestMismatch`, `Malformed`, `Ambiguous`, `LimitExceeded`.
         """
-        digest.check(content, _WHAT)
-        whole = read_object(content, _WHAT, limit=limits.manifest_bytes, fold_names=False)
-        document = _members_as_in_go(whole, "config", "created")
-        execution = _members_as_in_go(object_member(document, "config", _WHAT), "Labels", "User")
-        labels = string_map_member(execution, "Labels", f"{_WHAT}.config")
-        user = optional_string_member(execution, "User", f"{_WHAT}.config")
+        digest.check(content, _DOCUMENT_NAME)
+        raw_document = read_object(content, _DOCUMENT_NAME, limit=limits.manifest_bytes, fold_names=False)
+        document = _members_ignoring_case(raw_document, "config", "created")
+        run_settings = _members_ignoring_case(object_member(document, "config", _DOCUMENT_NAME), "Labels", "User")
+        labels = string_map_member(run_settings, "Labels", f"{_DOCUMENT_NAME}.config")
+        user = optional_string_member(run_settings, "User", f"{_DOCUMENT_NAME}.config")
         created = None
         with suppress(EvaluationError):
-            created = Timestamp.parse(optional_string_member(document, "created", _WHAT))
+            created = Timestamp.parse(optional_string_member(document, "created", _DOCUMENT_NAME))
         return cls(digest, labels, user, created)
 
     @property
@@ -82,14 +82,14 @@ class ImageConfig(Struct, frozen=True):
     @property
     def summary(self) -> str:
         """A description for people. The labels are only counted."""
-        user = f"user {self.user[:_SHOWN_USER]}" if self.user else "no user"
+        user = f"user {self.user[:_MAX_USER_LENGTH]}" if self.user else "no user"
         created = f"created {format_time(self.created.nanoseconds // SECOND)}" if self.created else "no creation time"
         labels = "1 label" if len(self.labels) == 1 else f"{len(self.labels)} labels"
         return f"configuration {self.digest.short}: {user}, {labels}, {created}"
 
 
-def _members_as_in_go(document: Mapping[str, Any], *names: str) -> dict[str, Any]:
-    """Return these members of an object. Container runtimes are written in Go, which ignores the case of member names.
+def _members_ignoring_case(document: Mapping[str, Any], *names: str) -> dict[str, Any]:
+    """Return the members `names` of an object, in any letter case, as container runtimes (written in Go) read them.
 
     Raises:
         Refused: `Ambiguous` if a name has two spellings, or one outside ASCII, which Go and Python compare differently.
@@ -98,7 +98,9 @@ def _members_as_in_go(document: Mapping[str, Any], *names: str) -> dict[str, Any
     for name in names:
         spellings = [written for written in document if written.casefold() == name.casefold()]
         if len(spellings) > 1 or not all(written.isascii() for written in spellings):
-            raise Refused(Code.AMBIGUOUS, f"{_WHAT} is ambiguous", expected=f"one member {name}", found=ascii(spellings[:2]))
+            raise Refused(
+                Code.AMBIGUOUS, f"{_DOCUMENT_NAME} is ambiguous", expected=f"one member {name}", found=ascii(spellings[:2])
+            )
         if spellings:
             members[name] = document[spellings[0]]
     return members
@@ -149,31 +151,35 @@ class ConfigRules(Struct, frozen=True):
 
         Results are cached by fingerprint, so the new fingerprint includes every value that the rules read from the request.
         """
-        context = [(path, hashes.of(path, values)) for path in self.paths]
-        return replace(self, fingerprint=_hash(self.fingerprint, context), request=values) if context else self
+        value_hashes = [(path, hashes.of(path, values)) for path in self.paths]
+        if not value_hashes:
+            return self
+        return replace(self, fingerprint=_hash(self.fingerprint, value_hashes), request=values)
 
     def evaluate(self, config: ImageConfig, image: Digest, now: float, limits: Limits) -> ConfigResult:
         """Evaluate the rules at the time `now` (POSIX seconds). `image` is the digest that the workload runs."""
         values = {**self.request, **config.variables, "image.digest": str(image), "now": Timestamp.of(now)}
         budget = StepBudget(limits.expression_steps, limits)
-        problems = (_problem(rule, values, budget) for rule in self.validations)
-        problem = next(filter(None, problems), None)
+        problem = None
+        for rule in self.validations:
+            problem = _check_config_rule(rule, values, budget)
+            if problem:
+                break
         reads_now = any("now" in rule.expression.variables for rule in self.validations)
-        return ConfigResult(problem, config.summary, now + limits.expression_now if reads_now else math.inf)
+        valid_until = now + limits.expression_now if reads_now else math.inf
+        return ConfigResult(problem, config.summary, valid_until)
 
 
-def _problem(rule: CompiledValidation, values: Mapping[str, Any], budget: StepBudget) -> Reason | None:
-    """Return why a rule is violated, or None.
-
-    The code becomes `WrongConfig` if the image is at fault. That is so if the rule is false. It is also so if a rule that
-    reads nothing about the workload (`PLACE`) fails with an error, as for a missing label. Any other error keeps its code,
-    because the workload may have caused it.
-    """
-    problem = violation(rule, values, budget, _VIOLATED)
+def _check_config_rule(rule: CompiledValidation, values: Mapping[str, Any], budget: StepBudget) -> Reason | None:
+    """Return why a rule is violated, or None. The reason has the code `WrongConfig` if the image is certainly at fault."""
+    problem = check_rule(rule, values, budget, default_message=_VIOLATED)
     if problem is None:
         return None
-    is_about_image = problem.code is Code.EXPRESSION_FAILED and rule.expression.variables.isdisjoint(PLACE)
-    if problem.code is Code.VALIDATION_FAILED or is_about_image:
+    is_false = problem.code is Code.VALIDATION_FAILED
+    # An error, such as a missing label, must come from the image if the rule reads nothing about the workload.
+    reads_workload = not rule.expression.variables.isdisjoint(PLACE)
+    is_error_of_image = problem.code is Code.EXPRESSION_FAILED and not reads_workload
+    if is_false or is_error_of_image:
         return replace(problem, code=Code.WRONG_CONFIG)
     return problem
 

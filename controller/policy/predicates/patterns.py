@@ -10,12 +10,13 @@ from controller.base.errors import Code, Invalid
 
 _MAX_LENGTH: Final = 512
 _MAX_WILDCARDS: Final = 16
+_MAX_PATTERNS_IN_MESSAGE: Final = 3
 
 
 class UriPattern:
     """A compiled pattern for URIs and refs."""
 
-    __slots__ = ("_expression", "text")
+    __slots__ = ("_regex", "text")
 
     def __init__(self, text: str, field: str = "") -> None:
         """Compile `text`.
@@ -27,13 +28,15 @@ class UriPattern:
             expected = f"1 to {_MAX_LENGTH} characters, at most {_MAX_WILDCARDS} '*', no '***'"
             raise Invalid(Code.INVALID_POLICY, "invalid pattern", field=field, expected=expected, found=repr(text[:80]))
         self.text = text
-        self._expression = None if "*" not in text else re2.compile(_expression(text))
+        self._regex = re2.compile(_to_regex(text)) if "*" in text else None
 
     def matches(self, value: str) -> bool:
         """Whether the whole text matches. An empty text never matches."""
         if not value:
             return False
-        return value == self.text if self._expression is None else self._expression.fullmatch(value) is not None
+        if self._regex is None:
+            return value == self.text
+        return self._regex.fullmatch(value) is not None
 
 
 def stands_for(pattern: str, name: str) -> bool:
@@ -47,13 +50,15 @@ def any_matches(patterns: Iterable[UriPattern], value: str) -> bool:
     return any(pattern.matches(value) for pattern in patterns)
 
 
-def shown(patterns: Iterable[UriPattern]) -> str:
-    """Return the patterns as a text for messages."""
+def describe_patterns(patterns: Iterable[UriPattern]) -> str:
+    """Return the patterns as a text for messages: `a or b or c or 2 more`."""
     texts = [pattern.text for pattern in patterns]
-    return " or ".join(texts[:3]) + (f" or {len(texts) - 3} more" if len(texts) > 3 else "")  # noqa: PLR2004 - three are shown
+    description = " or ".join(texts[:_MAX_PATTERNS_IN_MESSAGE])
+    omitted = len(texts) - _MAX_PATTERNS_IN_MESSAGE
+    return f"{description} or {omitted} more" if omitted > 0 else description
 
 
-def _expression(text: str) -> str:
+def _to_regex(text: str) -> str:
     """Translate a pattern into a regular expression: `**` becomes `.*`, `*` becomes `[^/]*`, and the rest is escaped."""
     parts = text.replace("**", "\0").split("*")  # the null character keeps the place of `**`
     escaped = [".*".join(map(re2.escape, part.split("\0"))) for part in parts]

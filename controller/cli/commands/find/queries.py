@@ -127,7 +127,12 @@ class VulnerabilityQuery(PredicateQuery):
         # A rule that every vulnerability violates, so that the policy's reader of scans returns them all.
         max_findings = limits.scan_vulnerabilities
         self._rule_for_all_findings = scans.ScanRule(
-            fail_on=ScanSeverity.NONE, only_fixable=False, ignored={}, aged=False, most=max_findings, kept=max_findings
+            fail_on=ScanSeverity.NONE,
+            only_fixable=False,
+            ignored={},
+            requires_time=False,
+            max_findings=max_findings,
+            max_blocking_findings=max_findings,
         )
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
@@ -147,7 +152,7 @@ class VulnerabilityQuery(PredicateQuery):
     def _matches(self, finding: ScanFinding) -> bool:
         # Besides its own ID, a finding has aliases (`same`), the advisories that cover it, and, if it is an advisory itself,
         # the vulnerabilities in it (`parts`).
-        names = (finding.id, *finding.same, *finding.advisories, *finding.parts)
+        names = (finding.id, *finding.aliases, *finding.advisories, *finding.parts)
         return any(name.lower() in self._identifiers for name in names)
 
 

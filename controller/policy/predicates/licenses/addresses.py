@@ -14,14 +14,14 @@ _ADDRESS: Final = re.compile(
     re.IGNORECASE,
 )
 """Matches an address. The group is host and path, without endings such as `/legalcode`, `.en`, `.html` and `#section`."""
-_BY_IDENTIFIER: Final = re.compile(
+_IDENTIFIER_PAGE: Final = re.compile(
     r"(?:opensource\.org/licenses?|(?:spdx\.org|choosealicense\.com|api\.github\.com)/licenses|licenses\.nuget\.org)"
     r"/([a-z0-9.+-]+)"
 )
 """Addresses that end in the licence's identifier."""
-_DASHED: Final = re.compile(r"(?<=\d)-(?=\d)")
+_DASH_IN_VERSION: Final = re.compile(r"(?<=\d)-(?=\d)")
 """The Open Source Initiative (OSI) writes `apache-2-0` in addresses."""
-_AT_OSI: Final[Mapping[str, str]] = {
+_OSI_PAGES: Final[Mapping[str, str]] = {
     "agpl-v3": "AGPL-3.0-only",
     "apache2.0": "Apache-2.0",
     "cddl1": "CDDL-1.0",
@@ -35,8 +35,8 @@ _AT_OSI: Final[Mapping[str, str]] = {
 """Pages of the OSI that are not named after an identifier. `bsd-license` has shown different licences, and is left out."""
 _GNU_FOLDERS: Final = ("gnu.org/licenses", "gnu.org/licenses/old-licenses", "gnu.org/copyleft", "fsf.org/licensing/licenses")
 _CLASSPATH: Final = "GPL-2.0-only WITH Classpath-exception-2.0"
-KNOWN: Final[Mapping[str, str]] = {
-    **{f"opensource.org/{folder}/{page}": name for folder in ("license", "licenses") for page, name in _AT_OSI.items()},
+KNOWN_ADDRESSES: Final[Mapping[str, str]] = {
+    **{f"opensource.org/{folder}/{page}": name for folder in ("license", "licenses") for page, name in _OSI_PAGES.items()},
     "apache.org/licenses/license-2.0": "Apache-2.0",
     **dict.fromkeys(("eclipse.org/legal/epl-v10", "eclipse.org/org/documents/epl-v10"), "EPL-1.0"),
     "eclipse.org/org/documents/epl-2.0/epl-2.0": "EPL-2.0",
@@ -60,10 +60,10 @@ KNOWN: Final[Mapping[str, str]] = {
         for page, name in (("gpl", "GPL"), ("lgpl", "LGPL"), ("lesser", "LGPL"), ("agpl", "AGPL"))
     },
 }
-"""Common addresses that SPDX's list does not have or gives to several licences, in the form that `normal` returns."""
+"""Common addresses that SPDX's list does not have or gives to several licences, in the form that `normalize` returns."""
 
 
-def normal(text: str) -> str:
+def normalize(text: str) -> str:
     """Return an address in lower case, without scheme, language, file type and fragment; empty if it is no address.
 
     `https://www.apache.org/licenses/LICENSE-2.0.txt` becomes `apache.org/licenses/license-2.0`.
@@ -73,6 +73,6 @@ def normal(text: str) -> str:
 
 
 def identifier_in(address: str) -> str:
-    """Return the end of a normal address if its site names pages after identifiers; else an empty text."""
-    named = _BY_IDENTIFIER.fullmatch(address)
-    return _DASHED.sub(".", named[1]) if named else ""
+    """Return the identifier in a normalised address: `mit` for `spdx.org/licenses/mit`. It is empty for other sites."""
+    page = _IDENTIFIER_PAGE.fullmatch(address)
+    return _DASH_IN_VERSION.sub(".", page[1]) if page else ""

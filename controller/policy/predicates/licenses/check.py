@@ -3,15 +3,16 @@
 `LicenseLists` evaluates a single licence, `LicenseEvaluation` evaluates all licences of a document.
 
 Documents state a licence as an SPDX expression (`MIT OR Apache-2.0`), in words (`Apache License, Version 2.0`), or as a
-`Stated` with an address or a text. `_of_name` evaluates an expression, `_accepts_words` words, and `_of_stated` the details.
-The two lists are applied differently: any hint at a denied licence denies, but only a certain name is allowed. A *problem*
-is the name of the licence that is not accepted, or an empty text.
+`Stated`: a name with an address or a text. The two lists are applied differently: any hint at a denied licence denies, but a
+licence is allowed only if its identity is certain.
+
+A *problem* is the name of the licence that is not accepted. It is an empty text if the licence is accepted.
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -19,27 +20,32 @@ from controller.base.errors import Code, Reason
 from controller.base.structs import replace
 from controller.policy.api.field_types import OnFinding
 from controller.policy.predicates.fields import first_few
-from controller.policy.predicates.licenses.enumerations import enumerated, named_in
-from controller.policy.predicates.licenses.expression import LONGEST, WITH, NoExpressionError, is_satisfied
-from controller.policy.predicates.licenses.identifiers import current, is_known, joined, spelt_out
-from controller.policy.predicates.licenses.names import meant, mentioned, possible
+from controller.policy.predicates.licenses.enumerations import split_into_names
+from controller.policy.predicates.licenses.expression import LONGEST, NoExpressionError, is_satisfied
+from controller.policy.predicates.licenses.identifiers import is_known
+from controller.policy.predicates.licenses.list_matching import (
+    covers,
+    covers_family,
+    denies,
+    denies_any_part,
+    denies_by_name,
+    denies_group,
+    fedora_name,
+)
+from controller.policy.predicates.licenses.names import meant, possible_identifiers
 from controller.policy.predicates.licenses.stated import NOTHING, License, Stated, is_exact
-from controller.policy.predicates.licenses.texts import texts_in
+from controller.policy.predicates.licenses.texts import licences_in_text
 from controller.policy.predicates.markers import ONLY_RECOGNIZED
 from controller.policy.predicates.patterns import stands_for
 
-_WORD: Final = re.compile(r"[A-Za-z0-9.-]+\+?")
 _IDENTIFIER: Final = re.compile(r"[A-Za-z0-9.-]+\+?(:[A-Za-z0-9.-]+)?", re.ASCII)
-_FOR_IDENTIFIERS: Final = re.compile(r"[a-z0-9.*+:-]+")
+_IDENTIFIER_ENTRY: Final = re.compile(r"[a-z0-9.*+:-]+")
 """An entry of a list (in lower case) that can only mean identifiers."""
-_OR_LATER: Final = re.compile(r"-or-later$", re.IGNORECASE)
 _SEPARATOR: Final = re.compile(r"[/,;|]")
-_EXCEPTION: Final = re.compile(r"\s+with\s+", re.IGNORECASE)
-_REFERENCE: Final = re.compile(r"licenseref-(callaway-)?(.+?)-*", re.IGNORECASE)
-"""A reference that the document does not explain. Fedora writes a former short name behind `Callaway`."""
-_SHORT: Final = 200
+_WITH: Final = re.compile(r"\s+with\s+", re.IGNORECASE)
+_MAX_CACHED_LENGTH: Final = 200
 """Maximum length of a name or expression whose evaluation is cached for other documents, in characters."""
-_SHORTEST_TEXT: Final = 200
+_MAX_NAME_LENGTH: Final = 200
 """A name with more characters than this may be the whole text of a licence."""
 _NO_SPDX_LICENCE: Final = frozenset({"public domain", "public-domain"})
 """Names that are recognised although SPDX's list has no licence for them."""
@@ -63,14 +69,17 @@ class LicenseLists(Struct, frozen=True):
         return bool(self.allow or self.deny or self.unrecognized)
 
     def __str__(self) -> str:
-        wanted = (
-            f"none of {first_few(self.deny)}" if self.deny else "",
-            ONLY_RECOGNIZED if self._only_recognized else "",
-        )
-        return f"only {first_few(self.allow)}" if self.allow else ", ".join(filter(None, wanted))
+        if self.allow:
+            return f"only {first_few(self.allow)}"
+        requirements = []
+        if self.deny:
+            requirements.append(f"none of {first_few(self.deny)}")
+        if self._denies_unrecognized:
+            requirements.append(ONLY_RECOGNIZED)
+        return ", ".join(requirements)
 
     @property
-    def _only_recognized(self) -> bool:
+    def _denies_unrecognized(self) -> bool:
         return self.unrecognized is OnFinding.DENY
 
     def problem(self, licence: License) -> str:
@@ -80,101 +89,104 @@ class LicenseLists(Struct, frozen=True):
         that are not an expression count as a single licence, which is denied if the words name a denied licence anywhere.
         """
         if isinstance(licence, str):
-            return self._of_name(licence, {})
+            return self._name_problem(licence, references={})
         if licence.references or is_exact(licence.name):
-            return self._of_name(licence.name, dict(licence.references))
-        return self._of_stated(licence)
+            return self._name_problem(licence.name, references=dict(licence.references))
+        return self._inexact_name_problem(licence)
 
-    def _of_stated(self, one: Stated) -> str:
-        """Return why a licence with an inexact name violates the lists. Its address and text are evaluated, too.
+    def _deny_problem(self, licence: License) -> str:
+        """Return the problem of a licence if only the `deny` list is applied."""
+        return LicenseLists(deny=self.deny).problem(licence)
+
+    def _inexact_name_problem(self, licence: Stated) -> str:
+        """Return the problem of a licence with a name such as `BSD License`. Its address and text are evaluated, too.
 
         A text is enough to deny a licence. It is not enough to allow a licence, because only its beginning is compared.
         """
-        address_licence, deny_only = meant(one.address), LicenseLists(deny=self.deny)
+        address_identifier = meant(licence.address)
         # First, deny if the name, the address or the text points to a denied licence.
-        denied_by_text = filter(None, map(deny_only.of_group, one.texts))
-        for name in (one.name, one.short_text, address_licence, *denied_by_text):
-            if denied := deny_only.problem(name):
-                return denied
-        name_problem = self._of_name(one.name, {})
+        denied_by_text = [group[0] for group in licence.text_licences if denies_group(self.deny, group)]
+        for name in (licence.name, licence.short_text, address_identifier, *denied_by_text):
+            if problem := self._deny_problem(name):
+                return problem
+        name_problem = self._name_problem(licence.name, references={})
         if not name_problem:
             return ""
         # Nothing is denied, but the name alone is not allowed or not recognised. The details may make up for that.
-        if one.texts and not address_licence and not self.allow:
+        if licence.text_licences and not address_identifier and not self.allow:
             return ""  # without an `allow` list, a recognised text is enough
-        # The address, or else the component's other licences, can tell which licence the name means. Accept it if the name
-        # fits them, and they are all accepted.
-        identifiers = [address_licence] if address_licence else list(one.also)
-        if identifiers and one.is_called(identifiers) and not any(map(self.problem, identifiers)):
+        # The address, or else the component's other licences (`also`), can tell which licence the name means. Accept it if
+        # the name fits them, and they are all accepted.
+        identifiers = [address_identifier] if address_identifier else list(licence.also)
+        if identifiers and licence.name_fits(identifiers) and not any(map(self.problem, identifiers)):
             return ""
         return name_problem
 
-    def of_group(self, group: tuple[str, ...]) -> str:
-        """Return the first licence of a group if all its licences are denied; else an empty text.
-
-        A group has the licences whose texts begin alike, so a text is one of them, but it is unknown which.
-        """
-        return group[0] if all(_is_denied(name, self.deny) for name in group) else ""
-
-    def _of_name(self, name: str, references: Mapping[str, Stated]) -> str:
-        """Return the first licence in an expression or a name that is not accepted; empty if the whole is accepted.
-
-        `references` has the document's descriptions of its `LicenseRef-…`. The parser calls `accepted` and `denied` for the
-        single licences, and both note their problems in `problems`.
-        """
+    def _name_problem(self, name: str, references: Mapping[str, Stated]) -> str:
+        """Return the problem of an expression or a name in words. `references` describes its `LicenseRef-…`."""
         text = " ".join(name.split())
         if text.lower() in NOTHING:
             return "no licence" if self.allow else ""
-        problems: list[str] = []  # empty texts stand for licences without a problem
-        deny_only = LicenseLists(deny=self.deny)
+        try:
+            return self._expression_problem(text, references)
+        except NoExpressionError:
+            return "" if self._accepts_words(text, references) else text[:80]
 
-        def accepted(licence: str) -> bool:
-            """Whether a single licence is not denied, and is allowed by its name or by the document's description of it."""
-            problem = denial_of(licence)
-            if not problem and not _is_among(licence, self.allow):
-                explained = references.get(licence.lower())
-                if explained:
-                    problem = self.problem(explained)
-                elif self.allow or (self._only_recognized and self._is_unrecognized(licence)):
-                    problem = licence
-            problems.append(problem)
+    def _expression_problem(self, expression: str, references: Mapping[str, Stated]) -> str:
+        """Return the first problem in an expression; empty if the expression as a whole is satisfied.
+
+        Raises:
+            NoExpressionError: The text is not an expression.
+        """
+        problems: list[str] = []  # the parser returns only a boolean, so its two callbacks record the problems here
+
+        def is_accepted(licence: str) -> bool:
+            if problem := self._operand_denial(licence, references) or self._operand_not_allowed(licence, references):
+                problems.append(problem)
             return not problem
 
-        def denial_of(licence: str) -> str:
-            """Return the denied licence that a single licence is, or refers to; else an empty text."""
-            if explained := references.get(licence.lower()):
-                return deny_only.problem(explained) or (licence if _is_named(licence, self.deny) else "")
-            return licence if _is_denied(licence, self.deny) else ""
-
-        def denied(licence: str) -> bool:
-            """Whether a single licence is denied. The parser asks this for `A WITH B`, before it asks `accepted`."""
-            problem = denial_of(licence)
-            problems.append(problem)
+        def is_denied(licence: str) -> bool:
+            if problem := self._operand_denial(licence, references):
+                problems.append(problem)
             return bool(problem)
 
-        try:
-            satisfied = is_satisfied(text, accepted, denied, references)
-        except NoExpressionError:
-            satisfied, problems = self._accepts_words(text, references), [text[:80]]
-        return "" if satisfied else next(problem for problem in problems if problem)
+        return "" if is_satisfied(expression, is_accepted, is_denied, references) else problems[0]
+
+    def _operand_denial(self, licence: str, references: Mapping[str, Stated]) -> str:
+        """Return the problem if a single licence of an expression, or the licence that it refers to, is denied."""
+        description = references.get(licence.lower())
+        if description is None:
+            return licence if denies(self.deny, licence) else ""
+        if problem := self._deny_problem(description):
+            return problem
+        return licence if denies_by_name(self.deny, licence) else ""
+
+    def _operand_not_allowed(self, licence: str, references: Mapping[str, Stated]) -> str:
+        """Return the problem if a single licence of an expression is not allowed, or must be recognised and is not."""
+        if covers(self.allow, licence):
+            return ""
+        description = references.get(licence.lower())
+        if description is not None:
+            return self.problem(description)
+        if self.allow:
+            return licence
+        return licence if self._denies_unrecognized and self._is_unrecognized(licence) else ""
 
     def _accepts_words(self, text: str, references: Mapping[str, Stated]) -> bool:
         """Whether a text that is not an expression is accepted.
 
         Such a text is a name in words, several names, or the whole text of a licence.
         """
-        groups = texts_in(text) if len(text) > _SHORTEST_TEXT else ()
-        deny_only = LicenseLists(deny=self.deny)
-        # The whole text of a licence may mention other licences. So for such a text only the recognised licences count, and
-        # not every word as in the other branch.
-        if groups:
-            if _is_denied(text[:LONGEST], self.deny) or any(map(deny_only.of_group, groups)):
+        text_licences = licences_in_text(text) if len(text) > _MAX_NAME_LENGTH else ()
+        if text_licences:
+            # The MPL's text mentions the AGPL. So the single words of a recognised licence text are not compared.
+            if denies(self.deny, text[:LONGEST]) or any(denies_group(self.deny, group) for group in text_licences):
                 return False
-        elif any(_is_denied(word, self.deny) for word in _candidates(text[:LONGEST])):
+        elif denies_any_part(self.deny, text[:LONGEST]):
             return False
-        if any(deny_only.problem(references[word]) for word in text.lower().split() if word in references):
+        if any(self._deny_problem(references[word]) for word in text.lower().split() if word in references):
             return False
-        if self._only_recognized and not groups and not self._is_recognized_in_words(text):
+        if self._denies_unrecognized and not text_licences and not self._is_recognized_in_words(text):
             return False
         return self._allows_words(text)
 
@@ -187,21 +199,23 @@ class LicenseLists(Struct, frozen=True):
         parts = [part.strip() for part in _SEPARATOR.split(text)]
         if len(parts) > 1 and not any(self._is_unrecognized(part) for part in parts if part):
             return True
-        names = enumerated(text)  # unlike the split above, it keeps `Apache License, Version 2.0` together
+        names = split_into_names(text)  # unlike the split above, it keeps `Apache License, Version 2.0` together
         return bool(names) and not any(map(self._is_unrecognized, names))
 
     def _is_unrecognized(self, licence: str) -> bool:
         """Whether it is unknown which licence a name means, or the name may mean a denied licence."""
         # A name that the policy itself allows counts as recognised, unless only the entry `*` matches it.
-        if any(name != "*" and stands_for(name, licence.lower()) for name in self.allow):
+        if any(entry != "*" and stands_for(entry, licence.lower()) for entry in self.allow):
             return False
-        licence = _EXCEPTION.split(licence, maxsplit=1)[0]  # with an exception, it is still the same licence
-        candidates = possible(licence)
+        licence = _WITH.split(licence, maxsplit=1)[0]  # with an exception, it is still the same licence
+        candidates = possible_identifiers(licence)
         # A name without a version, such as `BSD License`, counts as recognised unless one of its licences is denied.
         if candidates:
-            return any(_is_among(candidate, self.deny) for candidate in candidates)
-        is_reference = "licenseref-" in licence.lower() and not _fedora_name(licence)
-        return is_reference or not (is_known(licence.rstrip("+")) or meant(licence) or licence.lower() in _NO_SPDX_LICENCE)
+            return any(covers(self.deny, candidate) for candidate in candidates)
+        if "licenseref-" in licence.lower() and not fedora_name(licence):
+            return True
+        is_recognized = is_known(licence.rstrip("+")) or meant(licence) or licence.lower() in _NO_SPDX_LICENCE
+        return not is_recognized
 
     def _allows_words(self, text: str) -> bool:
         """Whether a text that is not an expression is allowed, by an entry in words or by the licences that the text names.
@@ -210,20 +224,25 @@ class LicenseLists(Struct, frozen=True):
         `BSD-3-Clause AND Commercial License`. Of several licences, as in `MIT/Apache-2.0`, all must be allowed, because the
         text does not say whether a single licence is enough.
         """
-        entries_in_words = tuple(name for name in self.allow if name == "*" or not _FOR_IDENTIFIERS.fullmatch(name))
-        if not self.allow or _is_among(text[:LONGEST], entries_in_words):
+        entries_in_words = tuple(entry for entry in self.allow if entry == "*" or not _IDENTIFIER_ENTRY.fullmatch(entry))
+        if not self.allow or covers(entries_in_words, text[:LONGEST]):
             return True
         if len(text) > LONGEST:
-            return False  # the words behind a name may contradict it, so the whole text must be compared
-        if self._allows_named(text):
+            return False  # too long to compare as a whole, and its end could contradict an allowed name at its start
+        if self._allows_name(text):
             return True
-        return any(names and all(map(self._allows_named, names)) for names in (_SEPARATOR.split(text), enumerated(text)))
+        if all(map(self._allows_name, _SEPARATOR.split(text))):
+            return True
+        names = split_into_names(text)
+        return bool(names) and all(map(self._allows_name, names))
 
-    def _allows_named(self, text: str) -> bool:
+    def _allows_name(self, text: str) -> bool:
         """Whether `allow` has the licence that a name means, or all licences that it may mean."""
         text = text.strip()
-        named = text if _IDENTIFIER.fullmatch(text) else meant(text)
-        return (bool(named) and _is_among(named, self.allow)) or _are_among(possible(text), self.allow)
+        identifier = text if _IDENTIFIER.fullmatch(text) else meant(text)
+        if identifier and covers(self.allow, identifier):
+            return True
+        return covers_family(self.allow, possible_identifiers(text))
 
 
 class LicenseEvaluation:
@@ -236,116 +255,65 @@ class LicenseEvaluation:
     def __init__(self, lists: LicenseLists) -> None:
         self.lists = lists
         self.unrecognized: dict[str, None] = {}
-        self._known: dict[License, str] = {}
+        self._problems: dict[License, str] = {}
 
     def problem(self, licence: License) -> str:
-        """Return why a licence violates the lists."""
+        """Return the licence that is not accepted; empty if there is no problem."""
         if not self.lists:
             return ""
-        if licence not in self._known:
-            is_short = isinstance(licence, str) and len(licence) <= _SHORT
-            evaluate = _evaluated if is_short else _evaluated.__wrapped__  # long texts bypass the cache
-            self._known[licence], unknown = evaluate(self.lists, licence)
-            if unknown:
-                self.unrecognized[unknown] = None
-        return self._known[licence]
+        if licence not in self._problems:
+            is_short = isinstance(licence, str) and len(licence) <= _MAX_CACHED_LENGTH
+            result = _evaluate_cached(self.lists, licence) if is_short else _evaluate(self.lists, licence)
+            self._problems[licence] = result.problem
+            if result.unrecognized_name:
+                self.unrecognized[result.unrecognized_name] = None
+        return self._problems[licence]
 
     @property
     def note(self) -> str:
         """The number of licences that are not recognised, if the policy has no setting for them; else empty."""
         if self.lists.unrecognized or not self.unrecognized:
             return ""
-        return f"{self._counted}: `licenses.deny` may not cover {'it' if len(self.unrecognized) == 1 else 'them'}"
+        pronoun = "it" if len(self.unrecognized) == 1 else "them"
+        return f"{self._unrecognized_summary}: `licenses.deny` may not cover {pronoun}"
 
     @property
     def warnings(self) -> tuple[Reason, ...]:
         """The number of licences that are not recognised, as a warning, if the policy asks for a warning."""
         if self.lists.unrecognized is not OnFinding.WARN or not self.unrecognized:
             return ()
-        return (Reason(Code.LICENSE_DENIED, self._counted, expected=ONLY_RECOGNIZED),)
+        return (Reason(Code.LICENSE_DENIED, self._unrecognized_summary, expected=ONLY_RECOGNIZED),)
 
     @property
-    def _counted(self) -> str:
-        number, shown = len(self.unrecognized), first_few(sorted(name[:80] for name in self.unrecognized))
-        return f"{number} {'licence is' if number == 1 else 'licences are'} not recognised ({shown})"
+    def _unrecognized_summary(self) -> str:
+        number = len(self.unrecognized)
+        examples = first_few(sorted(name[:80] for name in self.unrecognized))
+        return f"{number} {'licence is' if number == 1 else 'licences are'} not recognised ({examples})"
 
 
-@lru_cache(maxsize=4096)
-def _evaluated(lists: LicenseLists, licence: License) -> tuple[str, str]:
-    """Return the problem of a licence, and the licence's name if it passes without being recognised.
+class _LicenseResult(NamedTuple):
+    """The problem of a licence, or its name if it passes but must be reported as not recognised. Both may be empty."""
 
-    The results are cached, because many documents have the same licences.
-    """
-    problem, effect = lists.problem(licence), lists.unrecognized
-    # An unrecognised licence is reported if the policy asks for a warning, or if it could slip past a mere `deny` list.
-    is_reported = effect is OnFinding.WARN or (effect is None and bool(lists.deny) and not lists.allow)
-    if problem or not is_reported:
-        return problem, ""
+    problem: str = ""
+    unrecognized_name: str = ""
+
+
+def _evaluate(lists: LicenseLists, licence: License) -> _LicenseResult:
+    if problem := lists.problem(licence):
+        return _LicenseResult(problem=problem)
+    if not _reports_unrecognized(lists):
+        return _LicenseResult()
     # The licence has passed. If it fails as soon as unrecognised licences are denied, it is unrecognised.
-    return "", replace(lists, unrecognized=OnFinding.DENY).problem(licence)
+    strict_lists = replace(lists, unrecognized=OnFinding.DENY)
+    return _LicenseResult(unrecognized_name=strict_lists.problem(licence))
 
 
-def _candidates(text: str) -> Iterator[str]:
-    """Return every part of a text that may name a denied licence.
-
-    These are the text itself, its words, its licences with an exception, and the licences that it names in words.
-    """
-    yield text
-    words = " ".join(map(spelt_out, _WORD.findall(joined(text)))).split()
-    yield from words
-    for licence, joint, exception in zip(words, words[1:], words[2:], strict=False):
-        if joint.upper() == WITH:
-            yield f"{licence} {WITH} {exception}"
-    yield from mentioned(text)
-    yield from named_in(text)
+_evaluate_cached: Final = lru_cache(maxsize=4096)(_evaluate)  # many documents have the same licences
 
 
-def _is_among(licence: str, names: tuple[str, ...]) -> bool:
-    """Whether an entry of the list `names` matches the licence: as written, in its current form, or by its meaning."""
-    meaning = (meant(licence) or meant(_fedora_name(licence))).lower()
-    spellings = {licence.lower(), current(licence.lower())}
-    if meaning:
-        # `meant` returns only exceptions on SPDX's list. They only permit more, so an entry for the licence covers them.
-        without_exception = meaning.partition(" with ")[0]
-        spellings |= {meaning, without_exception}
-    if any(stands_for(name, spelling) for name in names for spelling in spellings):
-        return True
-    return _are_among(possible(licence), names)
-
-
-def _are_among(several: tuple[str, ...], names: tuple[str, ...]) -> bool:
-    """Whether a list covers a name that several licences share: it must cover all of them."""
-    return len(several) > 1 and all(any(stands_for(name, licence.lower()) for name in names) for licence in several)
-
-
-def _is_named(licence: str, names: tuple[str, ...]) -> bool:
-    """Whether `_is_among` finds the licence in the `deny` list `names`, in one of three spellings.
-
-    The spellings are the licence itself, the licence without a prefix `DocumentRef-…:`, and its first version: the entry
-    `GPL-2.0-only` also covers `GPL-2.0+` and `GPL-2.0-or-later`. An exception behind the licence stays.
-    """
-    name, joint, exception = licence.partition(f" {WITH} ")
-    without_document = name.rpartition(":")[2]
-    first_version = _OR_LATER.sub("-only", without_document).rstrip("+")
-    return any(_is_among(f"{spelling}{joint}{exception}", names) for spelling in {name, without_document, first_version})
-
-
-def _is_denied(licence: str, names: tuple[str, ...]) -> bool:
-    """Whether the `deny` list `names` covers the licence: by `_is_named`, or by one of two guesses.
-
-    A name without a version is taken for its licence if only one version exists. An unexplained reference is taken for the
-    name in it: `LicenseRef-GPL-3.0` for `GPL-3.0`.
-    """
-    bare_name = licence.partition(f" {WITH} ")[0].rpartition(":")[2]
-    reference, candidates = _REFERENCE.fullmatch(bare_name), possible(bare_name)
-    return (
-        _is_named(licence, names)
-        or (len(candidates) == 1 and _is_among(candidates[0], names))
-        or (reference is not None and _is_denied(reference[2], names))
-    )
-
-
-def _fedora_name(licence: str) -> str:
-    """Return the former short name in a reference by Fedora; empty for any other reference."""
-    reference = _REFERENCE.fullmatch(licence)
-    return reference[2] if reference and reference[1] else ""
+def _reports_unrecognized(lists: LicenseLists) -> bool:
+    """Whether licences that pass without being recognised are reported."""
+    if lists.unrecognized is None:
+        # With only a `deny` list, a denied licence passes under a name that is not recognised.
+        return bool(lists.deny) and not lists.allow
+    return lists.unrecognized is OnFinding.WARN

@@ -8,49 +8,61 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from controller.policy.predicates.licenses.names import meant, possible
+from controller.policy.predicates.licenses.names import meant, possible_identifiers
 
 _ADDRESS: Final = re.compile(r"""[(<"']?((?:https?://|www\.)[^\s,;|()<>"']*[^\s,;|()<>"'.])\.?[)>"']?""", re.IGNORECASE)
 """A web address, perhaps in brackets or quotes. The group is the address alone."""
 _SEPARATOR: Final = re.compile(r"[,;|]|\s[&/]\s|(?<![^\s,;])(?:and|or)(?!\S|\s+(?:any\s+)?(?:later|greater))", re.IGNORECASE)
 """Signs between licences, and the words `and` and `or`, except in "or later", "or any later" and "or greater"."""
-_PARTS_OF_A_NAME: Final = 3
+_MAX_PARTS_PER_NAME: Final = 3
 """The maximum number of neighbouring parts that are tried as one name. `Apache License, Version 2.0` has two."""
-_MOST_PARTS: Final = 64
+_MAX_PARTS_TO_COMBINE: Final = 64
 """In a text with more parts, each part is read by itself."""
 
 
-def named_in(text: str) -> Iterator[str]:
-    """Return the identifiers of all licences that a part of the text names, even beside unknown parts.
+def identifiers_in_parts(text: str) -> Iterator[str]:
+    """Return the identifiers of all licences that a part of the text names. Unknown parts are skipped.
 
-    This is for `deny` lists, which need every hint. `enumerated` is for `allow` lists, which must account for every part.
+    This is for `deny` lists, which need every hint at a licence.
     """
-    parts = _parts(text)
-    longest = _PARTS_OF_A_NAME if len(parts) <= _MOST_PARTS else 1
+    parts = _split(text)
     for start in range(len(parts)):
-        yield from filter(None, (meant(name) for name, _ in _names(parts, start, longest)))
+        for name_parts in _candidate_names(parts, start):
+            if identifier := meant(", ".join(name_parts)):
+                yield identifier
 
 
-def enumerated(text: str) -> tuple[str, ...]:
-    """Divide a text into names and addresses. Neighbouring parts stay together if they are the name of one licence."""
-    parts = _parts(text)
-    longest = _PARTS_OF_A_NAME if len(parts) <= _MOST_PARTS else 1
+def split_into_names(text: str) -> tuple[str, ...]:
+    """Divide a text into names and addresses. Neighbouring parts stay together if they are the name of one licence.
+
+    This is for `allow` lists, which must account for every part. So unknown parts are returned, too.
+    """
+    parts = _split(text)
     names, start = [], 0
     while start < len(parts):
-        # Take the longest known name that begins here. If there is none, the single part is kept as an unknown name.
-        known = ((name, end) for name, end in _names(parts, start, longest) if meant(name) or possible(name))
-        name, start = next(known, (parts[start], start + 1))
-        names.append(name)
+        name_parts = _longest_known_name(parts, start)
+        names.append(", ".join(name_parts))
+        start += len(name_parts)
     return tuple(names)
 
 
-def _names(parts: Sequence[str], start: int, longest: int) -> Iterator[tuple[str, int]]:
-    """Return the possible names that begin with a part, the longest first, with their end positions."""
-    for end in range(min(start + longest, len(parts)), start, -1):
-        yield ", ".join(parts[start:end]), end
+def _longest_known_name(parts: Sequence[str], start: int) -> Sequence[str]:
+    """Return the parts of the longest known name that begins at `start`; only that part if no name is known."""
+    for name_parts in _candidate_names(parts, start):
+        name = ", ".join(name_parts)
+        if meant(name) or possible_identifiers(name):
+            return name_parts
+    return [parts[start]]
 
 
-def _parts(text: str) -> list[str]:
+def _candidate_names(parts: Sequence[str], start: int) -> Iterator[Sequence[str]]:
+    """Return the runs of neighbouring parts that begin at `start` and may be a name, the longest first."""
+    max_length = _MAX_PARTS_PER_NAME if len(parts) <= _MAX_PARTS_TO_COMBINE else 1
+    for end in range(min(start + max_length, len(parts)), start, -1):
+        yield parts[start:end]
+
+
+def _split(text: str) -> list[str]:
     """Split a text at its separators, but not within addresses."""
     parts: list[str] = []
     for position, piece in enumerate(_ADDRESS.split(text)):

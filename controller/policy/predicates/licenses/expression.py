@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Collection, Iterator
 from typing import Final
 
-from controller.policy.predicates.licenses.identifiers import is_exception, spelt_out
+from controller.policy.predicates.licenses.identifiers import expand_short_name, is_exception
 
 LONGEST: Final = 4096
 """Maximum length of an expression, in characters."""
@@ -25,88 +25,107 @@ def is_identifier(word: str) -> bool:
 
 
 def is_satisfied(
-    text: str, accepted: Callable[[str], bool], denied: Callable[[str], bool], references: Collection[str] = ()
+    text: str, is_accepted: Callable[[str], bool], is_denied: Callable[[str], bool], references: Collection[str] = ()
 ) -> bool:
     """Whether the licences of an expression are accepted: of `A OR B` at least A or B, of `A AND B` both.
 
     Args:
         text: The expression.
-        accepted: Whether a licence is accepted.
-        denied: Whether a licence is denied. An exception behind a denied licence changes nothing.
+        is_accepted: Whether a licence is accepted.
+        is_denied: Whether a licence is denied. It is called for `A WITH B`, which fails if `A` or `A WITH B` is denied.
         references: Words (in lower case) that are identifiers, whatever their form.
 
     Raises:
         NoExpressionError: The text is not an expression.
     """
-    return _Reader(text, accepted, denied, references).read()
+    return _Reader(text, is_accepted, is_denied, references).read()
+
+
+def licences_in_expression(text: str) -> list[str]:
+    """Return the licences of an expression. `A WITH B` is returned as `A` if `B` is an exception on SPDX's list.
+
+    Raises:
+        NoExpressionError: The text is not an expression.
+    """
+    licences: list[str] = []
+
+    def record_and_accept(licence: str) -> bool:
+        licences.append(licence)
+        return True
+
+    is_satisfied(text, is_accepted=record_and_accept, is_denied=lambda _: False)
+    return licences
 
 
 class _Reader:
-    """A recursive descent parser: `_any` reads `A OR B`, `_all` reads `A AND B`, `_one` reads a licence or brackets."""
+    """A recursive descent parser. Every `_read_…` method returns whether the part that it has read is satisfied."""
 
     def __init__(
-        self, text: str, accepted: Callable[[str], bool], denied: Callable[[str], bool], references: Collection[str]
+        self, text: str, is_accepted: Callable[[str], bool], is_denied: Callable[[str], bool], references: Collection[str]
     ) -> None:
         if len(text) > LONGEST:
             raise NoExpressionError
         self._references = references
-        self._tokens: Iterator[str] = (word for token in _TOKEN.findall(text) for word in self._spelt_out(token))
-        self._next = next(self._tokens, "")
-        self._accepted = accepted
-        self._denied = denied
+        self._tokens: Iterator[str] = (word for token in _TOKEN.findall(text) for word in self._expand(token))
+        self._next_word = next(self._tokens, "")
+        self._is_accepted = is_accepted
+        self._is_denied = is_denied
         self._depth = 0
 
     def read(self) -> bool:
-        satisfied = self._any()
-        if self._next:
+        satisfied = self._read_or()
+        if self._next_word:
             raise NoExpressionError
         return satisfied
 
-    def _spelt_out(self, token: str) -> list[str]:
+    def _expand(self, token: str) -> list[str]:
         """Return the words for a token: `GPLv2` is `GPL-2.0`, and a deprecated identifier may become `A WITH B`."""
-        return [token] if token.lower() in self._references else spelt_out(token).split()
+        return [token] if token.lower() in self._references else expand_short_name(token).split()
 
-    def _any(self) -> bool:
-        results = [self._all()]
-        while self._next.upper() == "OR":
+    def _read_or(self) -> bool:
+        results = [self._read_and()]
+        while self._next_word.upper() == "OR":
             self._advance()
-            results.append(self._all())
+            results.append(self._read_and())
         return any(results)
 
-    def _all(self) -> bool:
-        results = [self._one()]
-        while self._next.upper() == "AND":
+    def _read_and(self) -> bool:
+        results = [self._read_operand()]
+        while self._next_word.upper() == "AND":
             self._advance()
-            results.append(self._one())
+            results.append(self._read_operand())
         return all(results)
 
-    def _one(self) -> bool:
+    def _read_operand(self) -> bool:
+        """Read an expression in brackets, a licence, or `LICENCE WITH EXCEPTION`."""
         word = self._advance()
         if word == "(":
             self._depth += 1
             if self._depth > _MAX_DEPTH:
                 raise NoExpressionError
-            satisfied = self._any()
+            satisfied = self._read_or()
             if self._advance() != ")":
                 raise NoExpressionError
             self._depth -= 1
             return satisfied
         if not is_identifier(word) and word.lower() not in self._references:
             raise NoExpressionError
-        if self._next.upper() == WITH:
+        if self._next_word.upper() == WITH:
             self._advance()
             exception = self._advance()
             if not is_identifier(exception):
                 raise NoExpressionError
             whole = f"{word} {WITH} {exception}"
-            if self._denied(word) or self._denied(whole):
+            if self._is_denied(word) or self._is_denied(whole):
                 return False
             # An exception on SPDX's list only permits more, so it is enough that the licence is accepted. With any other
             # addition, the whole `A WITH B` must be accepted.
-            return (is_exception(exception) and self._accepted(word)) or self._accepted(whole)
-        return self._accepted(word)
+            if is_exception(exception) and self._is_accepted(word):
+                return True
+            return self._is_accepted(whole)
+        return self._is_accepted(word)
 
     def _advance(self) -> str:
         """Return the next word and move on. It is empty at the end of the text."""
-        word, self._next = self._next, next(self._tokens, "")
+        word, self._next_word = self._next_word, next(self._tokens, "")
         return word

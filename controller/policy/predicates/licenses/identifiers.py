@@ -10,11 +10,11 @@ from packaging.licenses import InvalidLicenseExpression, canonicalize_license_ex
 from controller.base.errors import Code, Invalid
 from controller.policy.predicates.patterns import stands_for
 
-_GNU: Final = re.compile(r"((?:a|l)?gpl-[0-9.]+|gfdl-[0-9.]+)(\+?)(?= with |$)")
+_DEPRECATED_GNU: Final = re.compile(r"((?:a|l)?gpl-[0-9.]+|gfdl-[0-9.]+)(\+?)(?= with |$)")
 """Identifiers that SPDX's licence list 3.0 deprecated: `GPL-3.0` is `GPL-3.0-only`, and `GPL-3.0+` is `GPL-3.0-or-later`."""
-_SHORT: Final = re.compile(r"(a|l)?gpl[-_ ]?v?([1-3])(?:\.([01]))?(\+?)", re.IGNORECASE | re.ASCII)
+_SHORT_NAME: Final = re.compile(r"(a|l)?gpl[-_ ]?v?([1-3])(?:\.([01]))?(\+?)", re.IGNORECASE | re.ASCII)
 """Short names, as Debian's copyright files and many packages write them: `GPL-2+`, `LGPLv3`, `GPL v3`."""
-_SHORT_AMONG_WORDS: Final = re.compile(rf"(?<![\w.-]){_SHORT.pattern}(?![\w-]|\.\w)", re.IGNORECASE | re.ASCII)
+_SHORT_NAME_IN_TEXT: Final = re.compile(rf"(?<![\w.-]){_SHORT_NAME.pattern}(?![\w-]|\.\w)", re.IGNORECASE | re.ASCII)
 _WITH_EXCEPTION: Final[Mapping[str, str]] = {
     "ecos-2.0": "GPL-2.0-or-later WITH eCos-exception-2.0",
     "gpl-2.0-with-autoconf-exception": "GPL-2.0-only WITH Autoconf-exception-2.0",
@@ -41,30 +41,32 @@ _DOCUMENT_REFERENCE: Final = re.compile(r"documentref-[a-z0-9.-]+:(?=licenseref-
 """The reference to another document before a `LicenseRef-…`."""
 
 
-def current(name: str) -> str:
+def current_form(name: str) -> str:
     """Return the current form of an identifier in lower case. An exception behind the identifier stays."""
-    deprecated = _GNU.match(name)
+    deprecated = _DEPRECATED_GNU.match(name)
     if deprecated is None:
         return name
     licence, plus = deprecated.groups()
-    return f"{licence}-{'or-later' if plus else 'only'}{name[deprecated.end() :]}"
+    scope = "or-later" if plus else "only"
+    exception = name[deprecated.end() :]
+    return f"{licence}-{scope}{exception}"
 
 
-def spelt_out(word: str) -> str:
+def expand_short_name(word: str) -> str:
     """Return the identifier for a short name, and the current form of a deprecated identifier that includes an exception.
 
     A deprecated identifier becomes an expression (`GPL-2.0-only WITH …`). Other words are returned unchanged.
     """
-    short = _SHORT.fullmatch(word)
+    short = _SHORT_NAME.fullmatch(word)
     if short:
         letter, major, minor, plus = short.groups(default="")
         return f"{letter.upper()}GPL-{major}.{minor or 0}{plus}"
     return _WITH_EXCEPTION.get(word.lower(), word)
 
 
-def joined(text: str) -> str:
+def expand_short_names_in(text: str) -> str:
     """Replace short names in free text with identifiers: `GNU GPL v3` becomes `GNU GPL-3.0`."""
-    return _SHORT_AMONG_WORDS.sub(lambda match: spelt_out(match[0]), text)
+    return _SHORT_NAME_IN_TEXT.sub(lambda match: expand_short_name(match[0]), text)
 
 
 def is_exception(name: str) -> bool:
@@ -85,19 +87,22 @@ def parse_list_entry(text: str, field: str) -> tuple[str, ...]:
         Invalid: `InvalidPolicy` for an entry that would silently match nothing: several licences, or a licence that SPDX
             does not know.
     """
-    words = " ".join(spelt_out(text.strip()).lower().split())
+    words = " ".join(expand_short_name(text.strip()).lower().split())
     if _EXPRESSION.fullmatch(words):
         expected = "an entry of its own for each licence"
         raise Invalid(Code.INVALID_POLICY, "several licences in one entry", field=field, expected=expected, found=text[:80])
     # Documents are compared in the current form of identifiers. So a pattern that matches a deprecated identifier with an
     # exception, such as `wxwindows*`, must also match its current form, which is added.
     if "*" in words:
-        current_forms = (new.lower() for old, new in _WITH_EXCEPTION.items() if stands_for(words, old))
-        return (words, *(form for form in current_forms if not stands_for(words, form)))
+        patterns = [words]
+        for deprecated, replacement in _WITH_EXCEPTION.items():
+            if stands_for(words, deprecated) and not stands_for(words, replacement.lower()):
+                patterns.append(replacement.lower())
+        return tuple(patterns)
     if not is_known(words):
         message, found = "not an SPDX licence identifier", repr(text[:80])
         raise Invalid(Code.INVALID_POLICY, message, field=field, expected=_suggestion(words), found=found)
-    return (current(words),)
+    return (current_form(words),)
 
 
 def is_known(words: str) -> bool:
@@ -113,6 +118,9 @@ def is_known(words: str) -> bool:
 
 def _suggestion(words: str) -> str:
     """Return the `expected` text of the error for an unknown identifier: a similar common one, or the permitted forms."""
-    usual = {identifier.lower(): identifier for identifier in _COMMON}
-    near = difflib.get_close_matches(words.replace(" ", "-"), usual, n=1, cutoff=0.7)
-    return f"{usual[near[0]]} (did you mean it?)" if near else "one, LicenseRef-…, or a pattern with * for other words"
+    common_identifiers = {identifier.lower(): identifier for identifier in _COMMON}
+    similar = difflib.get_close_matches(words.replace(" ", "-"), common_identifiers, n=1, cutoff=0.7)
+    if similar:
+        return f"{common_identifiers[similar[0]]} (did you mean it?)"
+    # The message before this text is "not an SPDX licence identifier", so "one" means such an identifier.
+    return "one, LicenseRef-…, or a pattern with * for other words"

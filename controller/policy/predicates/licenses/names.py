@@ -1,8 +1,9 @@
 """SPDX identifiers for the licence names and addresses that people and package managers write.
 
 Many packages have a name or an address instead of an identifier: "Apache License, Version 2.0",
-"https://opensource.org/licenses/MIT", and "MPLv2.0" in RPM packages. `meant` reads names of a single licence. "BSD License"
-is the name of several licences: `possible` lists them.
+"https://opensource.org/licenses/MIT", and "MPLv2.0" in RPM packages. `meant` returns the identifier for such a name.
+
+A name without a version, such as "BSD License", names a *family* of licences. `possible_identifiers` lists its members.
 """
 
 import re
@@ -16,21 +17,21 @@ from packaging.licenses import InvalidLicenseExpression, canonicalize_license_ex
 from controller.policy.predicates.licenses import addresses as license_addresses
 from controller.policy.predicates.licenses.spdx_list import IDENTIFIERS, LICENSES
 
-_PARTS: Final = re.compile(r"[a-z0-9]+(?:\.[0-9]+)*\+?")
+_WORD: Final = re.compile(r"[a-z0-9]+(?:\.[0-9]+)*\+?")
 _IGNORED_WORDS: Final = frozenset({"the", "license", "licence", "licensed", "version", "v", "ver", "software", "under"})
-_NUMBER: Final = re.compile(r"v?([0-9]+(?:\.[0-9]+)*)(\+?)")
+_VERSION: Final = re.compile(r"v?([0-9]+(?:\.[0-9]+)*)(\+?)")
 _BRACKETS: Final = re.compile(r"\(([^()]*)\)")
-# A GNU licence's name as `_words` returns it. The groups: variant in words, variant as a letter, version, and ending.
+# A GNU licence's normalised name. The groups: variant in words, variant as a letter, version, and ending.
 _GNU: Final = re.compile(
     r"(?:gnu )?(?:(affero|lesser|library|library or lesser) (?:general public|gpl)|general public|(a?l?)gpl)"
     r" ([123]\.[01])( or later| or any later| or greater|\+| only)?"
 )
-_JOINED: Final = re.compile(r"^(a|l)?gplv?([1-3])(\.[01])?(\+?)$")
+_GNU_WITH_VERSION: Final = re.compile(r"^(a|l)?gplv?([1-3])(\.[01])?(\+?)$")
 """The name of a GNU licence and its version in one word: `gplv3+`, `lgpl2.1`."""
-_NUMBERED: Final = re.compile(r"([a-z]{3,}?)v([0-9]+(?:\.[0-9]+)*)(\+?)")
+_NAME_WITH_VERSION: Final = re.compile(r"([a-z]{3,}?)v([0-9]+(?:\.[0-9]+)*)(\+?)")
 """Fedora's former short names have the version behind a `v`: `MPLv2.0`, `EPLv2`."""
-_LETTERS: Final[Mapping[str, str]] = {"affero": "A", "lesser": "L", "library": "L", "library or lesser": "L"}
-_NAMES: Final[Mapping[str, str]] = {
+_GNU_VARIANT_LETTERS: Final[Mapping[str, str]] = {"affero": "A", "lesser": "L", "library": "L", "library or lesser": "L"}
+_COMMON_NAMES: Final[Mapping[str, str]] = {
     **dict.fromkeys(("asl 2.0", "apache2.0"), "Apache-2.0"),
     **dict.fromkeys(("expat", "mit expat", "mit x11"), "MIT"),
     **dict.fromkeys(("3.0 clause bsd", "bsd 3.0", "new bsd", "modified bsd", "revised bsd", "edl 1.0"), "BSD-3-Clause"),
@@ -58,9 +59,9 @@ _NAMES: Final[Mapping[str, str]] = {
     "wxwidgets": "LGPL-2.0-or-later WITH WxWindows-exception-3.1",
     "free art": "LAL-1.3",
 }
-"""Common names that SPDX's list does not have, in the form that `_words` returns."""
+"""Common names that SPDX's list does not have, in the form that `_normalize_name` returns."""
 _WITH: Final = re.compile(r"\s+(?:with\s+|w/\s*)", re.IGNORECASE)
-_VERSIONS: Final = ("", "-1.0", "-2.0", "-3.0", "-3.1")
+_EXCEPTION_VERSIONS: Final = ("", "-1.0", "-2.0", "-3.0", "-3.1")
 """Possible endings of an exception's identifier, behind its name: `Classpath-exception-2.0`."""
 _SEPARATOR: Final = re.compile(r"[/,;|&()]|\b(?:and|or)\b", re.IGNORECASE)
 _VERSIONED_PAGE: Final = re.compile(r"\d\.\d")
@@ -78,44 +79,33 @@ def meant(text: str) -> str:
     text = _without_classifier(text)
     if identifier := IDENTIFIERS.get(text.lower()):
         return identifier
-    if address := license_addresses.normal(text):
+    if address := license_addresses.normalize(text):
         return _by_address(address, has_fragment="#" in text)
-    if not _is_readable(text):
+    if not _has_only_ascii_letters(text):
         return ""
-    licence, *exception = _WITH.split(text, maxsplit=1)
-    if exception and (listed := _exception(exception[0])) and (base_licence := meant(licence)):
-        return f"{base_licence} WITH {listed}"
-    named_licence = _named(_BRACKETS.sub(" ", text))
-    families = _index().families
-    # Words in brackets must name the same licence, as in `The MIT License (MIT)`, or its family.
-    agreements = (
-        _named(remark) == named_licence or named_licence in families.get(_words(remark), ())
-        for remark in _BRACKETS.findall(text)
-    )
-    return named_licence if named_licence and all(agreements) else ""
+    return _licence_with_exception(text) or _by_name_with_remarks(text)
 
 
 @lru_cache(maxsize=512)
-def possible(text: str) -> tuple[str, ...]:
+def possible_identifiers(text: str) -> tuple[str, ...]:
     """Return the SPDX identifiers that a name without a version may mean: for `BSD License`, all BSD licences."""
     text = _without_classifier(text)
-    if text.lower() in IDENTIFIERS or not _is_readable(text):
+    if text.lower() in IDENTIFIERS or not _has_only_ascii_letters(text):
         return ()
-    families = _index().families
-    candidates = families.get(_words(_BRACKETS.sub(" ", text)), ())
+    candidates = _family(_BRACKETS.sub(" ", text))
     for remark in _BRACKETS.findall(text):  # words in brackets must fit the licence, too
-        family = families.get(_words(remark), ())
+        family = _family(remark)
         candidates = tuple(identifier for identifier in candidates if identifier in family)
     return candidates
 
 
-def mentioned(text: str) -> Iterator[str]:
+def mentioned_identifiers(text: str) -> Iterator[str]:
     """Return identifiers of GNU licences anywhere in a text, and of other licences that are a separate part of the text.
 
     Thus other words cannot hide a denied licence.
     """
-    yield from map(_gnu, _GNU.finditer(_words(text)))
-    yield from filter(None, map(_named, _SEPARATOR.split(text)))
+    yield from map(_gnu_identifier, _GNU.finditer(_normalize_name(text)))
+    yield from filter(None, map(_by_name, _SEPARATOR.split(text)))
 
 
 def _without_classifier(text: str) -> str:
@@ -123,76 +113,107 @@ def _without_classifier(text: str) -> str:
     return classifier[1] if classifier else text.strip()
 
 
-def _is_readable(text: str) -> bool:
+def _has_only_ascii_letters(text: str) -> bool:
     """Whether all letters are ASCII. Words in other scripts are not understood, and may contradict the rest of the text."""
     return text.isascii() or not any(sign.isalnum() and not sign.isascii() for sign in text)
 
 
 def _by_address(address: str, *, has_fragment: bool) -> str:
-    """Return the identifier of the licence at a normalised address; empty if it is unknown.
+    """Return the identifier of the licence at a normalised address; empty if it is unknown."""
+    if identifier := license_addresses.KNOWN_ADDRESSES.get(address):
+        return identifier
+    # A page without a version may show several licences, and a fragment (`#…`) may select any of them. SPDX's list has only
+    # one licence for the page.
+    is_ambiguous = has_fragment and not _VERSIONED_PAGE.search(address)
+    if not is_ambiguous and address in _index().addresses:
+        return _index().addresses[address]
+    page_name = license_addresses.identifier_in(address)
+    return _canonical_expression(page_name) if page_name else ""
 
-    The address is looked up in `KNOWN`, then in SPDX's list, and at last its end is read as an identifier. SPDX's list is
-    skipped for an address with a fragment and without a version: such a page may show several licences, and the fragment may
-    select another one than the list means.
-    """
-    listed = None if has_fragment and not _VERSIONED_PAGE.search(address) else _index().addresses.get(address)
-    if known := license_addresses.KNOWN.get(address) or listed:
-        return known
-    named = license_addresses.identifier_in(address)
-    return _identifier(named) if named else ""
+
+def _licence_with_exception(text: str) -> str:
+    """Return the expression for a text of the form "LICENCE with EXCEPTION"; empty unless both names are known."""
+    if not _WITH.search(text):
+        return ""
+    licence_name, exception_name = _WITH.split(text, maxsplit=1)
+    exception = _exception_identifier(exception_name)
+    if not exception:
+        return ""
+    licence = meant(licence_name)
+    return f"{licence} WITH {exception}" if licence else ""
 
 
-def _named(text: str) -> str:
+def _by_name_with_remarks(text: str) -> str:
+    """Return the identifier for a name that may have remarks in brackets; empty if it is unknown."""
+    identifier = _by_name(_BRACKETS.sub(" ", text))
+    if not identifier:
+        return ""
+    # Words in brackets must name the same licence, as in `The MIT License (MIT)`, or its family.
+    for remark in _BRACKETS.findall(text):
+        if _by_name(remark) != identifier and identifier not in _family(remark):
+            return ""
+    return identifier
+
+
+def _by_name(text: str) -> str:
     """Return the identifier for a name in words, without brackets or an exception; empty if it is unknown."""
-    words = _words(text)
-    if known := _NAMES.get(words) or _index().names.get(words):
+    words = _normalize_name(text)
+    if known := _COMMON_NAMES.get(words) or _index().names.get(words):
         return known
     gnu = _GNU.fullmatch(words)
-    return _gnu(gnu) if gnu else ""
+    return _gnu_identifier(gnu) if gnu else ""
 
 
-def _exception(text: str) -> str:
+def _exception_identifier(text: str) -> str:
     """Return the SPDX identifier of an exception that is named in words, such as `Universal FOSS Exception, v1.0`."""
-    name = "-".join(_words(text).removeprefix("gnu ").split()).removesuffix(".")
-    name = "classpath-exception" if name == "cpe" else name  # as in `GPL2 w/ CPE`
+    name = "-".join(_normalize_name(text).removeprefix("gnu ").split()).removesuffix(".")
+    if name == "cpe":  # as in `GPL2 w/ CPE`
+        name = "classpath-exception"
     if "exception" not in name:
         return ""
-    # `_identifier` reads only whole expressions, so an arbitrary licence, MIT, is put in front and removed again.
-    candidates = (_identifier(f"MIT WITH {name}{version}") for version in _VERSIONS)
-    return next(filter(None, candidates), "").removeprefix("MIT WITH ")
+    # `_canonical_expression` reads only whole expressions, so an arbitrary licence, MIT, is put in front and removed again.
+    for version in _EXCEPTION_VERSIONS:
+        if expression := _canonical_expression(f"MIT WITH {name}{version}"):
+            return expression.removeprefix("MIT WITH ")
+    return ""
 
 
-def _words(text: str) -> str:
+def _family(name: str) -> tuple[str, ...]:
+    """Return the identifiers of all versions of the licence with this name."""
+    return _index().families.get(_normalize_name(name), ())
+
+
+def _normalize_name(text: str) -> str:
     """Return the form in which names are compared: `The Apache License, Version 2` becomes `apache 2.0`."""
-    return " ".join(_number(word) for word in _PARTS.findall(text.lower()) if word not in _IGNORED_WORDS)
+    return " ".join(_normalize_version(word) for word in _WORD.findall(text.lower()) if word not in _IGNORED_WORDS)
 
 
-def _gnu(gnu: re.Match[str]) -> str:
+def _gnu_identifier(gnu: re.Match[str]) -> str:
     """Return the identifier for a match of `_GNU`: `gnu lesser general public 2.1 or later` is `LGPL-2.1-or-later`."""
     variant, letter, version, ending = gnu.groups(default="")
-    prefix = _LETTERS.get(variant, letter.upper())
+    prefix = _GNU_VARIANT_LETTERS.get(variant, letter.upper())
     scope = "only" if ending in {"", " only"} else "or-later"
     return f"{prefix}GPL-{version}-{scope}"
 
 
-def _number(word: str) -> str:
+def _normalize_version(word: str) -> str:
     """Normalise the version in a word: `v2` becomes `2.0`, `mplv2` becomes `mpl 2.0`, and `gplv3+` becomes `gpl 3.0+`."""
-    if number := _NUMBER.fullmatch(word):
+    if number := _VERSION.fullmatch(word):
         version, plus = number.groups()
         return f"{version}{plus}" if "." in version else f"{version}.0{plus}"
-    numbered = _NUMBERED.fullmatch(word)
-    if numbered and not _JOINED.fullmatch(word):
+    numbered = _NAME_WITH_VERSION.fullmatch(word)
+    if numbered and not _GNU_WITH_VERSION.fullmatch(word):
         name, version, plus = numbered.groups()
-        return f"{name} {_number(version)}{plus}"
-    return _JOINED.sub(_short, word)
+        return f"{name} {_normalize_version(version)}{plus}"
+    return _GNU_WITH_VERSION.sub(_separate_gnu_version, word)
 
 
-def _short(word: re.Match[str]) -> str:
+def _separate_gnu_version(word: re.Match[str]) -> str:
     letter, major, dot_minor, plus = word.groups(default="")
     return f"{letter}gpl {major}{dot_minor or '.0'}{plus}"
 
 
-def _identifier(word: str) -> str:
+def _canonical_expression(word: str) -> str:
     try:
         return str(canonicalize_license_expression(word))
     except InvalidLicenseExpression:
@@ -202,7 +223,7 @@ def _identifier(word: str) -> str:
 class _Index(NamedTuple):
     """SPDX's list by names, by names without version (`families`), and by addresses.
 
-    The keys have the form that `_words` and `license_addresses.normal` return.
+    The keys have the form that `_normalize_name` and `license_addresses.normalize` return.
     """
 
     names: Mapping[str, str]
@@ -213,31 +234,41 @@ class _Index(NamedTuple):
 @lru_cache(maxsize=1)
 def _index() -> _Index:
     # The inner dictionaries are ordered sets of identifiers.
-    names, families, addresses = (defaultdict[str, dict[str, None]](dict) for _ in range(3))
+    names = defaultdict[str, dict[str, None]](dict)
+    families = defaultdict[str, dict[str, None]](dict)
+    addresses = defaultdict[str, dict[str, None]](dict)
     for identifier, listed in LICENSES.items():
         for name in (identifier, listed.name):
-            words = _words(name).split()
+            words = _normalize_name(name).split()
             names[" ".join(words).removesuffix(" only")][identifier] = None
-            # The family is the words before the first number: `bsd` for `bsd 3.0 clause`. With 0, there are no such words.
-            version_position = next((position for position, word in enumerate(words) if word[0].isdigit()), 0)
-            if version_position:
-                families[" ".join(words[:version_position])][identifier] = None
+            if family_name := _name_before_version(words):
+                families[family_name][identifier] = None
         for address in listed.addresses:
-            if normal_address := license_addresses.normal(f"https://{address}"):
+            if normal_address := license_addresses.normalize(f"https://{address}"):
                 addresses[normal_address][identifier] = None
     return _Index(
-        _single_licences(names), {name: tuple(members) for name, members in families.items()}, _single_licences(addresses)
+        _unambiguous_identifiers(names),
+        {name: tuple(members) for name, members in families.items()},
+        _unambiguous_identifiers(addresses),
     )
 
 
-def _single_licences(several: Mapping[str, Mapping[str, None]]) -> Mapping[str, str]:
+def _name_before_version(words: list[str]) -> str:
+    """Return the words before the first number: `bsd` for `bsd 3.0 clause`. The result is empty if there is no number."""
+    for position, word in enumerate(words):
+        if word[0].isdigit():
+            return " ".join(words[:position])
+    return ""
+
+
+def _unambiguous_identifiers(identifiers_by_key: Mapping[str, Mapping[str, None]]) -> Mapping[str, str]:
     """Choose a single licence for every key.
 
-    `several` has the identifiers for each key. Choose the one with which all others begin, as `MPL-2.0` for
-    `MPL-2.0-no-copyleft-exception`. If there is none, the key is ambiguous, and is left out.
+    Choose the identifier that is a prefix of all the key's identifiers, as `MPL-2.0` is of `MPL-2.0-no-copyleft-exception`.
+    Without such an identifier, the key is ambiguous, and is left out.
     """
     chosen = {}
-    for key, identifiers in several.items():
+    for key, identifiers in identifiers_by_key.items():
         for identifier in identifiers:
             stem = identifier.removesuffix("-only")  # `GPL-2.0-or-later` is a variant of `GPL-2.0-only`
             if key and all(other.startswith(stem) for other in identifiers):

@@ -10,15 +10,15 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from controller.policy.predicates.licenses.stated import License, Stated, stated, together
+from controller.policy.predicates.licenses.stated import License, combine_licences, stated
 
 _VALUE: Final = r"""(?:"[^"]*+"|'[^']*+'|[^;,"']*+)"""
 _ATTRIBUTE: Final = re.compile(rf"\s*+;\s*+(\w++)\s*+=\s*+({_VALUE})", re.ASCII)
 _CLAUSE: Final = re.compile(rf"""\s*+("[^"]++"|[^;"]++)((?:\s*+;\s*+\w++\s*+=\s*+{_VALUE})*+)\s*+(?:,|$)""", re.ASCII)
 """One licence of the header. The groups are its name and all its attributes (`;link="…"`)."""
-_KNOWN: Final = frozenset({"link", "description"})
+_KNOWN_ATTRIBUTES: Final = frozenset({"link", "description"})
 _QUOTES: Final = "\"' "
-_LONGEST: Final = 4096
+_MAX_LENGTH: Final = 4096
 """Maximum length of a header, in characters."""
 
 
@@ -28,7 +28,8 @@ def in_bundle(licence: License) -> License:
     If the header has several licences, all of them apply.
     """
     text = licence if isinstance(licence, str) else licence.name
-    if not (text.startswith('"') or ";" in text) or len(text) > _LONGEST:
+    looks_like_header = text.startswith('"') or ";" in text
+    if not looks_like_header or len(text) > _MAX_LENGTH:
         return licence
     # Read one licence after the other. Anything unexpected shows that the text is no such header: it is returned unchanged.
     clauses, position = [], 0
@@ -36,20 +37,19 @@ def in_bundle(licence: License) -> License:
         clause = _CLAUSE.match(text, position)
         if clause is None or clause.end() == position:
             return licence
-        name, attributes = clause.groups()
-        if not _attributes(attributes).keys() <= _KNOWN:
+        name, attributes_text = clause.groups()
+        attributes = _attributes(attributes_text)
+        if not attributes.keys() <= _KNOWN_ATTRIBUTES:
             return licence
-        clauses.append(_stated(name, attributes))
+        clauses.append(stated(name.strip(_QUOTES), attributes.get("link", ""), attributes.get("description", "")))
         position = clause.end()
-    if len(clauses) == 1:  # an address or a text that the document has beside the header belongs to this licence
-        outer = Stated(text) if isinstance(licence, str) else licence
-        return clauses[0]._replace(address=clauses[0].address or outer.address, text=clauses[0].text or outer.text)
-    return together(clauses)
-
-
-def _stated(name: str, attributes: str) -> Stated:
-    values = _attributes(attributes)
-    return stated(name.strip(_QUOTES), values.get("link", ""), values.get("description", ""))
+    if len(clauses) != 1:
+        return combine_licences(clauses)
+    (only_licence,) = clauses
+    if isinstance(licence, str):
+        return only_licence
+    # The SBOM's entry has fields for an address and a text, too. They fill in attributes that the header lacks.
+    return only_licence._replace(address=only_licence.address or licence.address, text=only_licence.text or licence.text)
 
 
 def _attributes(text: str) -> Mapping[str, str]:

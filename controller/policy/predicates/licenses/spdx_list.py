@@ -13,7 +13,13 @@ _FILE: Final = "data/spdx-licenses.json"
 
 
 class ListedLicense(NamedTuple):
-    """A licence on the list. Its addresses have no scheme. `opening` is empty if the licence's text has no title."""
+    """A licence on the list.
+
+    Args:
+        name: The full name.
+        opening: The title and first words of the licence's text; empty if the text has no title.
+        addresses: The addresses of the text, without scheme.
+    """
 
     name: str
     opening: str
@@ -23,8 +29,8 @@ class ListedLicense(NamedTuple):
 def _read() -> Mapping[str, ListedLicense]:
     text = resources.files(__package__).joinpath(_FILE).read_text(encoding="utf-8")
     return {
-        name: ListedLicense(full, opening, tuple(addresses))
-        for name, (full, opening, *addresses) in json.loads(text).items()
+        identifier: ListedLicense(name, opening, tuple(addresses))
+        for identifier, (name, opening, *addresses) in json.loads(text).items()
     }
 
 

@@ -9,23 +9,23 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from controller.policy.predicates.licenses.expression import NoExpressionError, is_satisfied
+from controller.policy.predicates.licenses.expression import NoExpressionError, licences_in_expression
 from controller.policy.predicates.licenses.identifiers import is_known
-from controller.policy.predicates.licenses.names import meant, possible
-from controller.policy.predicates.licenses.texts import Group, texts_in
+from controller.policy.predicates.licenses.names import meant, possible_identifiers
+from controller.policy.predicates.licenses.texts import LicenseGroup, licences_in_text
 
 NOTHING: Final = frozenset({"", "none", "noassertion", "unknown"})
 """Values (in lower case) that documents write if they state no licence."""
-_LONGEST_NAME: Final = 200
+_MAX_NAME_LENGTH: Final = 200
 _DIGIT: Final = re.compile(r"\d")
-_FOR_A_TEXT: Final = (
+_REFERS_TO_TEXT: Final = (
     r"licence text|see (?:license|url)\b(?! in ).*|(?:view )?licen[cs]e(?:\.(?:txt|md|html?))?|sha256:[0-9a-f]+|<<external>>"
     r"|(?:declared|concluded) license (?:of|file:) .*|license ::(?: osi approved| dfsg approved)?"
 )
-_REFERRING: Final = re.compile(_FOR_A_TEXT, re.IGNORECASE | re.DOTALL)
+_REFERRING: Final = re.compile(_REFERS_TO_TEXT, re.IGNORECASE | re.DOTALL)
 """Names that only refer to a licence or its text, as cyclonedx-py, NuGet, OSGi and Syft write them."""
 _PLACEHOLDER: Final = re.compile(
-    rf"{_FOR_A_TEXT}|see license in .*|unknown\b.*|custom|other|licenseref-.*", re.IGNORECASE | re.DOTALL
+    rf"{_REFERS_TO_TEXT}|see license in .*|unknown\b.*|custom|other|licenseref-.*", re.IGNORECASE | re.DOTALL
 )
 """The same names, and names for a licence that SPDX does not have, as cdxgen, CycloneDX for .NET, npm and SPDX documents
 write them."""
@@ -52,28 +52,29 @@ class Stated(NamedTuple):
     @property
     def short_text(self) -> str:
         """The text, if it is only a name: cyclonedx-py writes `Apache 2.0` there, and Syft `GPLv3+`."""
-        return self.text if len(self.text) <= _LONGEST_NAME and "\n" not in self.text else ""
+        return self.text if len(self.text) <= _MAX_NAME_LENGTH and "\n" not in self.text else ""
 
     @property
-    def texts(self) -> tuple[Group, ...]:
+    def text_licences(self) -> tuple[LicenseGroup, ...]:
         """The licences that are recognised in the text."""
-        return texts_in(self.text) if self.text else ()
+        return licences_in_text(self.text) if self.text else ()
 
-    def is_called(self, identifiers: Collection[str]) -> bool:
-        """Whether the name fits one of these identifiers, which come from the address or the component's other licences.
+    def name_fits(self, identifiers: Collection[str]) -> bool:
+        """Whether the name can mean a licence in `identifiers`.
 
-        It fits if it only refers to a licence (`See LICENSE`), or is the name of one of them without a version (`BSD
-        License`).
+        `BSD License` can mean `BSD-3-Clause`. A name that only refers to a text (`See LICENSE`) can mean any licence.
         """
-        return is_referring(self.name) or any(candidate in identifiers for candidate in possible(self.name))
+        return is_referring(self.name) or any(candidate in identifiers for candidate in possible_identifiers(self.name))
 
 
 def stated(name: str, address: str, text: str) -> Stated:
-    """Return a licence with an address or a text. Either of them replaces a name that says nothing."""
+    """Create a licence with an address or a text. A name that says nothing is replaced with a short text or the address."""
     text = "" if text.lower() in NOTHING else text
     licence = Stated(name, address, text)
-    if name.lower() in NOTHING or (licence.short_text and is_placeholder(name)):
+    if name.lower() in NOTHING:
         return licence._replace(name=licence.short_text or address or "licence text")
+    if licence.short_text and is_placeholder(name):
+        return licence._replace(name=licence.short_text)
     return licence
 
 
@@ -86,25 +87,21 @@ def is_exact(name: str) -> bool:
 
     `MIT OR Apache-2.0` and `Apache License 2.0` are exact. `BSD License`, `GPL` and `LicenseRef-Acme` are not.
     """
-    unknown: list[str] = []
-
-    def known(licence: str) -> bool:
-        """Add a licence that is not on SPDX's list to `unknown`. The parser needs a result, which is not used."""
-        if not is_known(licence) or "licenseref-" in licence.lower():
-            unknown.append(licence)
+    if _is_expression_of_listed_licences(name):
         return True
-
-    try:
-        is_satisfied(name, known, lambda _: False)  # only to visit each licence of the expression
-    except NoExpressionError:
-        unknown.append(name)
-    if not unknown:
-        return True
-    # It is no expression of known identifiers, but may be a name in words. `GPL` is not exact although `meant` finds an
-    # identifier for it: the identifier has a version that the name lacks.
+    # The name may be in words. `GPL` is not exact although `meant` returns `GPL-1.0-or-later`: the name lacks the version.
     identifier = meant(name)
     lacks_version = _DIGIT.search(identifier) and not _DIGIT.search(name)
     return bool(identifier) and not lacks_version
+
+
+def _is_expression_of_listed_licences(text: str) -> bool:
+    """Whether a text is an expression, and all its licences are on SPDX's list."""
+    try:
+        licences = licences_in_expression(text)
+    except NoExpressionError:
+        return False
+    return all(is_known(licence) and "licenseref-" not in licence.lower() for licence in licences)
 
 
 def is_placeholder(name: str) -> bool:
@@ -113,17 +110,17 @@ def is_placeholder(name: str) -> bool:
 
 
 def is_referring(name: str) -> bool:
-    """Whether a name can mean the licence that is stated beside it.
+    """Whether a name only points to a licence that is stated elsewhere, as `See LICENSE` does.
 
-    `Custom` and `LicenseRef-Acme` cannot: they are other licences.
+    `Custom` and `LicenseRef-Acme` do not: they claim to be separate licences.
     """
     return bool(_REFERRING.fullmatch(name))
 
 
-def together(several: Iterable[Stated]) -> Stated:
-    """Combine several licences that all apply, as the expression `licence#1 AND licence#2` with a reference for each."""
-    named = {f"licence#{number}": licence for number, licence in enumerate(several, 1)}
-    return Stated(" AND ".join(named), references=tuple(named.items()))
+def combine_licences(licences: Iterable[Stated]) -> Stated:
+    """Combine several licences that all apply, as the expression `licence#1 AND licence#2` with these two references."""
+    references = {f"licence#{number}": licence for number, licence in enumerate(licences, 1)}
+    return Stated(" AND ".join(references), references=tuple(references.items()))
 
 
 def explained(references: Iterable[tuple[str, Stated]]) -> Mapping[str, Stated]:
@@ -137,5 +134,6 @@ def explained(references: Iterable[tuple[str, Stated]]) -> Mapping[str, Stated]:
         if name.lower().startswith("licenseref-"):
             by_reference[name.lower()][licence] = None
     return {
-        name: next(iter(licences)) if len(licences) == 1 else together(licences) for name, licences in by_reference.items()
+        name: next(iter(licences)) if len(licences) == 1 else combine_licences(licences)
+        for name, licences in by_reference.items()
     }

@@ -14,9 +14,9 @@ from controller.policy.predicates.licenses.spdx_list import LICENSES
 
 _IGNORED: Final = re.compile(r"<[^<>]*>|https?://(?:www\.)?")
 """HTML tags and the beginnings of addresses, which differ between copies of a text."""
-_SIGNS: Final = bytes(sign if chr(sign).isalnum() and sign < 128 else 32 for sign in range(256))  # noqa: PLR2004 - ASCII
+_KEEP_ALPHANUMERIC: Final = bytes(sign if chr(sign).isalnum() and sign < 128 else 32 for sign in range(256))  # noqa: PLR2004 - ASCII
 """A table for `bytes.translate` that keeps letters and digits, and turns every other byte into a space."""
-_UNTITLED: Final[Mapping[str, tuple[str, ...]]] = {
+_UNTITLED_OPENINGS: Final[Mapping[str, tuple[str, ...]]] = {
     "permission is hereby granted free of charge to any person obtaining a copy": ("MIT",),
     "redistribution and use in source and binary forms with or without modification": ("BSD-2-Clause", "BSD-3-Clause"),
     "permission to use copy modify and or distribute this software for any purpose with or without fee": ("ISC", "0BSD"),
@@ -35,65 +35,68 @@ _NOTICES: Final[Mapping[str, tuple[str, ...]]] = {
     "are made available under the terms of the eclipse public license v2 0": ("EPL-2.0",),
 }
 """The notices that these licences ask authors to put into their files. A licence file may hold only the notice."""
-_NOTICE: Final = re.compile(
+_GNU_NOTICE: Final = re.compile(
     r"under the terms of the gnu (affero general|lesser general|library general|general) public license"
     r"(?: version ([123](?: [01])?))? as published by the free software foundation(?: either version ([123](?: [01])?))?"
 )
 """The notice that the Free Software Foundation asks authors to put into their files (gnu.org/licenses/gpl-howto.html)."""
-_GNU: Final[Mapping[str, str]] = {
+_GNU_VARIANTS: Final[Mapping[str, str]] = {
     "general": "GPL",
     "affero general": "AGPL",
     "lesser general": "LGPL",
     "library general": "LGPL",
 }
-_CHANGING: Final = {"LGPL-3.0-only": ("GPL-3.0-only", "GPL-3.0-or-later")}
-"""Licences that only amend another licence, with that other licence. A file with the LGPL 3.0 also has the GPL's text."""
-Group = tuple[str, ...]
+_AMENDED_LICENCES: Final = {"LGPL-3.0-only": ("GPL-3.0-only", "GPL-3.0-or-later")}
+"""The LGPL 3.0 only amends the GPL 3.0, so its file contains the GPL's text although the GPL does not apply."""
+LicenseGroup = tuple[str, ...]
 """A licence, or several licences whose texts begin alike. In the second case the text is one of them."""
 
 
 def words(text: str) -> list[str]:
     """Return the words and numbers of a text, in lower case."""
     letters = _IGNORED.sub(" ", text.lower()).encode("ascii", "replace")
-    return letters.translate(_SIGNS).decode("ascii").split()
+    return letters.translate(_KEEP_ALPHANUMERIC).decode("ascii").split()
 
 
 @lru_cache(maxsize=256)
-def texts_in(text: str) -> tuple[Group, ...]:
+def licences_in_text(text: str) -> tuple[LicenseGroup, ...]:
     """Return the licences whose text is in `text`, and the licences that a notice in it names.
 
     For a text that several licences share, the group has all of them: GNU's texts do not say whether later versions apply.
     """
     text_words, openings = words(text), _openings()
-    titles: dict[Group, None] = {}
+    groups: dict[LicenseGroup, None] = {}  # an ordered set
     for position, pair in enumerate(pairwise(text_words)):
         for opening, group in openings.get(pair, ()):
             if text_words[position : position + len(opening)] == opening:
-                titles[group] = None
-    for licence, others in _CHANGING.items():  # the GPL's text beside that of the LGPL does not mean that the GPL applies
-        if (licence,) in titles:
-            titles = {group: None for group in titles if group[0] not in others}
+                groups[group] = None
+    for amendment, amended in _AMENDED_LICENCES.items():
+        if (amendment,) in groups:
+            groups = {group: None for group in groups if group[0] not in amended}
     # The full text of a GNU licence ends with a sample notice, which says "or any later version" and is not the author's
     # choice. So notices are read only if there is no such text.
-    if "gnu" in text_words and not any("GPL-" in group[0] for group in titles):
-        titles.update(dict.fromkeys(map(_noticed, _NOTICE.finditer(" ".join(text_words)))))
-    return tuple(titles)
+    has_full_gnu_text = any("GPL-" in group[0] for group in groups)
+    if not has_full_gnu_text and "gnu" in text_words:
+        for notice in _GNU_NOTICE.finditer(" ".join(text_words)):
+            groups[_licence_in_gnu_notice(notice)] = None
+    return tuple(groups)
 
 
-def _noticed(notice: re.Match[str]) -> Group:
-    """Return the licence in a match of `_NOTICE`. With "either version 2", or without a version, later versions apply."""
+def _licence_in_gnu_notice(notice: re.Match[str]) -> LicenseGroup:
+    """Return the licence in a GNU notice. With "either version 2", or without a version, later versions apply."""
     variant, only_version, first_version = notice.groups()
     version = (only_version or first_version or "1").replace(" ", ".")
     number = version if "." in version else f"{version}.0"
-    return (f"{_GNU[variant]}-{number}-{'only' if only_version else 'or-later'}",)
+    scope = "only" if only_version else "or-later"
+    return (f"{_GNU_VARIANTS[variant]}-{number}-{scope}",)
 
 
 @lru_cache(maxsize=1)
-def _openings() -> Mapping[tuple[str, str], list[tuple[list[str], Group]]]:
+def _openings() -> Mapping[tuple[str, str], list[tuple[list[str], LicenseGroup]]]:
     """Return the first words of all known texts with their licences, by the first two words."""
     known = [(listed.opening, (name,)) for name, listed in LICENSES.items() if listed.opening]
     by_first_words = defaultdict(list)
-    for opening, group in (*known, *_UNTITLED.items(), *_NOTICES.items()):
+    for opening, group in (*known, *_UNTITLED_OPENINGS.items(), *_NOTICES.items()):
         parts = opening.split()
         by_first_words[parts[0], parts[1]].append((parts, group))
     return by_first_words

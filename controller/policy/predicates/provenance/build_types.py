@@ -18,7 +18,14 @@ from typing import Final, NamedTuple
 from controller.policy.predicates.markers import UNKNOWN
 from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance import buildkit, tekton
-from controller.policy.predicates.provenance.builds import Build, BuildSource, located, member, normal, text
+from controller.policy.predicates.provenance.builds import (
+    Build,
+    BuildSource,
+    member,
+    normalize_repository,
+    parse_download_location,
+    text,
+)
 
 Reader = Callable[[Build], BuildSource | str]
 """Returns the source. If the document names no source, it returns a description of the document for the refusal."""
@@ -26,53 +33,57 @@ Reader = Callable[[Build], BuildSource | str]
 
 def source_of(build: Build) -> BuildSource | str:
     """Return the source that was built, or the reason why the document does not name it."""
-    reader = next((known.reader for known in BUILD_TYPES if known.pattern.matches(build.build_type)), None)
-    return reader(build) if reader else f"{UNKNOWN} {build.build_type or 'none'}"
+    for build_type in BUILD_TYPES:
+        if build_type.pattern.matches(build.build_type):
+            return build_type.reader(build)
+    return f"{UNKNOWN} {build.build_type or 'none'}"
 
 
 def builds_own_repository(build: Build) -> bool:
     """Whether the source of this build type is the repository in which the workflow ran."""
-    return any(known.pattern.matches(build.build_type) for known in _OF_OWN_REPOSITORY)
+    return any(build_type.pattern.matches(build.build_type) for build_type in _TYPES_BUILDING_OWN_REPOSITORY)
 
 
-def _workflow(build: Build) -> BuildSource | str:
+def _read_workflow(build: Build) -> BuildSource | str:
     """Read `externalParameters.workflow`, the repository in which the workflow ran.
 
     The ref is taken from the entry for that repository in `resolvedDependencies`. `workflow.ref` is only the fallback,
-    because it can be wrong: if an organisation requires a workflow from another repository, it is a ref of that one.
+    because it can be wrong: if an organisation requires a workflow from another repository, it is a ref of that repository.
     """
     workflow = member(build.parameters, "workflow")
     if not text(workflow, "repository"):
         return "no workflow.repository"
-    repository = normal(text(workflow, "repository"))
-    commits = [located(artifact.uri) for artifact in build.inputs() if artifact.is_repository]
-    refs = (commit.ref for commit in commits if commit.repository == repository and commit.ref)
-    return BuildSource(repository, next(refs, text(workflow, "ref")))
+    repository = normalize_repository(text(workflow, "repository"))
+    dependencies = [parse_download_location(artifact.uri) for artifact in build.inputs() if artifact.is_repository]
+    for dependency in dependencies:
+        if dependency.repository == repository and dependency.ref:
+            return dependency
+    return BuildSource(repository, text(workflow, "ref"))
 
 
-def _config(build: Build) -> BuildSource | str:
+def _read_config_source(build: Build) -> BuildSource | str:
     """Read `invocation.configSource` of v0.2, for builders that build the repository that contains the definition."""
-    return _uri(text(build.config, "uri"), "invocation.configSource.uri")
+    return _parse_required_uri(text(build.config, "uri"), "invocation.configSource.uri")
 
 
-def _source(build: Build) -> BuildSource | str:
+def _read_source_parameter(build: Build) -> BuildSource | str:
     """Read `externalParameters.source`: an address, or an object with `uri`."""
-    written = text(build.parameters, "source") or text(member(build.parameters, "source"), "uri")
-    return _uri(written, "externalParameters.source")
+    uri = text(build.parameters, "source") or text(member(build.parameters, "source"), "uri")
+    return _parse_required_uri(uri, "externalParameters.source")
 
 
-def _only_input(build: Build) -> BuildSource | str:
+def _read_only_git_input(build: Build) -> BuildSource | str:
     """Return the only Git repository among the fetched artifacts."""
-    sources = {located(artifact.uri) for artifact in build.inputs() if artifact.is_repository}
+    sources = {parse_download_location(artifact.uri) for artifact in build.inputs() if artifact.is_repository}
     return sources.pop() if len(sources) == 1 else f"{len(sources)} Git repositories among what was fetched"
 
 
-def _gitlab(build: Build) -> BuildSource | str:
+def _read_gitlab(build: Build) -> BuildSource | str:
     """Return the project of the job. In v1 it is `externalParameters.source`, in v0.2 `invocation.configSource`."""
-    return _source(build) if build.is_v1 else _config(build)
+    return _read_source_parameter(build) if build.is_v1 else _read_config_source(build)
 
 
-def _cloud_build(build: Build) -> BuildSource | str:
+def _read_cloud_build(build: Build) -> BuildSource | str:
     """Read `sourceToBuild`. If it is absent, the source is the repository with the build's configuration.
 
     Without a trigger, the person who submits the build writes its steps, which may build something other than the
@@ -81,25 +92,24 @@ def _cloud_build(build: Build) -> BuildSource | str:
     config = member(build.parameters, "buildConfigSource") or member(build.parameters, "configSource")
     if not config and not text(build.internal, "triggerUri"):
         return "build steps of the person who started the build"
-    built = member(build.parameters, "sourceToBuild") or config
-    if not text(built, "repository"):
+    source = member(build.parameters, "sourceToBuild") or config
+    if not text(source, "repository"):
         return "no sourceToBuild.repository"
-    return BuildSource(normal(text(built, "repository")), text(built, "ref"))
+    return BuildSource(normalize_repository(text(source, "repository")), text(source, "ref"))
 
 
-def _sent_steps(_: Build) -> str:
+def _reject_submitted_steps(_: Build) -> str:
     """Name no source: the steps of this build came with the request, and not from a repository."""
     return "build steps of the person who started the build"
 
 
-def _witness(_: Build) -> str:
+def _reject_witness(_: Build) -> str:
     """Name no source: Witness records the Git remotes of the working folder, which anybody can set."""
     return "the remotes of a folder, which Witness does not verify"
 
 
-def _uri(written: str, name: str) -> BuildSource | str:
-    """Read the address `written`; if it is empty, describe the missing member `name`."""
-    return located(written) if written else f"no {name}"
+def _parse_required_uri(uri: str, member_name: str) -> BuildSource | str:
+    return parse_download_location(uri) if uri else f"no {member_name}"
 
 
 class BuildType(NamedTuple):
@@ -115,57 +125,62 @@ _CHAINS: Final = "https://tekton.dev/docs/chains/slsa-provenance/"
 _CLOUD_BUILD: Final = "https://cloud.google.com/build/gcb-buildtypes/google-worker/v1"
 _SLSA_V02: Final = "https://slsa.dev/spec/v0.2/provenance"
 _NPM: Final = "https://github.com/npm/cli/blob/latest/workspaces/libnpmpublish/lib/provenance.js"
+_BUILDKIT: Final = buildkit.BUILD_TYPE_V1  # this build type is the address of its documentation
 _CONTAINER_BASED: Final = f"{_GENERATOR}/blob/main/internal/builders/docker/README.md"
 
-_OF_OWN_REPOSITORY: Final = tuple(
+_TYPES_BUILDING_OWN_REPOSITORY: Final = tuple(
     BuildType(UriPattern(pattern), reader, documentation)
     for pattern, reader, documentation in (
         # GitHub Actions: actions/attest-build-provenance; npm and others
-        ("https://actions.github.io/buildtypes/workflow/v1", _workflow, "https://actions.github.io/buildtypes/workflow/v1"),
+        (
+            "https://actions.github.io/buildtypes/workflow/v1",
+            _read_workflow,
+            "https://actions.github.io/buildtypes/workflow/v1",
+        ),
         (
             "https://slsa-framework.github.io/github-actions-buildtypes/workflow/v1",
-            _workflow,
+            _read_workflow,
             "https://slsa-framework.github.io/github-actions-buildtypes/workflow/v1",
         ),
-        ("https://github.com/Attestations/GitHubActionsWorkflow@v1", _config, f"{_SLSA_V02}#github-actions"),
+        ("https://github.com/Attestations/GitHubActionsWorkflow@v1", _read_config_source, f"{_SLSA_V02}#github-actions"),
         # slsa-github-generator: third-party builders (BYOB); containers, any file and Go; builds in a container
-        (f"{_GENERATOR}/delegator-*@v0", _only_input, f"{_GENERATOR}/blob/main/BYOB.md"),
-        (f"{_GENERATOR}/*@v1", _config, f"{_GENERATOR}/blob/main/PROVENANCE_FORMAT.md"),
-        (f"{_GENERATOR}@v1", _config, f"{_GENERATOR}/blob/main/PROVENANCE_FORMAT.md"),
-        (f"{_GENERATOR}-go@v1", _config, f"{_GENERATOR}/blob/main/PROVENANCE_FORMAT.md"),
-        ("https://slsa.dev/container-based-build/v0.1**", _source, _CONTAINER_BASED),
+        (f"{_GENERATOR}/delegator-*@v0", _read_only_git_input, f"{_GENERATOR}/blob/main/BYOB.md"),
+        (f"{_GENERATOR}/*@v1", _read_config_source, f"{_GENERATOR}/blob/main/PROVENANCE_FORMAT.md"),
+        (f"{_GENERATOR}@v1", _read_config_source, f"{_GENERATOR}/blob/main/PROVENANCE_FORMAT.md"),
+        (f"{_GENERATOR}-go@v1", _read_config_source, f"{_GENERATOR}/blob/main/PROVENANCE_FORMAT.md"),
+        ("https://slsa.dev/container-based-build/v0.1**", _read_source_parameter, _CONTAINER_BASED),
         # npm's own build types
-        ("https://github.com/npm/cli/gha**", _config, _NPM),
-        ("https://github.com/npm/cli/gitlab/*", _config, _NPM),
+        ("https://github.com/npm/cli/gha**", _read_config_source, _NPM),
+        ("https://github.com/npm/cli/gitlab/*", _read_config_source, _NPM),
         # GitLab: provenance by the runner, and by GitLab itself
         (
             "https://gitlab.com/gitlab-org/gitlab-runner/-/blob/*/PROVENANCE.md",
-            _gitlab,
+            _read_gitlab,
             "https://docs.gitlab.com/ci/runners/configure_runners/#provenance-metadata-format",
         ),
         (
             "https://docs.gitlab.com/ci/pipeline_security/slsa/provenance_v1",
-            _gitlab,
+            _read_gitlab,
             "https://docs.gitlab.com/ci/pipeline_security/slsa/provenance_v1",
         ),
         # Provenance that `sigward demo` attests (`controller/tools/demo/predicates.py`)
-        ("https://sigward.dev/demo/build/v1", _workflow, "https://actions.github.io/buildtypes/workflow/v1"),
+        ("https://sigward.dev/demo/build/v1", _read_workflow, "https://actions.github.io/buildtypes/workflow/v1"),
     )
 )
 """Build types whose source is the repository in which the workflow ran."""
 
-_OF_ANY_REPOSITORY: Final = tuple(
+_TYPES_BUILDING_ANY_REPOSITORY: Final = tuple(
     BuildType(UriPattern(pattern), reader, documentation)
     for pattern, reader, documentation in (
         # Google Cloud Build
-        (_CLOUD_BUILD, _cloud_build, _CLOUD_BUILD),
+        (_CLOUD_BUILD, _read_cloud_build, _CLOUD_BUILD),
         (
             "https://slsa-framework.github.io/gcb-buildtypes/triggered-build/v1",
-            _cloud_build,
+            _read_cloud_build,
             "https://slsa-framework.github.io/gcb-buildtypes/triggered-build/v1",
         ),
-        ("https://cloudbuild.googleapis.com/CloudBuildYaml@*", _only_input, f"{_SLSA_V02}#google-cloud-build"),
-        ("https://cloudbuild.googleapis.com/CloudBuildSteps@*", _sent_steps, f"{_SLSA_V02}#google-cloud-build"),
+        ("https://cloudbuild.googleapis.com/CloudBuildYaml@*", _read_only_git_input, f"{_SLSA_V02}#google-cloud-build"),
+        ("https://cloudbuild.googleapis.com/CloudBuildSteps@*", _reject_submitted_steps, f"{_SLSA_V02}#google-cloud-build"),
         # Tekton Chains, which Konflux uses, too: SLSA v0.2 (formats `in-toto`, `slsa/v1`) and v1 (`slsa/v2alpha…`)
         ("tekton.dev/*/TaskRun", tekton.source_v02, _CHAINS),
         ("tekton.dev/*/PipelineRun", tekton.source_v02, _CHAINS),
@@ -173,23 +188,22 @@ _OF_ANY_REPOSITORY: Final = tuple(
         ("https://chains.tekton.dev/format/**", tekton.source_v02, _CHAINS),
         ("https://tekton.dev/chains/v2/*", tekton.source_v1, _CHAINS),
         # Docker BuildKit
-        # `TYPES` has the build types for SLSA v1 and v0.2. The first is also the address of the documentation of both.
-        (buildkit.TYPES[0], buildkit.source, buildkit.TYPES[0]),
-        (buildkit.TYPES[1], buildkit.source, buildkit.TYPES[0]),
+        (buildkit.BUILD_TYPE_V1, buildkit.source, _BUILDKIT),
+        (buildkit.BUILD_TYPE_V02, buildkit.source, _BUILDKIT),
         # Jenkins and Witness
         (
             "https://gitlab.eclipse.org/eclipsefdn/security/slsa-jenkins-plugin@*",
-            _config,
+            _read_config_source,
             "https://plugins.jenkins.io/slsa",
         ),
         (
             "https://witness.dev/slsa-build@*",
-            _witness,
+            _reject_witness,
             "https://github.com/in-toto/go-witness/blob/main/attestation/slsa/slsa.go",
         ),
     )
 )
 """Build types with which a run may build another repository than its own."""
 
-BUILD_TYPES: Final = (*_OF_OWN_REPOSITORY, *_OF_ANY_REPOSITORY)
+BUILD_TYPES: Final = (*_TYPES_BUILDING_OWN_REPOSITORY, *_TYPES_BUILDING_ANY_REPOSITORY)
 """All known build types. The first pattern that matches decides."""

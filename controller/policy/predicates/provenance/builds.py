@@ -15,8 +15,8 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing.strict_json import json_type
 from controller.policy.predicates import wrappers
 
-WHAT: Final = "the provenance"
-_MEMBERS: Final = ("buildDefinition", "runDetails", "builder", "buildType")
+DOCUMENT_NAME: Final = "the provenance"
+_TYPICAL_MEMBERS: Final = ("buildDefinition", "runDetails", "builder", "buildType")
 _GIT: Final = "git+"
 _COMMIT_DIGESTS: Final = frozenset({"sha1", "gitCommit"})
 """Digest algorithms of Git commits. Images and archives have `sha256`."""
@@ -24,7 +24,7 @@ _EMPTY: Final[Mapping[str, Any]] = MappingProxyType({})
 
 
 class BuildSource(Struct, frozen=True):
-    """The repository that was built, as `normal` returns it, and its Git ref. `ref` is empty if the document has no ref."""
+    """The normalised address of the repository that was built, and its Git ref. `ref` is empty if the document has none."""
 
     repository: str
     ref: str
@@ -40,7 +40,9 @@ class Input(Struct, frozen=True):
     @property
     def is_repository(self) -> bool:
         """Whether the artifact is a Git repository. Some tools leave out `git+` and give the digest of a commit."""
-        return self.uri.startswith(_GIT) or ("://" in self.uri and not _COMMIT_DIGESTS.isdisjoint(self.digest))
+        if self.uri.startswith(_GIT):
+            return True
+        return "://" in self.uri and not _COMMIT_DIGESTS.isdisjoint(self.digest)
 
 
 class Build(Struct, frozen=True):
@@ -52,10 +54,10 @@ class Build(Struct, frozen=True):
         build_type: `buildDefinition.buildType` (v0.2: `buildType`).
         parameters: `buildDefinition.externalParameters` (v0.2: `invocation.parameters`).
         internal: `buildDefinition.internalParameters` (v0.2: `invocation.environment`).
-        config: `invocation.configSource` of v0.2. The build type decides which member of v1 has this meaning.
-        steps: `buildConfig` of v0.2.
+        config: `invocation.configSource` of v0.2; empty in v1.
+        steps: `buildConfig` of v0.2; empty in v1.
         metadata: `runDetails.metadata` (v0.2: `metadata`).
-        listed: `buildDefinition.resolvedDependencies` (v0.2: `materials`), not yet parsed.
+        raw_inputs: `buildDefinition.resolvedDependencies` (v0.2: `materials`), not yet parsed.
     """
 
     is_v1: bool
@@ -66,7 +68,7 @@ class Build(Struct, frozen=True):
     config: Mapping[str, Any]
     steps: Mapping[str, Any]
     metadata: Mapping[str, Any]
-    listed: Any
+    raw_inputs: Any
 
     @classmethod
     def parse(cls, predicate: Any) -> Self:
@@ -75,15 +77,15 @@ class Build(Struct, frozen=True):
         Raises:
             Refused: `Malformed` if the predicate is not an object, or names no builder.
         """
-        wrappers.check(predicate, WHAT, _MEMBERS)
+        wrappers.refuse_if_wrapped(predicate, DOCUMENT_NAME, _TYPICAL_MEMBERS)
         if not isinstance(predicate, Mapping):
-            raise Refused(Code.MALFORMED, f"{WHAT} is not an object", found=json_type(predicate))
+            raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME} is not an object", found=json_type(predicate))
         is_v1 = "buildDefinition" in predicate or "runDetails" in predicate
         definition, run = member(predicate, "buildDefinition"), member(predicate, "runDetails")
         invocation = member(predicate, "invocation")
         builder = text(member(run if is_v1 else predicate, "builder"), "id")
         if not builder:
-            raise Refused(Code.MALFORMED, f"{WHAT} names no builder", expected="builder.id")
+            raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME} names no builder", expected="builder.id")
         if is_v1:
             return cls(
                 is_v1=True,
@@ -94,7 +96,7 @@ class Build(Struct, frozen=True):
                 config=_EMPTY,
                 steps=_EMPTY,
                 metadata=member(run, "metadata"),
-                listed=definition.get("resolvedDependencies"),
+                raw_inputs=definition.get("resolvedDependencies"),
             )
         return cls(
             is_v1=False,
@@ -105,17 +107,17 @@ class Build(Struct, frozen=True):
             config=member(invocation, "configSource"),
             steps=member(predicate, "buildConfig"),
             metadata=member(predicate, "metadata"),
-            listed=predicate.get("materials"),
+            raw_inputs=predicate.get("materials"),
         )
 
     def inputs(self) -> tuple[Input, ...]:
         """Return all artifacts that the builder fetched, in the order of the document."""
         return tuple(
-            Input(text(entry, "name"), text(entry, "uri"), member(entry, "digest")) for entry in objects(self.listed)
+            Input(text(entry, "name"), text(entry, "uri"), member(entry, "digest")) for entry in objects(self.raw_inputs)
         )
 
 
-def normal(repository: str) -> str:
+def normalize_repository(repository: str) -> str:
     """Normalise a repository's address: remove `git+` and a final `/` or `.git`; write scheme and host in lower case."""
     address = repository.removeprefix(_GIT).rstrip("/").removesuffix(".git")
     scheme, separator, rest = address.partition("://")
@@ -123,27 +125,27 @@ def normal(repository: str) -> str:
     return f"{scheme.lower()}{separator}{host.lower()}{slash}{path}" if separator else address
 
 
-def located(uri: str) -> BuildSource:
+def parse_download_location(uri: str) -> BuildSource:
     """Read an SPDX download location, `git+https://host/path@ref`. The ref begins at the first `@` of the path."""
     scheme, separator, rest = uri.rpartition("://")
     host, slash, path = rest.partition("/")
-    where, _, ref = path.partition("@")
-    return BuildSource(normal(f"{scheme}{separator}{host}{slash}{where}"), ref)
+    repository, _, ref = path.partition("@")
+    return BuildSource(normalize_repository(f"{scheme}{separator}{host}{slash}{repository}"), ref)
 
 
-def from_context(uri: str) -> BuildSource:
+def parse_docker_context(uri: str) -> BuildSource:
     """Read a Git context of Docker: `https://host/path.git#ref:folder`, or `?branch=`, `?tag=` and `?ref=`.
 
     A ref may contain `#`, but no `:`. https://docs.docker.com/build/concepts/context/#git-repositories
     """
     address, _, fragment = uri.partition("#")
-    where, _, query = address.partition("?")
+    repository, _, query = address.partition("?")
     parameters = {name: values[0] for name, values in parse_qs(query).items()}
     ref = fragment.partition(":")[0] or parameters.get("ref", "")
     for name, prefix in (("branch", "refs/heads/"), ("tag", "refs/tags/")):
         if name in parameters:
             ref = prefix + parameters[name].removeprefix(prefix)
-    return BuildSource(normal(where), ref)
+    return BuildSource(normalize_repository(repository), ref)
 
 
 def member(document: Any, name: str) -> Mapping[str, Any]:

@@ -10,10 +10,10 @@ from typing import Any, Final
 from msgspec import Struct
 
 from controller.base.errors import Code, Reason
-from controller.policy.predicates.patterns import UriPattern, any_matches, shown
+from controller.policy.predicates.patterns import UriPattern, any_matches, describe_patterns
 from controller.policy.predicates.provenance import buildkit, workflow_runs
 from controller.policy.predicates.provenance.build_types import source_of
-from controller.policy.predicates.provenance.builds import WHAT, Build, member, normal
+from controller.policy.predicates.provenance.builds import DOCUMENT_NAME, Build, member, normalize_repository
 from controller.policy.predicates.reading import ReadContext, ReadResult
 
 TYPES: Final = ("https://slsa.dev/provenance/v1", "https://slsa.dev/provenance/v0.2")
@@ -27,12 +27,12 @@ LEVELS: Final = (
 )
 """Build levels of builders whose own documentation states them. Any other builder has level 1: provenance exists.
 
-A workflow (`_WORKFLOW`) may run anything, on any machine. It has its level only if `_is_hosted`.
+A workflow (`_WORKFLOW`) may run anything, on any machine. It has its level only if `_ran_on_github_runner`.
 """
-_ATTESTED: Final = "https://actions.github.io/buildtypes/workflow/v1"
+_GITHUB_BUILD_TYPE: Final = "https://actions.github.io/buildtypes/workflow/v1"
 """Build type in the provenance by GitHub's own action (actions/attest-build-provenance). Its builder is the job's workflow.
 """
-_HAVE_IT_SIGNED: Final = (
+_ATTESTATION_ADVICE: Final = (
     "build with a builder that signs its provenance as an attestation (storedAs: Attestation), "
     "or ask the platform team to remove level"
 )
@@ -62,24 +62,28 @@ class ProvenanceRule(Struct, frozen=True):
         """
         build = Build.parse(predicate)
         if not any_matches(self.builders, build.builder):
-            return Reason(Code.WRONG_BUILDER, "built by another builder", shown(self.builders), build.builder[:200])
+            return Reason(
+                Code.WRONG_BUILDER, "built by another builder", describe_patterns(self.builders), build.builder[:200]
+            )
         if self.build_types and not any_matches(self.build_types, build.build_type):
             found = build.build_type[:200] or "none"
-            return Reason(Code.WRONG_BUILD_TYPE, "built with another build type", shown(self.build_types), found)
+            return Reason(Code.WRONG_BUILD_TYPE, "built with another build type", describe_patterns(self.build_types), found)
         return self._level_problem(build) or self._source_problem(build)
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
-        """Compare the provenance with the signer's certificate. `problem` checks the rest; the caller uses both methods.
+        """Check the provenance against its context: the signer's certificate, and the way in which it is stored.
 
-        The content of the result is the builder's name, which the signer history records.
+        The caller also calls `problem`, which needs only the predicate. The result's `content` is the builder's name.
         """
         build = Build.parse(predicate)
-        problem = workflow_runs.contradiction(build, context.claims)
+        problem = workflow_runs.find_contradiction(build, context.claims)
         # `is_held` means that the provenance has no signature of its own, but is a part of a signed image. The author of the
         # image could have put any file there, so it proves no more than level 1.
         if context.is_held and self.level > 1:
             expected, found = f"SLSA build level {self.level}", "level 1, as all provenance without a signature of its own"
-            problem = Reason(Code.LEVEL_NOT_MET, "the provenance is not an attestation", expected, found, _HAVE_IT_SIGNED)
+            problem = Reason(
+                Code.LEVEL_NOT_MET, "the provenance is not an attestation", expected, found, _ATTESTATION_ADVICE
+            )
         return ReadResult(problem, content=(build.builder[:200],))
 
     def _level_problem(self, build: Build) -> Reason | None:
@@ -94,11 +98,13 @@ class ProvenanceRule(Struct, frozen=True):
             return None
         source = source_of(build)
         if isinstance(source, str):
-            return Reason(Code.WRONG_SOURCE, f"{WHAT} names no source", self.repository, source[:200])
-        if source.repository != normal(self.repository):
+            return Reason(Code.WRONG_SOURCE, f"{DOCUMENT_NAME} names no source", self.repository, source[:200])
+        if source.repository != normalize_repository(self.repository):
             return Reason(Code.WRONG_SOURCE, "built from another repository", self.repository, source.repository[:200])
         if self.refs and not any_matches(self.refs, source.ref):
-            return Reason(Code.WRONG_SOURCE, "built from another ref", shown(self.refs), source.ref[:200] or "none")
+            return Reason(
+                Code.WRONG_SOURCE, "built from another ref", describe_patterns(self.refs), source.ref[:200] or "none"
+            )
         return None
 
 
@@ -109,14 +115,19 @@ def _level(build: Build) -> int:
     """
     if build.build_type in buildkit.TYPES:
         return 1
-    levels = (
-        level
-        for pattern, level in LEVELS
-        if pattern.matches(build.builder) and (pattern is not _WORKFLOW or _is_hosted(build))
-    )
-    return max(levels, default=1)
+    highest = 1
+    for pattern, level in LEVELS:
+        if not pattern.matches(build.builder):
+            continue
+        if pattern is _WORKFLOW and not _ran_on_github_runner(build):
+            continue
+        highest = max(highest, level)
+    return highest
 
 
-def _is_hosted(build: Build) -> bool:
+def _ran_on_github_runner(build: Build) -> bool:
     """Whether the provenance by GitHub's action says that the job ran on a machine of GitHub."""
-    return build.build_type == _ATTESTED and member(build.internal, "github").get("runner_environment") == "github-hosted"
+    return (
+        build.build_type == _GITHUB_BUILD_TYPE
+        and member(build.internal, "github").get("runner_environment") == "github-hosted"
+    )

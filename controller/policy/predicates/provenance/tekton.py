@@ -10,12 +10,20 @@ them another repository, while the definition stays the same.
 
 from typing import Any, Final
 
-from controller.policy.predicates.provenance.builds import Build, BuildSource, Input, located, member, objects, text
+from controller.policy.predicates.provenance.builds import (
+    Build,
+    BuildSource,
+    Input,
+    member,
+    objects,
+    parse_download_location,
+    text,
+)
 
-_INPUTS: Final = frozenset({"inputs/result", "input/result", "input/results", "pipelineResource"})
+_INPUT_NAMES: Final = frozenset({"inputs/result", "input/result", "input/results", "pipelineResource"})
 """Names of inputs in SLSA v1: https://github.com/tektoncd/chains/blob/main/docs/predicate/slsa/v2.md. The page and the code
 of Chains differ: the code writes `inputs/result`, and `pipelineResource` for the Git resources of older pipelines."""
-_TYPE_HINTS: Final = frozenset({"CHAINS-GIT_URL", "CHAINS-GIT_COMMIT"})
+_SOURCE_PARAMETERS: Final = frozenset({"CHAINS-GIT_URL", "CHAINS-GIT_COMMIT"})
 """Chains also takes an input from parameters with these names. Such an input proves nothing: a run may have parameters that
 its pipeline does not declare (https://tekton.dev/docs/pipelines/pipelineruns/#specifying-parameters), so the person who
 starts the run chooses the value."""
@@ -28,31 +36,33 @@ def source_v02(build: Build) -> BuildSource | str:
     both equal. A source in the same repository as the definition usually remains, because the materials list it a second
     time, with another address (with `.git`) or another commit.
     """
-    tasks = (member(member(task, "invocation"), "configSource") for task in objects(build.steps.get("tasks")))
-    definitions = [(text(config, "uri"), member(config, "digest")) for config in (build.config, *tasks)]
-    return _only_repository(
-        build, [artifact for artifact in build.inputs() if (artifact.uri, artifact.digest) not in definitions]
-    )
+    task_configs = (member(member(task, "invocation"), "configSource") for task in objects(build.steps.get("tasks")))
+    definitions = [(text(config, "uri"), member(config, "digest")) for config in (build.config, *task_configs)]
+    inputs = [artifact for artifact in build.inputs() if (artifact.uri, artifact.digest) not in definitions]
+    return _only_repository(build, inputs)
 
 
 def source_v1(build: Build) -> BuildSource | str:
     """Return the source in SLSA v1: the repository among the dependencies that are named as inputs."""
-    return _only_repository(build, [artifact for artifact in build.inputs() if artifact.name in _INPUTS])
+    return _only_repository(build, [artifact for artifact in build.inputs() if artifact.name in _INPUT_NAMES])
 
 
 def _only_repository(build: Build, inputs: list[Input]) -> BuildSource | str:
     """Return the only Git repository among the inputs, or the reason why the inputs prove no source."""
-    claimed = _TYPE_HINTS & _parameters(build)  # with such a parameter, any input may be a mere claim of the run's starter
-    if claimed:
-        return f"only the parameter {min(claimed)}, which any person starting the run may set; report it as a result"
-    sources = {located(artifact.uri) for artifact in inputs if artifact.is_repository}
+    # Inputs from these parameters look like inputs from results. So if the run has such a parameter, no input is trusted.
+    source_parameters = _SOURCE_PARAMETERS & _parameter_names(build)
+    if source_parameters:
+        return (
+            f"only the parameter {min(source_parameters)}, which any person starting the run may set; report it as a result"
+        )
+    sources = {parse_download_location(artifact.uri) for artifact in inputs if artifact.is_repository}
     if not sources:
         return "no Git repository among the inputs of the run"
     return sources.pop() if len(sources) == 1 else f"{len(sources)} Git repositories among the inputs of the run"
 
 
-def _parameters(build: Build) -> frozenset[str]:
+def _parameter_names(build: Build) -> frozenset[str]:
     """Return the names of the parameters that the run was started with."""
-    written: Any = member(build.parameters, "runSpec").get("params") if build.is_v1 else build.parameters.get("Params")
+    parameters: Any = member(build.parameters, "runSpec").get("params") if build.is_v1 else build.parameters.get("Params")
     # The parameters are a list of objects with a `name`, or in SLSA v0.2 also the members of `invocation.parameters`.
-    return frozenset(text(parameter, "name") for parameter in objects(written)) | frozenset(build.parameters)
+    return frozenset(text(parameter, "name") for parameter in objects(parameters)) | frozenset(build.parameters)

@@ -13,50 +13,61 @@ from typing import Final
 
 from controller.base.errors import Code, Reason
 from controller.policy.predicates.provenance.build_types import builds_own_repository, source_of
-from controller.policy.predicates.provenance.builds import WHAT, Build, BuildSource, member, normal, text
+from controller.policy.predicates.provenance.builds import (
+    DOCUMENT_NAME,
+    Build,
+    BuildSource,
+    member,
+    normalize_repository,
+    text,
+)
 
 _COMMIT: Final = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}")
 _RUNNER_AS_BUILDER: Final = re.compile(r"https://github\.com/actions/runner/((?:github|self)-hosted)")
 """The builder in the provenance by npm."""
-_SHOWN: Final = 200
+_MAX_VALUE_LENGTH: Final = 200
 _ADVICE: Final = (
     "find out why this workflow signed provenance of another run; then build the image again, and attest its provenance "
     "in the same run"
 )
 
 
-def contradiction(build: Build, claims: Mapping[str, str]) -> Reason | None:
+def find_contradiction(build: Build, claims: Mapping[str, str]) -> Reason | None:
     """Return the reason if the certificate's claims contradict the build. A value that either side lacks is skipped."""
     if not claims or not builds_own_repository(build):
         return None
     source = source_of(build)
     if isinstance(source, BuildSource):
-        if certified := _other_repository(source.repository, claims):
+        if certified := _conflicting_repository(source.repository, claims):
             return _reason(Code.WRONG_SOURCE, "repository", certified, source.repository)
-        if certified := _other_ref(source.ref, claims):
+        if certified := _conflicting_ref(source.ref, claims):
             return _reason(Code.WRONG_SOURCE, "ref", certified, source.ref)
     certified = claims.get("runnerEnvironment", "")
-    stated = next((runner for runner in _runners(build) if runner != certified), "")
-    return _reason(Code.WRONG_BUILDER, "runner", certified, stated) if certified and stated else None
+    for stated in _runners(build):
+        if certified and stated != certified:
+            return _reason(Code.WRONG_BUILDER, "runner", certified, stated)
+    return None
 
 
-def _other_repository(stated: str, claims: Mapping[str, str]) -> str:
+def _conflicting_repository(stated: str, claims: Mapping[str, str]) -> str:
     """Return the certificate's repository if it differs, else an empty text. GitHub and GitLab ignore the case of names."""
     if certified := claims.get("sourceRepositoryURI"):
-        return "" if normal(certified).lower() == stated.lower() else certified
+        return "" if normalize_repository(certified).lower() == stated.lower() else certified
     certified = claims.get("githubWorkflowRepository", "")  # older certificates have only `OWNER/NAME`
-    path = stated.partition("://")[2].partition("/")[2]
+    host_and_path = stated.partition("://")[2]
+    path = host_and_path.partition("/")[2]
     return "" if certified.lower() == path.lower() else certified
 
 
-def _other_ref(stated: str, claims: Mapping[str, str]) -> str:
+def _conflicting_ref(stated: str, claims: Mapping[str, str]) -> str:
     """Return the certificate's ref if it differs, else an empty text.
 
-    Provenance may name the ref by its short name (`main`), or by its commit. Then the commits are compared.
+    Provenance may name the ref by its short name (`main`), or by its commit. A commit is compared with the certificate's
+    commit, which is returned if it differs.
     """
     certified = claims.get("sourceRepositoryRef") or claims.get("githubWorkflowRef", "")
-    in_full = (stated,) if stated.startswith("refs/") else (stated, f"refs/heads/{stated}", f"refs/tags/{stated}")
-    if not stated or certified in in_full:
+    full_refs = (stated,) if stated.startswith("refs/") else (stated, f"refs/heads/{stated}", f"refs/tags/{stated}")
+    if not stated or certified in full_refs:
         return ""
     if _COMMIT.fullmatch(stated):
         commit = claims.get("sourceRepositoryDigest") or claims.get("githubWorkflowSHA", "")
@@ -66,11 +77,16 @@ def _other_ref(stated: str, claims: Mapping[str, str]) -> str:
 
 def _runners(build: Build) -> list[str]:
     """Return all kinds of runner that the provenance names, such as `github-hosted`."""
-    builder = _RUNNER_AS_BUILDER.fullmatch(build.builder)
-    named = (text(member(build.internal, "github"), "runner_environment"), builder[1] if builder else "")
-    return [runner for runner in named if runner]
+    runners = []
+    if environment := text(member(build.internal, "github"), "runner_environment"):
+        runners.append(environment)
+    if builder := _RUNNER_AS_BUILDER.fullmatch(build.builder):
+        runners.append(builder[1])
+    return runners
 
 
-def _reason(code: Code, what: str, certified: str, stated: str) -> Reason:
-    message = f"{WHAT} names another {what} than the signer's certificate"
-    return Reason(code, message, f"{certified[:_SHOWN]}, as in the certificate", stated[:_SHOWN], _ADVICE)
+def _reason(code: Code, attribute: str, certified: str, stated: str) -> Reason:
+    message = f"{DOCUMENT_NAME} names another {attribute} than the signer's certificate"
+    return Reason(
+        code, message, f"{certified[:_MAX_VALUE_LENGTH]}, as in the certificate", stated[:_MAX_VALUE_LENGTH], _ADVICE
+    )

@@ -1,7 +1,7 @@
 """Readers of vulnerability scans and OpenVEX documents for the `vulnerabilities` requirement.
 
-`ContentAuthority` calls `ScanRule.read` or `VexRule.read` with the predicate of a verified attestation. A finding *counts*
-if it is severe enough for the policy and the policy does not ignore it. The scan reader returns the findings that count.
+`ContentAuthority` calls `ScanRule.read` or `VexRule.read` with the predicate of a verified attestation. A finding is
+*blocking* if it is severe enough for the policy and the policy does not ignore it. `ScanRule` returns the blocking findings.
 `gate/decision/vex.py` applies the OpenVEX statements to them, because OpenVEX documents are separate evidence with other
 signers.
 """
@@ -23,37 +23,46 @@ from controller.policy.predicates.scans import reports as scan_reports
 from controller.policy.predicates.scans.model import NoScanError, Scan, ScanFinding, ScanSeverity
 
 TYPES: Final = (predicate_types.VULN, predicate_types.CYCLONEDX, *predicate_types.IN_TOTO_VULNS)
+_NOT_IGNORED: Final = -math.inf
+"""The end of an exception that does not exist: earlier than any time."""
 _FUTURE: Final = "its time is in the future"
 _READERS: Final[Mapping[str, Callable[[Any], Scan]]] = {
-    predicate_types.VULN: scan_reports.of_cosign,
-    predicate_types.CYCLONEDX: scan_reports.of_cyclonedx,
-    **dict.fromkeys(predicate_types.IN_TOTO_VULNS, scan_reports.of_in_toto),
+    predicate_types.VULN: scan_reports.read_cosign,
+    predicate_types.CYCLONEDX: scan_reports.read_cyclonedx,
+    **dict.fromkeys(predicate_types.IN_TOTO_VULNS, scan_reports.read_in_toto),
 }
 
 
 class ScanRule(Struct, frozen=True):
-    """The rule that decides which findings of a scan count.
+    """The rule that decides which findings of a scan are blocking.
 
     Args:
-        fail_on: The lowest severity that counts.
+        fail_on: The lowest severity that is blocking.
         only_fixable: Whether findings without a fix are left out.
-        ignored: Ignored identifiers in lower case, with the time (POSIX seconds) from which they count again.
-        aged: Whether the scan must state its time.
-        most: The limit of findings; a scan with more is refused.
-        kept: The limit of findings that count; if there are more, OpenVEX cannot suppress any.
+        ignored: Ignored identifiers in lower case, with the time (POSIX seconds) at which the exception ends.
+        requires_time: Whether the scan must state its time.
+        max_findings: A scan with more findings is refused.
+        max_blocking_findings: A scan with more blocking findings fails, whatever OpenVEX says.
     """
 
     fail_on: ScanSeverity
     only_fixable: bool
     ignored: Mapping[str, float]
-    aged: bool
-    most: int
-    kept: int
+    requires_time: bool
+    max_findings: int
+    max_blocking_findings: int
 
     @property
     def fingerprint(self) -> str:
         """Identifies the rule, and changes whenever the rule changes."""
-        parameters = (self.fail_on.name, self.only_fixable, sorted(self.ignored.items()), self.aged, self.most, self.kept)
+        parameters = (
+            self.fail_on.name,
+            self.only_fixable,
+            sorted(self.ignored.items()),
+            self.requires_time,
+            self.max_findings,
+            self.max_blocking_findings,
+        )
         # Results are cached by fingerprint. The number in the text must change with the meaning of the rule.
         return hashlib.sha256(repr(("scan 6", parameters)).encode()).hexdigest()
 
@@ -68,7 +77,7 @@ class ScanRule(Struct, frozen=True):
         return f"{words} that has a fix" if self.only_fixable else words
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
-        """Read a predicate. The content is a tuple of `ScanFinding`: all findings that count, the worst first.
+        """Read a predicate. The content is a tuple of `ScanFinding`: the blocking findings, the worst first.
 
         Raises:
             Refused: `Malformed`, `Ambiguous`.
@@ -78,47 +87,46 @@ class ScanRule(Struct, frozen=True):
         except NoScanError as error:
             return ReadResult(error.reason)
         try:
-            counted, until = self._counted(scan, context.now)
-        except Refused as error:  # the failure counts for the platform that the scan describes
+            blocking, until = self._blocking_findings(scan, context.now)
+        except Refused as error:  # returned with the digests, so that only the scanned platform of an index fails
             return ReadResult(error.reason, names=scan.subject_digests)
         problem = None
-        if len(counted) > self.kept:
-            problem = vulnerable_reason(counted, self.expected)
-        elif self.aged and scan.created is None:
+        if len(blocking) > self.max_blocking_findings:
+            problem = vulnerable_reason(blocking, self.expected)
+        elif self.requires_time and scan.created is None:
             problem = Reason(Code.TOO_OLD, "the scan does not say when it was made", "a time of the scan", "none")
         # With a problem, the scan fails whatever OpenVEX says, so its findings are not passed on.
-        content = () if problem else tuple(counted)
+        content = () if problem else tuple(blocking)
         return ReadResult(problem, until=until, content=content, created=scan.created, names=scan.subject_digests)
 
-    def _counted(self, scan: Scan, now: float) -> tuple[list[ScanFinding], float]:
-        """Return the findings that count, the worst first, and the time until which no further finding counts."""
-        counted, until = [], math.inf
+    def _blocking_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], float]:
+        """Return the blocking findings, the worst first, and the time at which the next ignored finding becomes blocking."""
+        blocking, until = [], math.inf
         for number, finding in enumerate(scan.findings):
-            if number >= self.most:
-                expected = f"at most {self.most} vulnerabilities"
+            if number >= self.max_findings:
+                expected = f"at most {self.max_findings} vulnerabilities"
                 raise Refused(Code.LIMIT_EXCEEDED, "the scan is over limits.scanVulnerabilities", expected=expected)
             if finding.severity < self.fail_on or (self.only_fixable and finding.fixable is False):
                 continue
             ignored_until = self._ignored_until(finding)
             if ignored_until <= now:
-                counted.append(finding)
+                blocking.append(finding)
             else:
                 until = min(until, ignored_until)
-        return sorted(counted, key=_worst_first), until
+        return sorted(blocking, key=_worst_first), until
 
     def _ignored_until(self, finding: ScanFinding) -> float:
-        """Return the time until which a finding does not count.
-
-        It does not count while one of its identifiers is ignored: the latest end applies (`max`). An advisory about several
-        vulnerabilities (`parts`) also does not count while all of them are ignored: the earliest end applies (`min`). Minus
-        infinity stands for "not ignored".
-        """
+        """Return the time until which the policy ignores a finding, or `_NOT_IGNORED`."""
         if not self.ignored:
-            return -math.inf
-        identifiers = (finding.id, *finding.same, *finding.advisories)
-        identifier_ends = [self.ignored.get(name.lower(), -math.inf) for name in identifiers]
-        part_ends = [self.ignored.get(name.lower(), -math.inf) for name in finding.parts]
-        return max(*identifier_ends, min(part_ends, default=-math.inf))
+            return _NOT_IGNORED
+        # It is enough that any identifier of the finding is ignored.
+        identifiers = (finding.id, *finding.aliases, *finding.advisories)
+        by_identifier = max(self.ignored.get(name.lower(), _NOT_IGNORED) for name in identifiers)
+        if not finding.parts:
+            return by_identifier
+        # An advisory about several vulnerabilities (`parts`) is also ignored while all of them are ignored.
+        by_parts = min(self.ignored.get(name.lower(), _NOT_IGNORED) for name in finding.parts)
+        return max(by_identifier, by_parts)
 
 
 def _worst_first(finding: ScanFinding) -> tuple[bool, int, str, str]:
@@ -127,18 +135,18 @@ def _worst_first(finding: ScanFinding) -> tuple[bool, int, str, str]:
 
 
 class VexRule(Struct, frozen=True):
-    """Reader of OpenVEX documents with at most `most` statements.
+    """Reader of OpenVEX documents with at most `max_statements` statements.
 
-    A statement that suppresses a finding does not count if its time is more than `skew` seconds in the future.
+    A statement that suppresses a finding has no effect if its time is more than `clock_skew` seconds in the future.
     """
 
-    most: int
-    skew: float
+    max_statements: int
+    clock_skew: float
 
     @property
     def fingerprint(self) -> str:
         """Identifies the rule, and changes whenever the rule changes."""
-        return f"openvex 3 {self.most} {self.skew}"
+        return f"openvex 3 {self.max_statements} {self.clock_skew}"
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Read a predicate. The content is a tuple of `openvex.VexStatement`.
@@ -148,17 +156,17 @@ class VexRule(Struct, frozen=True):
         """
         statements = []
         read_again_at = math.inf  # when the first statement from the future takes effect
-        for statement in openvex.read(predicate, self.most):
-            if statement.suppresses and statement.since > context.now + self.skew:
-                read_again_at = min(read_again_at, statement.since - self.skew)
+        for statement in openvex.read(predicate, self.max_statements):
+            if statement.suppresses and statement.since > context.now + self.clock_skew:
+                read_again_at = min(read_again_at, statement.since - self.clock_skew)
                 statements.append(replace(statement, flaw=_FUTURE))
             else:
                 statements.append(statement)
         return ReadResult(until=read_again_at, content=tuple(statements))
 
 
-def vulnerable_reason(counted: list[ScanFinding] | tuple[ScanFinding, ...], expected: str) -> Reason:
-    """Return the reason against a scan: the findings that count, the worst first."""
+def vulnerable_reason(blocking: list[ScanFinding] | tuple[ScanFinding, ...], expected: str) -> Reason:
+    """Return the reason against a scan with these blocking findings, which are sorted with the worst first."""
     return Reason(
-        Code.VULNERABLE, "it has vulnerabilities that count", expected, first_few([str(finding) for finding in counted])
+        Code.VULNERABLE, "it has vulnerabilities that count", expected, first_few([str(finding) for finding in blocking])
     )

@@ -1,7 +1,7 @@
 """Findings in CycloneDX documents (ECMA-424, 7.14, `vulnerabilities`).
 
-The `analysis` of a vulnerability is not read: the authorities in `vex.of` decide whether it is exploitable, not the
-scanner.
+The `analysis` of a vulnerability is not read: only the OpenVEX signers that the policy trusts (`vex.of`) may declare it
+not exploitable.
 """
 
 import re
@@ -13,27 +13,33 @@ from controller.policy.predicates.fields import listed, mapping, member, text, t
 from controller.policy.predicates.sbom import cyclonedx
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.scans.model import (
-    WHAT,
+    DOCUMENT_NAME,
     ScanFinding,
     ScanSeverity,
-    grouped,
-    identifier,
-    named,
-    of_cvss,
-    severity,
+    classify_related,
+    parse_severity,
+    required_identifier,
+    severity_of_cvss,
+    texts_under,
 )
 from controller.policy.predicates.scans.programs import Programs
 
-_PROGRAMS: Final = ("pkg:golang/", "pkg:cargo/")
+_COMPILED_ECOSYSTEMS: Final = ("pkg:golang/", "pkg:cargo/")
 """Ecosystems whose libraries are compiled into a program."""
 _UPGRADE: Final = re.compile(r"to version ([^;]+)")
 """Trivy's recommendation: `Upgrade openssl to version 1.1.1n-0+deb11u4`."""
 _RELEASE: Final = re.compile(r"v?(\d{1,4})\.(\d{1,4})\.", re.ASCII)
-_FIRST_FIXES: Final = (0, 36)
+_NOT_TRIVY: Final = (0, 0)
+"""Lower than every release of Trivy."""
+_TRIVY_WITH_FIRST_FIX: Final = (0, 36)
 """Trivy writes a `recommendation` since 0.36, for the first affected package (https://github.com/aquasecurity/trivy/pull/3336)."""
-_ALL_FIXES: Final = (0, 44)
+_TRIVY_WITH_ALL_FIXES: Final = (0, 44)
 """Since 0.44 it writes a recommendation for every affected package (https://github.com/aquasecurity/trivy/pull/4794)."""
-_SPECIFICATIONS: Final[Mapping[str, tuple[int, int]]] = {"1.5": (0, 43), "1.6": _ALL_FIXES, "1.7": _ALL_FIXES}
+_EARLIEST_TRIVY_BY_SPEC: Final[Mapping[str, tuple[int, int]]] = {
+    "1.5": (0, 43),
+    "1.6": _TRIVY_WITH_ALL_FIXES,
+    "1.7": _TRIVY_WITH_ALL_FIXES,
+}
 """The earliest release of Trivy that writes a version of CycloneDX, for builds without a release number (`dev`)."""
 
 
@@ -43,106 +49,116 @@ def findings(bom: Mapping[str, Any]) -> Iterator[ScanFinding]:
     Raises:
         Refused: `Malformed`, `Ambiguous`.
     """
-    cyclonedx.check(bom, WHAT)
-    entries = listed(bom.get("vulnerabilities"), f"{WHAT}: vulnerabilities")
-    components = {part.reference: part for part in cyclonedx.components(bom, WHAT) if part.reference}
-    trivy_release, programs = _trivy(bom), _programs(bom, components)
+    cyclonedx.check(bom, DOCUMENT_NAME)
+    entries = listed(bom.get("vulnerabilities"), f"{DOCUMENT_NAME}: vulnerabilities")
+    components = {part.reference: part for part in cyclonedx.components(bom, DOCUMENT_NAME) if part.reference}
+    trivy_release, programs = _trivy_release(bom), _find_programs(bom, components)
     for entry in entries:
-        vulnerability = mapping(entry, f"{WHAT}: a vulnerability")
-        affected = named(vulnerability.get("affects"), "ref") or ("",)  # without a component, it is still a finding
-        # Whether the tool would have written a fix for this entry. Before 0.44, Trivy did so only for the first package.
-        states_fixes = trivy_release >= (_ALL_FIXES if len(affected) > 1 else _FIRST_FIXES)
-        fixed, main_id = _fix(vulnerability), identifier(vulnerability.get("id"))
-        # A missing fix means "there is none" only if the tool writes every fix that it knows. Otherwise it means "unknown".
-        fixable = bool(fixed) if fixed or states_fixes else None
-        same, advisories, parts = grouped(main_id, named(vulnerability.get("references"), "id"))
+        vulnerability = mapping(entry, f"{DOCUMENT_NAME}: a vulnerability")
+        affected = texts_under(vulnerability.get("affects"), "ref") or ("",)  # without a component, it is still a finding
+        fixed, main_id = _fixed_version(vulnerability), required_identifier(vulnerability.get("id"))
+        fixable = _is_fixable(fixed, trivy_release, len(affected))
+        related = classify_related(main_id, texts_under(vulnerability.get("references"), "id"))
         for reference in affected:
-            component = components.get(reference)  # None if the document does not list it
+            package, purl = reference, reference  # for a component that the document does not list
+            if component := components.get(reference):
+                package = f"{component.name} {component.version}".strip()
+                purl = component.purls[0] if component.purls else ""
             yield ScanFinding(
                 id=main_id,
-                severity=_rated(vulnerability.get("ratings")),
-                package=f"{component.name} {component.version}".strip() if component else reference,
-                purl=next(iter(component.purls), "") if component else reference,
+                severity=_highest_severity(vulnerability.get("ratings")),
+                package=package,
+                purl=purl,
                 fixed=fixed,
                 fixable=fixable,
-                same=same,
-                advisories=advisories,
-                parts=parts,
+                aliases=related.aliases,
+                advisories=related.advisories,
+                parts=related.parts,
                 programs=programs.containing(reference),
             )
 
 
-def _programs(bom: Mapping[str, Any], components: Mapping[str, Component]) -> Programs:
+def _find_programs(bom: Mapping[str, Any], components: Mapping[str, Component]) -> Programs:
     """Find the programs and their libraries in `dependencies`.
 
     Trivy writes a compiled program as a component without a package URL (the file), which has a single dependency: the main
     module. That module stands for the program, because it has the package URL that OpenVEX statements name.
     """
-    entries = (entry for entry in _list(bom.get("dependencies")) if isinstance(entry, Mapping))
+    entries = _objects_in(bom.get("dependencies"))
     dependencies = [(text(entry.get("ref")), library) for entry in entries for library in texts(entry.get("dependsOn"))]
     purls = {reference: component.purls[0] for reference, component in components.items() if component.purls}
     dependency_counts = Counter(dependent for dependent, _ in dependencies)
     main_modules = {}
     for dependent, module in dependencies:
         is_program_file = dependent in components and dependent not in purls and dependency_counts[dependent] == 1
-        if is_program_file and purls.get(module, "").startswith(_PROGRAMS):
+        if is_program_file and purls.get(module, "").startswith(_COMPILED_ECOSYSTEMS):
             main_modules[module] = purls[module]
     return Programs(dependencies, main_modules)
 
 
-def _trivy(bom: Mapping[str, Any]) -> tuple[int, int]:
-    """Return the release of Trivy that wrote the document, or the earliest possible release; (0, 0) for other tools.
-
-    Other tools may leave out a fix that exists: Grype never writes a fix (grype/presenter/cyclonedx/vulnerability.go).
-    """
+def _trivy_release(bom: Mapping[str, Any]) -> tuple[int, int]:
+    """Return the release of Trivy that wrote the document, or the earliest possible release, or `_NOT_TRIVY`."""
     if cyclonedx.tools(bom) != {"trivy"}:
-        return (0, 0)
+        return _NOT_TRIVY
     tools = member(bom, "metadata").get("tools")
+    # `tools` is a list until CycloneDX 1.4, and an object with `components` since 1.5.
     entries = tools if isinstance(tools, list) else member(member(bom, "metadata"), "tools").get("components")
-    releases = [_RELEASE.match(version) for version in named(entries, "version")]
-    known = [(int(release[1]), int(release[2])) for release in releases if release]
-    return min(known) if known else _SPECIFICATIONS.get(text(bom.get("specVersion")), (0, 0))
+    matches = [_RELEASE.match(version) for version in texts_under(entries, "version")]
+    releases = [(int(match[1]), int(match[2])) for match in matches if match]
+    return min(releases) if releases else _EARLIEST_TRIVY_BY_SPEC.get(text(bom.get("specVersion")), _NOT_TRIVY)
 
 
-def _fix(one: Mapping[str, Any]) -> str:
-    """Return the version that fixes the vulnerability `one`; empty if the document has none.
-
-    It is a version that is not affected, or the recommended version.
-    """
-    affects = (affected for affected in _list(one.get("affects")) if isinstance(affected, Mapping))
-    versions = (version for affected in affects for version in _list(affected.get("versions")))
-    unaffected = (
-        text(version.get("version")) or text(version.get("range"))
-        for version in versions
-        if isinstance(version, Mapping) and version.get("status") == "unaffected"
-    )
-    advice = text(one.get("recommendation"))
-    upgrade = _UPGRADE.search(advice)
-    if unaffected_version := next(unaffected, ""):
-        return unaffected_version
-    if upgrade:
+def _fixed_version(vulnerability: Mapping[str, Any]) -> str:
+    """Return a version that is not affected, or else the recommended version; empty if the document has neither."""
+    if version := _first_unaffected_version(vulnerability):
+        return version
+    advice = text(vulnerability.get("recommendation"))
+    if upgrade := _UPGRADE.search(advice):
         return upgrade[1].strip()
     return "another version, as recommended" if advice else ""
 
 
-def _rated(ratings: Any) -> ScanSeverity:
+def _first_unaffected_version(vulnerability: Mapping[str, Any]) -> str:
+    for affected in _objects_in(vulnerability.get("affects")):
+        for version in _objects_in(affected.get("versions")):
+            if version.get("status") == "unaffected":
+                return text(version.get("version")) or text(version.get("range"))
+    return ""
+
+
+def _is_fixable(fixed_version: str, trivy_release: tuple[int, int], affected_packages: int) -> bool | None:
+    """Whether a fix exists; None if that is unknown.
+
+    A missing fix means "there is none" only if the tool writes every fix that it knows, as recent releases of Trivy do.
+    Grype never writes a fix (grype/presenter/cyclonedx/vulnerability.go).
+    """
+    if fixed_version:
+        return True
+    needed_release = _TRIVY_WITH_ALL_FIXES if affected_packages > 1 else _TRIVY_WITH_FIRST_FIX
+    return False if trivy_release >= needed_release else None
+
+
+def _highest_severity(ratings: Any) -> ScanSeverity:
     """Return the highest of all ratings; unknown if there is no rating, or if a rating has only a vector."""
-    severities = [rating for entry in listed(ratings, f"{WHAT}: ratings") if (rating := _rating(entry)) is not None]
-    return max(severities, default=ScanSeverity.UNKNOWN)
+    severities = [_severity_of_rating(entry) for entry in listed(ratings, f"{DOCUMENT_NAME}: ratings")]
+    return max((severity for severity in severities if severity is not None), default=ScanSeverity.UNKNOWN)
 
 
-def _rating(value: Any) -> ScanSeverity | None:
-    """Return the higher of severity and CVSS score; None for a rating with neither, such as an EPSS score."""
-    rating = mapping(value, f"{WHAT}: a rating")
-    written, score = severity(rating.get("severity")), rating.get("score")
+def _severity_of_rating(value: Any) -> ScanSeverity | None:
+    """Return the higher of the rating's severity and CVSS score.
+
+    With neither, the result is `UNKNOWN` if the rating has a vector, and None for a rating such as an EPSS score.
+    """
+    rating = mapping(value, f"{DOCUMENT_NAME}: a rating")
+    stated_severity, score = parse_severity(rating.get("severity")), rating.get("score")
     is_cvss = text(rating.get("method")).startswith("CVSS")
-    known: list[ScanSeverity] = [] if written is ScanSeverity.UNKNOWN else [written]
+    severities: list[ScanSeverity] = [] if stated_severity is ScanSeverity.UNKNOWN else [stated_severity]
     if is_cvss and isinstance(score, int | float) and not isinstance(score, bool):
-        known.append(of_cvss(score))
-    if known:
-        return max(known)
+        severities.append(severity_of_cvss(score))
+    if severities:
+        return max(severities)
     return ScanSeverity.UNKNOWN if text(rating.get("vector")) else None
 
 
-def _list(value: Any) -> list[Any]:
-    return value if isinstance(value, list) else []
+def _objects_in(value: Any) -> list[Mapping[str, Any]]:
+    return [entry for entry in value if isinstance(entry, Mapping)] if isinstance(value, list) else []

@@ -10,13 +10,13 @@ from typing import Any, Final
 from controller.policy.predicates import digests
 from controller.policy.predicates.fields import member, text
 from controller.policy.predicates.sbom import cyclonedx
-from controller.policy.predicates.scans.model import NoScanError, named, not_an_image
+from controller.policy.predicates.scans.model import NoScanError, not_an_image, texts_under
 
 _CONTAINER: Final = "container"
-_SCANNERS: Final = frozenset({"trivy", "grype"})
-"""Scanners that write no VEX. Older releases of `trivy sbom` leave out the components (pkg/sbom/cyclonedx/marshal.go)."""
-_ASSESSING: Final = frozenset({"owasp-depscan", "dependency-track"})
-"""Scanners that write their own `analysis` beside their findings."""
+_SCANNERS_WITHOUT_VEX: Final = frozenset({"trivy", "grype"})
+"""Their documents are scans even without components, which older releases of `trivy sbom` leave out."""
+_SCANNERS_WITH_ANALYSIS: Final = frozenset({"owasp-depscan", "dependency-track"})
+"""Scanners that add an `analysis` to their findings, so that their scans look like VEX."""
 _TRIVY: Final = "aquasecurity:trivy:"
 """Prefix of Trivy's properties (pkg/sbom/cyclonedx/marshal.go)."""
 
@@ -28,13 +28,15 @@ def check_scan(bom: Mapping[str, Any]) -> None:
         NoScanError: The document is a VEX document, a bill of materials with VEX inside, or a list of vulnerabilities.
     """
     tools, root = cyclonedx.tools(bom), member(member(bom, "metadata"), "component")
-    if not (bom.get("components") or root.get("components") or tools & _SCANNERS):
-        # Without components, the document is a scan only if a tool wrote it that never writes VEX.
+    has_components = bool(bom.get("components") or root.get("components"))
+    if not has_components and tools.isdisjoint(_SCANNERS_WITHOUT_VEX):
         raise NoScanError("vulnerabilities without the components that were scanned, as in VEX")
     vulnerabilities = bom.get("vulnerabilities")
     entries = vulnerabilities if isinstance(vulnerabilities, list) else []
-    # In a VEX document, every vulnerability has an analysis. That proves nothing for scanners that add their own.
-    if entries and not tools & _ASSESSING and all(text(member(entry, "analysis").get("state")) for entry in entries):
+    if not entries or not tools.isdisjoint(_SCANNERS_WITH_ANALYSIS):
+        return
+    # In a VEX document, every vulnerability has an analysis.
+    if all(text(member(entry, "analysis").get("state")) for entry in entries):
         raise NoScanError("statements of exploitability (VEX)")
 
 
@@ -46,28 +48,33 @@ def check_image(bom: Mapping[str, Any]) -> None:
     """
     root = member(member(bom, "metadata"), "component")
     kind = text(root.get("type"))
-    if not root and cyclonedx.tools(bom) == {"grype"}:  # for an image, Grype always writes it (syft, to_format_model.go)
-        raise not_an_image(_CONTAINER, "")
-    if kind not in {"", _CONTAINER} and not cyclonedx.subject_digests(bom):  # with a digest, it may be an image all the same
-        raise not_an_image(_CONTAINER, kind)
+    # For an image, Grype always writes `metadata.component` (syft, to_format_model.go).
+    if not root and cyclonedx.tools(bom) == {"grype"}:
+        raise not_an_image(_CONTAINER, found="")
+    # A subject with an image's digest is accepted as an image, whatever its type.
+    if kind not in {"", _CONTAINER} and not cyclonedx.subject_digests(bom):
+        raise not_an_image(_CONTAINER, found=kind)
     properties = _properties(root)
-    # Trivy also gives a virtual machine the type `container`. Only an image has an `ImageID`.
+    # Trivy also gives a virtual machine the type `container`. Only an image has an `ImageID` (sbom/io/encode.go).
     if f"{_TRIVY}SchemaVersion" in properties and kind == _CONTAINER and f"{_TRIVY}ImageID" not in properties:
-        raise not_an_image(f"{_CONTAINER} with the property {_TRIVY}ImageID", "a virtual machine")  # sbom/io/encode.go
+        raise not_an_image(f"{_CONTAINER} with the property {_TRIVY}ImageID", "a virtual machine")
 
 
 def subject_digests(bom: Mapping[str, Any]) -> frozenset[str]:
     """The SHA-256 digests (lower-case hex) of the image in the document, and in Trivy's properties."""
     properties = _properties(member(member(bom, "metadata"), "component"))
     values = (*properties.get(f"{_TRIVY}RepoDigest", ()), *properties.get(f"{_TRIVY}ImageID", ()))
-    named_in_trivy = {digests.of_text(name) for value in values for name in value.split(",")}  # Trivy 0.43 joins them
-    return cyclonedx.subject_digests(bom) | (named_in_trivy - {""})
+    # Trivy 0.43 joins several digests with commas.
+    trivy_digests = {digests.of_text(name) for value in values for name in value.split(",")}
+    return cyclonedx.subject_digests(bom) | (trivy_digests - {""})
 
 
 def _properties(component: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
     """Return the values of all properties, by the name of the property."""
-    written = component.get("properties")
-    entries = [entry for entry in written if isinstance(entry, Mapping)] if isinstance(written, list) else []
-    return {
-        name: named([entry for entry in entries if entry.get("name") == name], "value") for name in named(entries, "name")
-    }
+    properties = component.get("properties")
+    entries = [entry for entry in properties if isinstance(entry, Mapping)] if isinstance(properties, list) else []
+    values_by_name = {}
+    for name in texts_under(entries, "name"):
+        entries_with_name = [entry for entry in entries if entry.get("name") == name]
+        values_by_name[name] = texts_under(entries_with_name, "value")
+    return values_by_name

@@ -6,7 +6,15 @@ from typing import Any, Final
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.digests import of_text
 from controller.policy.predicates.fields import listed, mapping, member, text, texts
-from controller.policy.predicates.scans.model import WHAT, ScanFinding, grouped, identifier, named, not_an_image, severity
+from controller.policy.predicates.scans.model import (
+    DOCUMENT_NAME,
+    ScanFinding,
+    classify_related,
+    not_an_image,
+    parse_severity,
+    required_identifier,
+    texts_under,
+)
 
 _IMAGE: Final = "image"
 _NOT_FIXED: Final = frozenset({"not-fixed", "wont-fix"})
@@ -16,8 +24,8 @@ _NOT_FIXED: Final = frozenset({"not-fixed", "wont-fix"})
 def subject_digests(report: Mapping[str, Any]) -> frozenset[str]:
     """The SHA-256 digests of the scanned image: its manifest or index, and its configuration."""
     target = member(member(report, "source"), "target")
-    named = (*texts(target.get("repoDigests")), target.get("manifestDigest"), target.get("imageID"))
-    return frozenset(map(of_text, named)) - {""}
+    references = (*texts(target.get("repoDigests")), target.get("manifestDigest"), target.get("imageID"))
+    return frozenset(map(of_text, references)) - {""}
 
 
 def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
@@ -25,8 +33,8 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
 
     `ignoredMatches` are not read: Grype itself puts false matches there.
 
-    For a scan of an SBOM, Grype writes the kind of the SBOM's subject as `source.type`. If the SBOM does not state it,
-    Grype writes `sbom-file` or `unknown` (grype/presenter/models/source.go).
+    `source.type` must be `image`. A scan of an SBOM has this type if the SBOM says that it describes an image. Otherwise
+    Grype writes `sbom-file` or `unknown` (grype/presenter/models/source.go), and the scan is refused.
 
     Raises:
         Refused: `Malformed` for a report without matches, and for a scan that is not of an image.
@@ -35,16 +43,19 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
     if kind != _IMAGE:
         raise not_an_image(_IMAGE, kind)
     if report["matches"] is None:
-        raise Refused(Code.MALFORMED, f"{WHAT}: matches must be a list", found="null")
-    return (_finding(mapping(match, f"{WHAT}: a match")) for match in listed(report["matches"], f"{WHAT}: matches"))
+        raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME}: matches must be a list", found="null")
+    return (
+        _finding(mapping(match, f"{DOCUMENT_NAME}: a match"))
+        for match in listed(report["matches"], f"{DOCUMENT_NAME}: matches")
+    )
 
 
 def _finding(match: Mapping[str, Any]) -> ScanFinding:
-    vulnerability = mapping(match.get("vulnerability"), f"{WHAT}: a match's vulnerability")
+    vulnerability = mapping(match.get("vulnerability"), f"{DOCUMENT_NAME}: a match's vulnerability")
     artifact, fix = member(match, "artifact"), member(vulnerability, "fix")
     versions, state = texts(fix.get("versions")), text(fix.get("state"))
-    main_id = identifier(vulnerability.get("id"))
-    same, advisories, parts = grouped(main_id, named(match.get("relatedVulnerabilities"), "id"))
+    main_id = required_identifier(vulnerability.get("id"))
+    related = classify_related(main_id, texts_under(match.get("relatedVulnerabilities"), "id"))
     fixable = None  # the report does not say
     if versions or state == "fixed":
         fixable = True
@@ -52,12 +63,12 @@ def _finding(match: Mapping[str, Any]) -> ScanFinding:
         fixable = False
     return ScanFinding(
         id=main_id,
-        severity=severity(vulnerability.get("severity")),
+        severity=parse_severity(vulnerability.get("severity")),
         package=f"{text(artifact.get('name'))} {text(artifact.get('version'))}".strip(),
         purl=text(artifact.get("purl")),
         fixed=", ".join(versions),
         fixable=fixable,
-        same=same,
-        advisories=advisories,
-        parts=parts,
+        aliases=related.aliases,
+        advisories=related.advisories,
+        parts=related.parts,
     )

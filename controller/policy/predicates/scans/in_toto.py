@@ -5,14 +5,37 @@ It has an identifier and severities for each vulnerability. It names neither the
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Iterator, Sequence
+from typing import Any, Final, NamedTuple
 
 from controller.policy.predicates.fields import mapping, text
-from controller.policy.predicates.scans.model import WHAT, ScanFinding, ScanSeverity, identifier, of_cvss, severity
+from controller.policy.predicates.scans.model import (
+    DOCUMENT_NAME,
+    ScanFinding,
+    ScanSeverity,
+    parse_severity,
+    required_identifier,
+    severity_of_cvss,
+)
 
 _SCORE: Final = re.compile(r"(?:10|\d)(?:\.\d{1,4})?", re.ASCII)
 _VECTOR: Final = re.compile(r"CVSS:\d|AV:", re.ASCII)
+
+
+class _InTotoRating(NamedTuple):
+    """An entry of `severity`: the method in lower case, and the score, which is a number, a word or a CVSS vector."""
+
+    method: str
+    score: str
+
+    @property
+    def is_cvss_score(self) -> bool:
+        is_cvss_method = "cvss" in self.method or self.method == "nvd"
+        return is_cvss_method and _SCORE.fullmatch(self.score) is not None
+
+    @property
+    def severity(self) -> ScanSeverity:
+        return severity_of_cvss(float(self.score)) if self.is_cvss_score else parse_severity(self.score)
 
 
 def findings(result: Sequence[Any]) -> Iterator[ScanFinding]:
@@ -22,34 +45,33 @@ def findings(result: Sequence[Any]) -> Iterator[ScanFinding]:
         Refused: `Malformed`, `Ambiguous`.
     """
     for entry in result:
-        vulnerability = mapping(entry, f"{WHAT}: a vulnerability")
-        # In version 0.1, the list of fields puts everything into a member `vulnerability`, but the example does not.
+        vulnerability = mapping(entry, f"{DOCUMENT_NAME}: a vulnerability")
+        # The specification of version 0.1 shows two forms: with the fields in the entry, and in its member `vulnerability`.
         if "id" not in vulnerability and "vulnerability" in vulnerability:
-            vulnerability = mapping(vulnerability["vulnerability"], f"{WHAT}: a vulnerability")
+            vulnerability = mapping(vulnerability["vulnerability"], f"{DOCUMENT_NAME}: a vulnerability")
         yield ScanFinding(
-            identifier(vulnerability.get("id")), _highest(vulnerability.get("severity")), package="", fixable=None
+            id=required_identifier(vulnerability.get("id")),
+            severity=_highest_severity(vulnerability.get("severity")),
+            package="",
+            fixable=None,
         )
 
 
-def _highest(written: Any) -> ScanSeverity:
-    """Return the highest severity. It is unknown if there is no severity, or if a severity cannot be read."""
-    entries = written if isinstance(written, list) else [written]
-    ratings = [_rating(mapping(entry, f"{WHAT}: a severity")) for entry in entries if entry is not None]
-    ratings = [(method, score) for method, score in ratings if "epss" not in method]  # a probability, and no severity
-    # A CVSS vector (`CVSS:3.1/AV:N/…`) cannot be read as a severity, and would make the result unknown. Beside a numeric
-    # score it only explains that score, and is left out.
-    if any(_is_cvss(method, score) for method, score in ratings):
-        ratings = [(method, score) for method, score in ratings if not _VECTOR.match(score)]
-    severities = (of_cvss(float(score)) if _is_cvss(method, score) else severity(score) for method, score in ratings)
-    return max(severities, default=ScanSeverity.UNKNOWN)
+def _highest_severity(value: Any) -> ScanSeverity:
+    """Return the highest severity of a rating or a list of ratings; unknown if there is none, or any is unreadable."""
+    entries = value if isinstance(value, list) else [value]
+    ratings = [_read_rating(entry) for entry in entries if entry is not None]
+    ratings = [rating for rating in ratings if "epss" not in rating.method]  # EPSS is a probability, and no severity
+    # A CVSS vector (`CVSS:3.1/AV:N/…`) cannot be read as a severity, and would make the result unknown. If there is also a
+    # numeric score, the vector only explains that score, and is left out.
+    if any(rating.is_cvss_score for rating in ratings):
+        ratings = [rating for rating in ratings if not _VECTOR.match(rating.score)]
+    return max((rating.severity for rating in ratings), default=ScanSeverity.UNKNOWN)
 
 
-def _rating(one: Mapping[str, Any]) -> tuple[str, str]:
-    """Return the method in lower case (version 0.1: `type`), and the score as a text."""
-    score = one.get("score")
-    method = text(one.get("method") or one.get("type")).lower()
-    return method, str(score) if type(score) in {int, float} else text(score)
-
-
-def _is_cvss(method: str, score: str) -> bool:
-    return ("cvss" in method or method == "nvd") and _SCORE.fullmatch(score) is not None
+def _read_rating(value: Any) -> _InTotoRating:
+    entry = mapping(value, f"{DOCUMENT_NAME}: a severity")
+    method = text(entry.get("method") or entry.get("type"))  # version 0.1 has `type`
+    score = entry.get("score")
+    is_number = type(score) in {int, float}
+    return _InTotoRating(method.lower(), str(score) if is_number else text(score))

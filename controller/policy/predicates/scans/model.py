@@ -9,9 +9,9 @@ from msgspec import Struct
 from controller.base.errors import Code, Reason, Refused
 from controller.policy.predicates.fields import posix_time, text
 
-WHAT: Final = "the scan"
+DOCUMENT_NAME: Final = "the scan"
 """Names the document in reasons."""
-SHOWN: Final = 80
+MAX_VALUE_LENGTH: Final = 80
 """Maximum length of a document's value in a reason, in characters."""
 
 
@@ -26,7 +26,7 @@ class ScanSeverity(IntEnum):
     UNKNOWN = 5
 
 
-_SINGLE: Final = ("cve-", "ghsa-")
+_SCHEMES: Final = ("cve-", "ghsa-")
 """Prefixes of identifiers that stand for a single vulnerability."""
 _SEVERITIES: Final[Mapping[str, ScanSeverity]] = {
     **{severity.name.lower(): severity for severity in ScanSeverity},
@@ -54,10 +54,10 @@ class ScanFinding(Struct, frozen=True):
         purl: The package URL; may be empty.
         fixed: The version that fixes the vulnerability; empty if the report names none.
         fixable: Whether there is a fix; None if the report does not say.
-        same: Other identifiers of this vulnerability, such as the CVE of a GHSA identifier.
+        aliases: Further identifiers of this vulnerability, such as the CVE of a GHSA identifier.
         advisories: Advisories that cover this vulnerability, and perhaps further vulnerabilities.
         parts: If the finding itself is an advisory about several vulnerabilities, their identifiers.
-        programs: The programs that contain the package, as `Programs.containing` returns them.
+        programs: The package URLs of the programs that contain the package. An empty text stands for an unknown program.
     """
 
     id: str
@@ -66,16 +66,25 @@ class ScanFinding(Struct, frozen=True):
     purl: str = ""
     fixed: str = ""
     fixable: bool | None = False
-    same: tuple[str, ...] = ()
+    aliases: tuple[str, ...] = ()
     advisories: tuple[str, ...] = ()
     parts: tuple[str, ...] = ()
     programs: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         severity = "severity unknown" if self.severity is ScanSeverity.UNKNOWN else self.severity.name.capitalize()
-        fix = f", fixed in {self.fixed[:SHOWN]}" if self.fixed else ""
+        fix = f", fixed in {self.fixed[:MAX_VALUE_LENGTH]}" if self.fixed else ""
         unknown = ", unknown whether it is fixed" if self.fixable is None else ""
-        return f"{self.id[:SHOWN]} ({severity}) in {self.package[:SHOWN] or 'a package without name'}{fix}{unknown}"
+        package = self.package[:MAX_VALUE_LENGTH] or "a package without name"
+        return f"{self.id[:MAX_VALUE_LENGTH]} ({severity}) in {package}{fix}{unknown}"
+
+
+class RelatedIdentifiers(Struct, frozen=True):
+    """The identifiers that a scanner relates to a finding. The fields have the same meaning as in `ScanFinding`."""
+
+    aliases: tuple[str, ...] = ()
+    advisories: tuple[str, ...] = ()
+    parts: tuple[str, ...] = ()
 
 
 class Scan(Struct, frozen=True):
@@ -94,24 +103,27 @@ class Scan(Struct, frozen=True):
 
 
 class NoScanError(Exception):
-    """The document's type can hold a scan, but the document is of another kind, which `found` names."""
+    """The document has a predicate type for scans, but is no vulnerability scan. `found` describes the document."""
 
     def __init__(self, found: str, message: str = "it is not a scan") -> None:
         super().__init__(found)
         self.reason = Reason(Code.WRONG_PREDICATE_TYPE, message, "the report of a scanner", found)
 
 
-def severity(word: Any) -> ScanSeverity:
+def parse_severity(word: Any) -> ScanSeverity:
     """Return the severity that a word means in the report of any scanner, and `UNKNOWN` for every other value."""
     return _SEVERITIES.get(text(word).lower(), ScanSeverity.UNKNOWN)
 
 
-def of_cvss(score: float) -> ScanSeverity:
+def severity_of_cvss(score: float) -> ScanSeverity:
     """Return the severity of a CVSS score."""
-    return next((level for lowest_score, level in _SCORES if score >= lowest_score), ScanSeverity.NONE)
+    for lowest_score, severity in _SCORES:
+        if score >= lowest_score:
+            return severity
+    return ScanSeverity.NONE
 
 
-def identifier(value: Any) -> str:
+def required_identifier(value: Any) -> str:
     """Return the identifier of a vulnerability.
 
     Raises:
@@ -119,23 +131,25 @@ def identifier(value: Any) -> str:
     """
     name = text(value)
     if not name:
-        raise Refused(Code.MALFORMED, f"{WHAT}: a vulnerability has no id")
+        raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME}: a vulnerability has no id")
     return name
 
 
 def earliest(times: Sequence[Any]) -> float | None:
     """Return the earliest time (POSIX seconds); None if the list is empty or contains an invalid time."""
     moments = [posix_time(time) for time in times]
-    known = [time for time in moments if time is not None]
-    return min(known) if known and len(known) == len(moments) else None
+    valid_moments = [moment for moment in moments if moment is not None]
+    if len(valid_moments) < len(moments):
+        return None
+    return min(valid_moments, default=None)
 
 
-def values_of(holder: Mapping[str, Any], name: str) -> list[Any]:
+def optional_value(holder: Mapping[str, Any], name: str) -> list[Any]:
     """Return the member `name` as a list with a single value, or an empty list if the member is absent."""
     return [holder[name]] if holder.get(name) is not None else []
 
 
-def named(entries: Any, name: str) -> tuple[str, ...]:
+def texts_under(entries: Any, name: str) -> tuple[str, ...]:
     """Return the distinct texts under `name` in the objects of a list, and nothing for any other value."""
     if not isinstance(entries, list):
         return ()
@@ -143,32 +157,36 @@ def named(entries: Any, name: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(filter(None, values)))
 
 
-def grouped(own: str, others: Iterable[str]) -> tuple[tuple[str, ...], tuple[str, ...], tuple[str, ...]]:
-    """Divide related identifiers into `same`, `advisories` and `parts` of a `ScanFinding`.
+def classify_related(main_id: str, related_ids: Iterable[str]) -> RelatedIdentifiers:
+    """Classify the identifiers that a scanner relates to the finding `main_id`.
 
-    A CVE identifier stands for a single vulnerability, and so does a GHSA identifier. Thus an entry with two CVE
-    identifiers, or with two GHSA identifiers, is an advisory about several vulnerabilities. If `own` is itself one of the
-    two, the finding is only that vulnerability, and the second identifier says nothing about it. A CVE identifier is never
-    an advisory.
+    CVE and GHSA are *schemes* in which an identifier stands for a single vulnerability. So two identifiers of the same
+    scheme are two vulnerabilities:
 
-    `own` is the identifier of the finding, and `others` are the identifiers that the scanner relates to it:
-
-        GHSA-a with CVE-1         -> same: CVE-1
-        DSA-9 with CVE-1, CVE-2   -> parts: CVE-1, CVE-2
-        CVE-1 with CVE-2, DSA-9   -> advisories: DSA-9
+        GHSA-a with CVE-1          -> aliases: CVE-1
+        DSA-9 with CVE-1, CVE-2    -> parts: CVE-1, CVE-2
+        CVE-1 with CVE-2, DSA-9    -> advisories: DSA-9 (CVE-2 is a different vulnerability, and is dropped)
+        CVE-1 with GHSA-a, GHSA-b  -> advisories: GHSA-a, GHSA-b
     """
-    related = tuple(dict.fromkeys(name for name in others if name.lower() != own.lower()))
-    # `own_scheme` is `("cve-",)` or `("ghsa-",)`. It is empty for an advisory, and no name starts with an empty tuple.
-    own_scheme = tuple(scheme for scheme in _SINGLE if own.lower().startswith(scheme))
-    of_other_schemes = tuple(name for name in related if not name.lower().startswith(own_scheme))
-    repeats_a_scheme = any(sum(name.lower().startswith(scheme) for name in related) > 1 for scheme in _SINGLE)
-    # `own` is one vulnerability among several: a related name has its scheme, or it is a CVE beside two GHSA identifiers.
-    # The names of other schemes may then cover more than `own`, so they are advisories.
-    if len(of_other_schemes) < len(related) or (repeats_a_scheme and is_cve(own.lower())):
-        return (), of_other_schemes, ()
-    if repeats_a_scheme:  # `own` covers several vulnerabilities
-        return (), (), related
-    return related, (), ()
+    related = tuple(dict.fromkeys(name for name in related_ids if name.lower() != main_id.lower()))
+    main_scheme = _scheme(main_id)
+    related_schemes = [scheme for scheme in map(_scheme, related) if scheme is not None]
+    if main_scheme in related_schemes:
+        return RelatedIdentifiers(advisories=tuple(name for name in related if _scheme(name) != main_scheme))
+    repeats_a_scheme = len(set(related_schemes)) < len(related_schemes)
+    if not repeats_a_scheme:
+        return RelatedIdentifiers(aliases=related)
+    if is_cve(main_id.lower()):  # a CVE never consists of several vulnerabilities
+        return RelatedIdentifiers(advisories=related)
+    return RelatedIdentifiers(parts=related)
+
+
+def _scheme(identifier: str) -> str | None:
+    """Return `cve-` or `ghsa-` if the identifier has that prefix, or None."""
+    for prefix in _SCHEMES:
+        if identifier.lower().startswith(prefix):
+            return prefix
+    return None
 
 
 def is_cve(name: str) -> bool:
@@ -178,4 +196,6 @@ def is_cve(name: str) -> bool:
 
 def not_an_image(expected: str, found: str) -> Refused:
     """Return the refusal of a scan that is not of an image."""
-    return Refused(Code.MALFORMED, f"{WHAT} is not of an image", expected=expected, found=found[:SHOWN] or "none")
+    return Refused(
+        Code.MALFORMED, f"{DOCUMENT_NAME} is not of an image", expected=expected, found=found[:MAX_VALUE_LENGTH] or "none"
+    )

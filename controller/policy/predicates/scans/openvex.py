@@ -3,9 +3,9 @@
 `read` turns a document into a `VexStatement` for each statement and product, and `vex_matching` applies them to the findings
 of a scan. A *product* is the image, or a package in it. Its *subcomponents* limit the statement to these packages.
 
-The verified attestation with the document is already about this image. In doubt, a finding must count. So a statement that
-*suppresses* a finding (`fixed`, `not_affected`) has no effect if it is imprecise, for example without a version. It is kept
-with a `flaw`, so that the refusal can explain this. Any other statement (`affected`) applies to all that it may mean.
+In doubt, a finding must not be hidden. So a statement that *suppresses* a finding (`fixed`, `not_affected`) has no effect if
+it is imprecise, for example without a version. It is returned with a `flaw`, so that the refusal can explain this. An
+imprecise statement that does not suppress (`affected`) applies to every package that it may mean.
 """
 
 import re
@@ -22,10 +22,10 @@ from controller.policy.predicates.sbom import packages
 from controller.policy.predicates.sbom.packages import PackageUrl
 from controller.policy.predicates.scans.model import is_cve
 
-_WHAT: Final = "the OpenVEX document"
+_DOCUMENT_NAME: Final = "the OpenVEX document"
 _CONTEXT: Final = re.compile(r"https://openvex\.dev/ns(/v[0-9]+(\.[0-9]+){0,3})?", re.ASCII)
-_IMAGES: Final = frozenset({"oci", "docker"})
-_SHOWN: Final = 120
+_IMAGE_PURL_TYPES: Final = frozenset({"oci", "docker"})
+_MAX_VALUE_LENGTH: Final = 120
 _JUSTIFICATIONS: Final = frozenset(
     {
         "component_not_present",
@@ -70,48 +70,61 @@ class VexStatement(Struct, frozen=True):
     flaw: str = ""
 
 
-def read(predicate: Any, most: int) -> tuple[VexStatement, ...]:
-    """Return the statements, split by product. The document may have at most `most` statements.
+def read(predicate: Any, max_statements: int) -> tuple[VexStatement, ...]:
+    """Return the statements, split by product. The document may have at most `max_statements` statements.
 
     Raises:
         Refused: `Malformed`, `Ambiguous`, `LimitExceeded`.
     """
-    document = read_document(predicate, _WHAT, ("@context", "statements"))
+    document = read_document(predicate, _DOCUMENT_NAME, members=("@context", "statements"))
     context = text(document.get("@context"))
     if not _CONTEXT.fullmatch(context):
         found = context[:80] or "none"
-        raise Refused(Code.MALFORMED, f"{_WHAT} has an unknown context", expected="https://openvex.dev/ns", found=found)
-    entries = listed(document.get("statements"), f"{_WHAT}: statements")
-    if len(entries) > most:
-        expected, count = f"at most {most} statements", str(len(entries))
-        raise Refused(Code.LIMIT_EXCEEDED, f"{_WHAT} is over limits.vexStatements", expected=expected, found=count)
-    return tuple(_statements((mapping(entry, f"{_WHAT}: a statement") for entry in entries), document))
+        raise Refused(
+            Code.MALFORMED, f"{_DOCUMENT_NAME} has an unknown context", expected="https://openvex.dev/ns", found=found
+        )
+    entries = listed(document.get("statements"), f"{_DOCUMENT_NAME}: statements")
+    if len(entries) > max_statements:
+        expected, count = f"at most {max_statements} statements", str(len(entries))
+        raise Refused(Code.LIMIT_EXCEEDED, f"{_DOCUMENT_NAME} is over limits.vexStatements", expected=expected, found=count)
+    return tuple(_statements((mapping(entry, f"{_DOCUMENT_NAME}: a statement") for entry in entries), document))
 
 
-def _statements(entries: Iterable[Mapping[str, Any]], whole: Mapping[str, Any]) -> Iterator[VexStatement]:
-    """Yield a `VexStatement` for each entry and product. An entry without a timestamp has that of the document `whole`."""
-    document_time = posix_time(whole.get("timestamp"))
-    source, version = text(whole.get("@id")), _version(whole.get("version"))
+def _statements(entries: Iterable[Mapping[str, Any]], document: Mapping[str, Any]) -> Iterator[VexStatement]:
+    """Yield a `VexStatement` for each entry and product. An entry without a timestamp has the document's time."""
+    document_time = posix_time(document.get("timestamp"))
+    source, version = text(document.get("@id")), _version(document.get("version"))
     # A newer version of a document withdraws the statements of older versions, even if it has none itself. So every document
     # yields a placeholder that names no vulnerability, and only carries `source` and `version`.
-    yield VexStatement("", frozenset(), frozenset(), None, suppresses=False, since=0.0, source=source, version=version)
+    yield VexStatement(
+        name="",
+        names=frozenset(),
+        cves=frozenset(),
+        packages=None,
+        suppresses=False,
+        since=0.0,
+        source=source,
+        version=version,
+    )
     for entry in entries:
         suppresses = _suppresses(entry)
-        name, names = _names(entry.get("vulnerability"), suppresses=suppresses)
+        name, names = _identifiers(entry.get("vulnerability"), suppresses=suppresses)
         since = posix_time(entry["timestamp"]) if entry.get("timestamp") is not None else document_time
         if since is None or not name:
             raise Refused(
-                Code.MALFORMED, f"{_WHAT}: a statement is not complete", expected="a vulnerability and a timestamp"
+                Code.MALFORMED, f"{_DOCUMENT_NAME}: a statement is not complete", expected="a vulnerability and a timestamp"
             )
-        # The newest statement decides, so a later time makes a statement stronger. `last_updated` therefore counts only for
-        # a statement that does not suppress: in doubt, the finding must count.
+        # The newest statement decides, so a later time makes a statement stronger. `last_updated` is therefore used only
+        # for a statement that does not suppress: in doubt, the finding stays.
         if not suppresses and (updated := posix_time(entry.get("last_updated"))):
             since = max(since, updated)
         cves = frozenset(filter(is_cve, names))
         statement = VexStatement(
             name, names, cves, packages=None, suppresses=suppresses, since=since, source=source, version=version
         )
-        yield from _for_products(entry, statement if suppresses else replace(statement, flaw=_status(entry)))
+        if not suppresses:
+            statement = replace(statement, flaw=_describe_status(entry))
+        yield from _split_by_product(entry, statement)
 
 
 def _version(value: Any) -> int:
@@ -123,7 +136,7 @@ def _version(value: Any) -> int:
     return value if isinstance(value, int) else 0
 
 
-def _names(vulnerability: Any, *, suppresses: bool) -> tuple[str, frozenset[str]]:
+def _identifiers(vulnerability: Any, *, suppresses: bool) -> tuple[str, frozenset[str]]:
     """Return the main identifier (empty if there is none) and all identifiers of a vulnerability.
 
     Version 0.0.1 has a text, later versions have an object with a name and aliases. A statement that does not suppress is
@@ -131,12 +144,13 @@ def _names(vulnerability: Any, *, suppresses: bool) -> tuple[str, frozenset[str]
     """
     if isinstance(vulnerability, str):
         vulnerability = {"name": vulnerability}
-    named = mapping(vulnerability, f"{_WHAT}: a vulnerability")
-    name = text(named.get("name")).lower()
-    names = {name, *(alias.lower() for alias in texts(named.get("aliases")))}
+    details = mapping(vulnerability, f"{_DOCUMENT_NAME}: a vulnerability")
+    name = text(details.get("name")).lower()
+    names = {name, *(alias.lower() for alias in texts(details.get("aliases")))}
     if not suppresses:
-        # Be generous here: also accept `aliases` as a single text instead of a list, and the last part of the address.
-        names |= {text(named.get("aliases")).lower(), text(named.get("@id")).lower().rpartition("/")[2]}
+        single_alias = text(details.get("aliases")).lower()  # a text instead of a list is invalid, but its meaning is clear
+        end_of_address = text(details.get("@id")).lower().rpartition("/")[2]
+        names |= {single_alias, end_of_address}
     return name, frozenset(names - {""})
 
 
@@ -150,88 +164,95 @@ def _suppresses(entry: Mapping[str, Any]) -> bool:
     return status == "fixed" or (status == "not_affected" and justified)
 
 
-def _status(entry: Mapping[str, Any]) -> str:
+def _describe_status(entry: Mapping[str, Any]) -> str:
     """Describe the status of a statement that does not suppress."""
     status = text(entry.get("status"))
     if status == "not_affected":
         return "has neither a known justification nor an impact statement"
-    return f"has the status {status[:_SHOWN]}" if status else "has no status"
+    return f"has the status {status[:_MAX_VALUE_LENGTH]}" if status else "has no status"
 
 
-def _for_products(entry: Mapping[str, Any], about: VexStatement) -> Iterator[VexStatement]:
+def _split_by_product(entry: Mapping[str, Any], statement: VexStatement) -> Iterator[VexStatement]:
     """Split a statement by product.
 
     Without products, the statement is about the subject of the attestation with the document (OPENVEX-SPEC, "Product ID").
     """
     shared_subcomponents = entry.get("subcomponents")  # v0.0.1
     if entry.get("products") is None:
-        yield _narrowed(about, shared_subcomponents)
+        yield _limit_to_subcomponents(statement, shared_subcomponents)
         return
-    for product in listed(entry["products"], f"{_WHAT}: products"):
-        component = {"@id": product} if isinstance(product, str) else mapping(product, f"{_WHAT}: a product")
+    for product in listed(entry["products"], f"{_DOCUMENT_NAME}: products"):
+        component = {"@id": product} if isinstance(product, str) else mapping(product, f"{_DOCUMENT_NAME}: a product")
         subcomponents, purl = component.get("subcomponents") or shared_subcomponents, _purl(component)
         name = text(member(component, "identifiers").get("purl")) or text(component.get("@id")) or "a product without a name"
-        for_product = replace(about, product=name[:_SHOWN])
-        if purl and purl.kind not in _IMAGES:
-            yield from _for_package(for_product, purl, subcomponents)
+        for_product = replace(statement, product=name[:_MAX_VALUE_LENGTH])
+        if purl and purl.kind not in _IMAGE_PURL_TYPES:
+            yield from _statements_for_package(for_product, purl, subcomponents)
         else:
             images = frozenset(_digests(component))
-            for_product = _narrowed(replace(for_product, images=images), subcomponents)
-            yield (
-                for_product
-                if images
-                else _flawed(for_product, "it names its product without a digest, so it may mean another image")
-            )
+            for_product = _limit_to_subcomponents(replace(for_product, images=images), subcomponents)
+            if not images:
+                for_product = _with_flaw(for_product, "it names its product without a digest, so it may mean another image")
+            yield for_product
 
 
-def _for_package(about: VexStatement, purl: PackageUrl, subcomponents: Any) -> Iterator[VexStatement]:
+def _statements_for_package(statement: VexStatement, purl: PackageUrl, subcomponents: Any) -> Iterator[VexStatement]:
     """Yield the statements for a product that is a package in the image (`purl`), and not the image.
 
-    Without subcomponents, that is one statement about the package. With subcomponents, the package is a program, and a
-    further statement is about these libraries within that program.
+    With subcomponents, the package is a program, and the first statement is about these libraries within the program. The
+    last statement is always about the package itself, for which a scan may report the finding, too.
     """
-    if subcomponents:
-        for_libraries = _narrowed(replace(about, program=purl), subcomponents)
-        with_versions = tuple(library for library in for_libraries.packages or () if library.version)
-        if for_libraries.suppresses:  # a library is suppressed only in a stated version
-            for_libraries = (
-                replace(for_libraries, packages=with_versions)
-                if with_versions
-                else _flawed(for_libraries, "it names no subcomponent with a version")
-            )
-        if for_libraries.packages is not None:  # None: `_narrowed` could not limit the statement to the libraries
-            yield for_libraries
-            # The scan may report the finding for the program itself. A statement that does not suppress covers that, too.
-            if not about.suppresses:
-                yield replace(for_libraries, packages=(purl,))
-                return
-    for_package = replace(about, packages=(purl,))
-    yield for_package if purl.version else _flawed(for_package, "it names its product without a version")
+    for_libraries = _statement_for_libraries(statement, purl, subcomponents) if subcomponents else None
+    if for_libraries is not None:
+        yield for_libraries
+    if for_libraries is not None and not statement.suppresses:
+        # `program` stays set: the statement names its libraries, so it must not apply to every library in the package.
+        yield replace(for_libraries, packages=(purl,))
+    else:
+        for_package = replace(statement, packages=(purl,))
+        yield for_package if purl.version else _with_flaw(for_package, "it names its product without a version")
 
 
-def _narrowed(about: VexStatement, subcomponents: Any) -> VexStatement:
+def _statement_for_libraries(statement: VexStatement, program: PackageUrl, subcomponents: Any) -> VexStatement | None:
+    """Return the statement about the subcomponents within a program; None if it cannot be limited to them."""
+    limited = _limit_to_subcomponents(replace(statement, program=program), subcomponents)
+    if limited.packages is None:
+        return None
+    if not limited.suppresses:
+        return limited
+    # A library is suppressed only in a stated version.
+    with_versions = tuple(library for library in limited.packages if library.version)
+    if not with_versions:
+        return _with_flaw(limited, "it names no subcomponent with a version")
+    return replace(limited, packages=with_versions)
+
+
+def _limit_to_subcomponents(statement: VexStatement, subcomponents: Any) -> VexStatement:
     """Limit a statement to its subcomponents.
 
     If a subcomponent has no package URL, a statement that suppresses covers only the other subcomponents. A statement that
     does not suppress is then not limited at all, because it may mean any package.
     """
-    entries = listed(subcomponents, f"{_WHAT}: subcomponents")
+    entries = listed(subcomponents, f"{_DOCUMENT_NAME}: subcomponents")
     components = [
-        {"@id": entry} if isinstance(entry, str) else mapping(entry, f"{_WHAT}: a subcomponent") for entry in entries
+        {"@id": entry} if isinstance(entry, str) else mapping(entry, f"{_DOCUMENT_NAME}: a subcomponent")
+        for entry in entries
     ]
     purls = tuple(purl for component in components if (purl := _purl(component)))
-    if not components or (len(purls) < len(components) and not about.suppresses):
-        return about
-    narrowed = replace(about, packages=purls)
-    return narrowed if purls else _flawed(narrowed, "its subcomponents have no package URL")
+    if not components:
+        return statement
+    if len(purls) < len(components) and not statement.suppresses:
+        return statement
+    narrowed = replace(statement, packages=purls)
+    return narrowed if purls else _with_flaw(narrowed, "its subcomponents have no package URL")
 
 
-def _flawed(about: VexStatement, flaw: str) -> VexStatement:
+def _with_flaw(statement: VexStatement, flaw: str) -> VexStatement:
     """Note a flaw, which disables a statement that suppresses. The first flaw stays.
 
     A statement that does not suppress already has its status as its flaw, so it is returned unchanged and keeps its effect.
     """
-    return about if about.flaw else replace(about, flaw=flaw)
+    return statement if statement.flaw else replace(statement, flaw=flaw)
 
 
 def _digests(component: Mapping[str, Any]) -> set[str]:

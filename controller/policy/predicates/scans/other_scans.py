@@ -16,28 +16,28 @@ _OTHER_CLASSES: Final[Mapping[str, str]] = {
 
 `secret` is not among them: Trivy looks for secrets by default, so its usual report may have this class.
 """
-_PACKAGES: Final = frozenset({"os-pkgs", "lang-pkgs"})
-_SCANNERS: Final = re.compile(r"--(?:scanners|security-checks)[= ]+(\S+)")
+_PACKAGE_CLASSES: Final = frozenset({"os-pkgs", "lang-pkgs"})
+_SCANNERS_FLAG: Final = re.compile(r"--(?:scanners|security-checks)[= ]+(\S+)")
 """Trivy's flag, and its former name."""
 _OTHER_TOOLS: Final = re.compile(r"\b(?:detect-secrets|ggshield|gitleaks|licensee|scancode-toolkit|trufflehog)\b")
-_SHOWN: Final = 80
+_MAX_VALUE_LENGTH: Final = 80
 
 
 def check_invocation(predicate: Mapping[str, Any]) -> None:
-    """Check the scanner and its parameters in cosign's or in-toto's predicate, for a report without vulnerabilities.
+    """Check the scanner and its parameters in cosign's or in-toto's predicate. Call it for a report with no findings.
 
     Raises:
         NoScanError: The scanner did not look for vulnerabilities.
     """
     if tool := _OTHER_TOOLS.search(text(member(predicate, "scanner").get("uri")).lower()):
         raise NoScanError(f"a report by {tool[0]}", message="its scanner does not look for vulnerabilities")
-    chosen = _chosen(predicate)
-    if chosen and "vuln" not in chosen:
-        raise NoScanError(f"--scanners {chosen[:_SHOWN]}", message="it was made without --scanners vuln")
+    scanners = _requested_scanners(predicate)
+    if scanners and "vuln" not in scanners:
+        raise NoScanError(f"--scanners {scanners[:_MAX_VALUE_LENGTH]}", message="it was made without --scanners vuln")
 
 
 def check_trivy(report: Mapping[str, Any], predicate: Mapping[str, Any]) -> None:
-    """Check the results of Trivy's report without vulnerabilities.
+    """Check that Trivy looked for vulnerabilities. Call it for a report with no findings.
 
     Trivy does not write which scanners ran: `--scanners license` and `--scanners vuln,license` can give the same report for
     a clean image. So a report with results of another scanner is accepted only if it has a trace of the scanner for
@@ -47,23 +47,30 @@ def check_trivy(report: Mapping[str, Any], predicate: Mapping[str, Any]) -> None
         NoScanError: Only another scanner left a trace.
     """
     results = [result for result in report.get("Results") or () if isinstance(result, dict)]
-    other_kinds = sorted({kind for result in results if (kind := _OTHER_CLASSES.get(text(result.get("Class"))))})
-    if other_kinds and not _looked_for_vulnerabilities(report, results) and "vuln" not in _chosen(predicate):
-        found = f"a scan for {' and '.join(other_kinds)}"
-        raise NoScanError(found, message=f"it is {found}; scan with --scanners vuln alone")
+    classes = {text(result.get("Class")) for result in results}
+    other_kinds = sorted({_OTHER_CLASSES[name] for name in classes if name in _OTHER_CLASSES})
+    if not other_kinds:
+        return
+    if _looked_for_vulnerabilities(report, results) or "vuln" in _requested_scanners(predicate):
+        return
+    description = f"a scan for {' and '.join(other_kinds)}"
+    raise NoScanError(description, message=f"it is {description}; scan with --scanners vuln alone")
 
 
 def _looked_for_vulnerabilities(report: Mapping[str, Any], results: Sequence[Mapping[str, Any]]) -> bool:
     """Whether the report has a trace that only Trivy's scanner for vulnerabilities leaves.
 
-    There are two such traces. One is a result of a class for packages without a list `Packages`: only that scanner creates a
-    result that has nothing to list. The other is `EOSL`, its note that the operating system's support has ended.
+    - A result of the class `os-pkgs` or `lang-pkgs` without `Packages`. Without that scanner, Trivy writes such a result
+      only to list packages.
+    - `EOSL`, that scanner's note that the operating system's support has ended.
     """
-    is_unlisted = any(text(result.get("Class")) in _PACKAGES and not result.get("Packages") for result in results)
-    return is_unlisted or member(member(report, "Metadata"), "OS").get("EOSL") is True
+    has_result_without_packages = any(
+        text(result.get("Class")) in _PACKAGE_CLASSES and not result.get("Packages") for result in results
+    )
+    return has_result_without_packages or member(member(report, "Metadata"), "OS").get("EOSL") is True
 
 
-def _chosen(predicate: Mapping[str, Any]) -> str:
+def _requested_scanners(predicate: Mapping[str, Any]) -> str:
     """Return the scanners in the parameters of the invocation, with commas between them."""
     parameters = member(predicate, "invocation").get("parameters")
-    return ",".join(_SCANNERS.findall(text(parameters) or " ".join(texts(parameters))))
+    return ",".join(_SCANNERS_FLAG.findall(text(parameters) or " ".join(texts(parameters))))

@@ -7,14 +7,21 @@ from typing import Any, Final
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.digests import of_text
 from controller.policy.predicates.fields import listed, mapping, member, text, texts
-from controller.policy.predicates.scans.model import SHOWN, WHAT, ScanFinding, identifier, not_an_image, severity
+from controller.policy.predicates.scans.model import (
+    DOCUMENT_NAME,
+    MAX_VALUE_LENGTH,
+    ScanFinding,
+    not_an_image,
+    parse_severity,
+    required_identifier,
+)
 from controller.policy.predicates.scans.programs import Programs
 
 _SCHEMA: Final = 2
-_PACKAGES: Final = frozenset({"os-pkgs", "lang-pkgs"})
+_PACKAGE_CLASSES: Final = frozenset({"os-pkgs", "lang-pkgs"})
 """Classes of results that list vulnerabilities; the other classes are secrets, licences and misconfigurations."""
 _IMAGE: Final = "container_image"
-_SBOMS: Final = frozenset({"cyclonedx", "spdx"})
+_SBOM_TYPES: Final = frozenset({"cyclonedx", "spdx"})
 
 
 def subject_digests(report: Mapping[str, Any]) -> frozenset[str]:
@@ -30,54 +37,38 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
         Refused: `Malformed` for another schema, for a report without packages, and for a scan that is not of an image.
     """
     if report["SchemaVersion"] != _SCHEMA or isinstance(report["SchemaVersion"], bool):
-        found = str(report["SchemaVersion"])[:SHOWN]
-        raise Refused(Code.MALFORMED, f"{WHAT} is of another version of Trivy's report", expected="schema 2", found=found)
+        found = str(report["SchemaVersion"])[:MAX_VALUE_LENGTH]
+        raise Refused(
+            Code.MALFORMED, f"{DOCUMENT_NAME} is of another version of Trivy's report", expected="schema 2", found=found
+        )
     if not text(report.get("ArtifactName")):
-        raise Refused(Code.MALFORMED, f"{WHAT} does not say what Trivy scanned", expected="ArtifactName")
-    results = [mapping(entry, f"{WHAT}: a result") for entry in listed(report.get("Results"), f"{WHAT}: Results")]
+        raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME} does not say what Trivy scanned", expected="ArtifactName")
+    results = [
+        mapping(entry, f"{DOCUMENT_NAME}: a result") for entry in listed(report.get("Results"), f"{DOCUMENT_NAME}: Results")
+    ]
     _check_image(report, results)
     classes = {text(result.get("Class")) for result in results}
-    if not classes & _PACKAGES:
-        found = ", ".join(sorted(classes))[:SHOWN] or "no results"
+    if not classes & _PACKAGE_CLASSES:
+        found = ", ".join(sorted(classes))[:MAX_VALUE_LENGTH] or "no results"
         raise Refused(
-            Code.MALFORMED, f"{WHAT} is not about packages", expected="os-pkgs or lang-pkgs", found=found
+            Code.MALFORMED, f"{DOCUMENT_NAME} is not about packages", expected="os-pkgs or lang-pkgs", found=found
         ).advising(
             "scan with --scanners vuln, and attest the result; if the image has no packages, scan it with Grype, or ask "
             "the platform team to add it to match.excludeImages of a separate policy for scans"
         )
-    return chain.from_iterable(map(_findings, results))
-
-
-def _findings(result: Mapping[str, Any]) -> Iterator[ScanFinding]:
-    if entries := _objects(result, "Vulnerabilities"):
-        programs = _programs(result)
-        yield from (_finding(mapping(entry, f"{WHAT}: a vulnerability"), programs) for entry in entries)
-
-
-def _programs(result: Mapping[str, Any]) -> Programs:
-    """Read the dependencies among the packages of a result. A package whose `Relationship` is `root` is a program."""
-    written = result.get("Packages")
-    dependencies: list[tuple[str, str]] = []
-    program_purls = {}
-    for package in written if isinstance(written, list) else ():
-        if not isinstance(package, dict) or not (package_id := text(package.get("ID"))):
-            continue
-        dependencies += ((package_id, library) for library in texts(package.get("DependsOn")))
-        if package.get("Relationship") == "root":
-            program_purls[package_id] = text(member(package, "Identifier").get("PURL"))
-    return Programs(dependencies, program_purls)
+    return chain.from_iterable(map(_findings_of_result, results))
 
 
 def _check_image(report: Mapping[str, Any], results: Sequence[Mapping[str, Any]]) -> None:
     """Refuse a scan that is not of an image (`ArtifactType`, pkg/fanal/types/artifact.go).
 
     For `trivy sbom` and `trivy image --sbom-sources`, the type is the format of the SBOM. The SBOM may be of a source
-    repository or a cluster. Only packages of an image have a layer (pkg/sbom/io/decode.go keeps it).
+    repository or a cluster. So a package must have a `Layer`, which only packages of an image have (pkg/sbom/io/decode.go).
     """
     kind = text(report.get("ArtifactType"))
-    if kind in _SBOMS:
+    if kind in _SBOM_TYPES:
         packages = chain.from_iterable(
-            _objects(result, name) for result in results for name in ("Packages", "Vulnerabilities")
+            _list_member(result, name) for result in results for name in ("Packages", "Vulnerabilities")
         )
         if not any(member(package, "Layer") for package in packages):
             raise not_an_image(f"{_IMAGE}, or an SBOM with image layers", kind)
@@ -85,20 +76,43 @@ def _check_image(report: Mapping[str, Any], results: Sequence[Mapping[str, Any]]
         raise not_an_image(_IMAGE, kind)
 
 
-def _objects(result: Mapping[str, Any], name: str) -> Sequence[Any]:
-    return listed(result.get(name), f"{WHAT}: {name}")
+def _findings_of_result(result: Mapping[str, Any]) -> Iterator[ScanFinding]:
+    if entries := _list_member(result, "Vulnerabilities"):
+        programs = _programs(result)
+        yield from (_finding(mapping(entry, f"{DOCUMENT_NAME}: a vulnerability"), programs) for entry in entries)
 
 
-def _finding(one: Mapping[str, Any], programs: Programs) -> ScanFinding:
-    """Read `one`, an entry of a result's `Vulnerabilities`."""
-    fixed = text(one.get("FixedVersion"))
+def _programs(result: Mapping[str, Any]) -> Programs:
+    """Read the dependencies among the packages of a result. A package whose `Relationship` is `root` is a program."""
+    packages = result.get("Packages")
+    if not isinstance(packages, list):
+        packages = []
+    dependencies: list[tuple[str, str]] = []
+    program_purls = {}
+    for package in packages:
+        package_id = text(package.get("ID")) if isinstance(package, dict) else ""
+        if not package_id:
+            continue
+        dependencies += ((package_id, library) for library in texts(package.get("DependsOn")))
+        if package.get("Relationship") == "root":
+            program_purls[package_id] = text(member(package, "Identifier").get("PURL"))
+    return Programs(dependencies, program_purls)
+
+
+def _finding(entry: Mapping[str, Any], programs: Programs) -> ScanFinding:
+    """Read an entry of a result's `Vulnerabilities`."""
+    fixed = text(entry.get("FixedVersion"))
     return ScanFinding(
-        id=identifier(one.get("VulnerabilityID")),
-        severity=severity(one.get("Severity")),
-        package=f"{text(one.get('PkgName'))} {text(one.get('InstalledVersion'))}".strip(),
-        purl=text(member(one, "PkgIdentifier").get("PURL")),
+        id=required_identifier(entry.get("VulnerabilityID")),
+        severity=parse_severity(entry.get("Severity")),
+        package=f"{text(entry.get('PkgName'))} {text(entry.get('InstalledVersion'))}".strip(),
+        purl=text(member(entry, "PkgIdentifier").get("PURL")),
         fixed=fixed,
-        fixable=bool(fixed) or text(one.get("Status")) == "fixed",
-        advisories=texts(one.get("VendorIDs")),
-        programs=programs.containing(text(one.get("PkgID"))),
+        fixable=bool(fixed) or text(entry.get("Status")) == "fixed",
+        advisories=texts(entry.get("VendorIDs")),
+        programs=programs.containing(text(entry.get("PkgID"))),
     )
+
+
+def _list_member(result: Mapping[str, Any], name: str) -> Sequence[Any]:
+    return listed(result.get(name), f"{DOCUMENT_NAME}: {name}")

@@ -6,24 +6,49 @@ different vulnerabilities, even if they share an advisory among their aliases.
 
 `gate/decision/vex.py` asks `TrustedVex.suppresses` for each finding. The answer takes three steps:
 
-1. `_about` finds the statements about the finding's vulnerability, by its names.
-2. `match` keeps those whose product fits the `Place`: the vulnerable package within one program that contains it.
-3. `_newest` lets the newest of them decide. It *suppresses* the finding (`fixed`, `not_affected`) or not (`affected`).
+1. `_statements_about` finds the statements about the finding's vulnerability, by its names.
+2. `match` compares their products with the `Occurrence`: the vulnerable package within a program that contains it.
+3. `_decide` takes the newest match. It *suppresses* the finding (`fixed`, `not_affected`) or not (`affected`).
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from enum import Enum, auto
 from itertools import chain
-from typing import Final
+from typing import Final, NamedTuple
 
 from controller.policy.predicates.sbom import packages
 from controller.policy.predicates.sbom.package_urls import PackageUrl
 from controller.policy.predicates.scans.model import ScanFinding, is_cve
 from controller.policy.predicates.scans.openvex import VexStatement
-from controller.policy.predicates.scans.vex_products import Place, ProductMatch, concerns, is_same, is_same_program, may_be
+from controller.policy.predicates.scans.vex_products import (
+    Occurrence,
+    ProductMatch,
+    is_same_package,
+    is_same_program,
+    match_package,
+    may_be_same_package,
+)
 
-_SINGLE: Final = ("cve-", "ghsa-", "go-", "pysec-", "rustsec-", "snyk-", "bit-")
+_SINGLE_VULNERABILITY_PREFIXES: Final = ("cve-", "ghsa-", "go-", "pysec-", "rustsec-", "snyk-", "bit-")
 """Prefixes of identifiers that stand for a single vulnerability. Identifiers of distributions are advisories
 (https://ossf.github.io/osv-schema/#aliases-field)."""
+_NO_SINGLE_CVE: Final = ""
+"""The index key of statements that have no CVE identifier, or several."""
+
+
+class _VexOutcome(Enum):
+    """The result of the newest statements about a vulnerability in a package."""
+
+    SUPPRESSED = auto()
+    NOT_SUPPRESSED = auto()
+    NO_STATEMENT = auto()
+
+
+class _AliasSearchResult(NamedTuple):
+    """The statements and the names that are connected through aliases."""
+
+    statements: Iterable[VexStatement]
+    names: set[str]
 
 
 class TrustedVex:
@@ -31,56 +56,60 @@ class TrustedVex:
 
     Args:
         statements: The statements of all documents and authorities.
-        own: The SHA-256 digests (hex) that name this image.
-        siblings: The digests of the other platforms of its index.
+        image_digests: The SHA-256 digests (hex) that name this image.
+        sibling_digests: The digests of the other platforms of its index.
     """
 
-    __slots__ = ("_by_name", "_own", "_siblings", "_statements", "_versions")
+    __slots__ = ("_by_name", "_image_digests", "_sibling_digests", "_statements", "_versions")
 
     def __init__(
-        self, statements: Iterable[VexStatement], own: frozenset[str], siblings: frozenset[str] = frozenset()
+        self,
+        statements: Iterable[VexStatement],
+        image_digests: frozenset[str],
+        sibling_digests: frozenset[str] = frozenset(),
     ) -> None:
         self._statements = list(statements)
-        self._own, self._siblings = own, siblings
+        self._image_digests, self._sibling_digests = image_digests, sibling_digests
         self._versions = _newest_versions(self._statements)
-        # The statements in force by each of their names, and then by their CVE identifier ("" for none or several). The
-        # second key lets `_named` skip the statements about other CVEs of a large advisory.
+        # The statements in force by each of their names, and then by their CVE identifier. The second key lets
+        # `_statements_named` skip the statements about other CVEs of a large advisory.
         self._by_name: dict[str, dict[str, list[VexStatement]]] = {}
         for statement in _in_force(self._statements):
             if statement.suppresses and not self.is_for_this_image(statement):
                 continue
-            cve = next(iter(statement.cves)) if len(statement.cves) == 1 else ""
+            cve = next(iter(statement.cves)) if len(statement.cves) == 1 else _NO_SINGLE_CVE
             for name in statement.names:
                 self._by_name.setdefault(name, {}).setdefault(cve, []).append(statement)
 
     def suppresses(self, finding: ScanFinding) -> bool:
         """Whether the statements suppress a finding, in every program that contains its package."""
-        return bool(self._by_name) and all(self.suppresses_at(finding, place) for place in places(finding))
+        return bool(self._by_name) and all(self.suppresses_at(finding, occurrence) for occurrence in occurrences_of(finding))
 
-    def suppresses_at(self, finding: ScanFinding, place: Place) -> bool:
-        """Whether the statements suppress a finding at one of its places.
+    def suppresses_at(self, finding: ScanFinding, occurrence: Occurrence) -> bool:
+        """Whether the statements suppress a finding at one of its occurrences.
 
         The newest statement about a vulnerability and package decides. If several statements have that time, all must
         suppress the finding. An advisory about several vulnerabilities is suppressed as a whole, or if all its
         vulnerabilities are suppressed. It is not suppressed if the newest statement about it, or about any of its
         vulnerabilities, does not suppress.
         """
-        identifiers = frozenset(name.lower() for name in (finding.id, *finding.same))
+        identifiers = frozenset(name.lower() for name in (finding.id, *finding.aliases))
         advisories = frozenset(name.lower() for name in finding.advisories)
         if not finding.parts:
-            return self._newest(self._about(identifiers, advisories), place) is True
+            return self._decide(self._statements_about(identifiers, advisories), occurrence) is _VexOutcome.SUPPRESSED
         parts = frozenset(name.lower() for name in finding.parts)
-        advisory_result = self._newest(self._about_advisory(identifiers, parts), place)
+        advisory_result = self._decide(self._statements_about_advisory(identifiers, parts), occurrence)
         # For each vulnerability in the advisory, the finding's own identifiers are the advisory that covers it.
-        part_results = [self._newest(self._about(frozenset({part}), identifiers), place) for part in parts]
-        # Each result is True (suppressed), False (a statement says otherwise) or None (no statement).
-        if advisory_result is False or False in part_results:
+        part_results = {
+            self._decide(self._statements_about(frozenset({part}), advisories=identifiers), occurrence) for part in parts
+        }
+        if _VexOutcome.NOT_SUPPRESSED in {advisory_result, *part_results}:
             return False
-        return advisory_result is True or all(part_results)
+        return advisory_result is _VexOutcome.SUPPRESSED or part_results == {_VexOutcome.SUPPRESSED}
 
-    def naming(self, finding: ScanFinding) -> Iterator[VexStatement]:
+    def statements_naming(self, finding: ScanFinding) -> Iterator[VexStatement]:
         """Return all statements that name the finding, even if they have no effect."""
-        names = {name.lower() for name in (finding.id, *finding.same, *finding.advisories, *finding.parts)}
+        names = {name.lower() for name in (finding.id, *finding.aliases, *finding.advisories, *finding.parts)}
         return (statement for statement in self._statements if not names.isdisjoint(statement.names))
 
     def is_replaced(self, statement: VexStatement) -> bool:
@@ -89,134 +118,142 @@ class TrustedVex:
 
     def is_for_this_image(self, statement: VexStatement) -> bool:
         """Whether all digests in the statement's product belong to this image."""
-        return statement.images <= self._own
+        return statement.images <= self._image_digests
 
-    def match(self, statement: VexStatement, place: Place) -> ProductMatch:
-        """Whether the product of a statement is the package at this place, or contains it.
+    def match(self, statement: VexStatement, occurrence: Occurrence) -> ProductMatch:
+        """Whether the product of a statement is the package of this occurrence, or contains it.
 
-        A statement that suppresses must match exactly. Any other statement matches unless it is certainly about something
-        else.
+        A statement that suppresses must match exactly. A statement that does not suppress matches unless it is certainly
+        about something else.
         """
-        named_packages, program = statement.packages, statement.program
         if statement.suppresses:
-            is_named = named_packages is None or any(is_same(package, place.package) for package in named_packages)
-            is_here = self.is_for_this_image(statement) and (program is None or is_same_program(program, place.program))
-            return ProductMatch.YES if is_named and is_here and not statement.flaw else ProductMatch.NO
-        # From here on, the statement does not suppress.
-        if program and _is_other_program(program, place):
+            return ProductMatch.YES if self._matches_exactly(statement, occurrence) else ProductMatch.NO
+        package_match = _match_packages_loosely(statement, occurrence)
+        may_name_this_image = not statement.images or not statement.images.isdisjoint(self._image_digests)
+        if may_name_this_image:
+            return package_match
+        if statement.images <= self._sibling_digests:  # it is certainly about a different platform
             return ProductMatch.NO
-        if named_packages is None:
-            result = ProductMatch.YES
-        elif program and place.package:  # `named_packages` are libraries in the program, and contain no further packages
-            result = (
-                ProductMatch.YES if any(may_be(package, place.package) for package in named_packages) else ProductMatch.NO
-            )
-        else:
-            result = max(concerns(package, place) for package in named_packages)
-        # The statement names only other digests. Those of other platforms certainly mean another image. An unknown digest
-        # may belong to a copy of this image, so the statement may still apply.
-        if statement.images and statement.images.isdisjoint(self._own):
-            return ProductMatch.NO if statement.images <= self._siblings else min(result, ProductMatch.PERHAPS)
-        return result
+        # An unknown digest may belong to a copy of this image, so the statement may still apply.
+        return ProductMatch.NO if package_match is ProductMatch.NO else ProductMatch.PERHAPS
 
-    def _newest(self, statements: Iterable[VexStatement], place: Place) -> bool | None:
-        """Whether the newest statements about a place suppress the finding; None if there is no statement.
+    def _matches_exactly(self, statement: VexStatement, occurrence: Occurrence) -> bool:
+        if statement.flaw or not self.is_for_this_image(statement):
+            return False
+        if statement.program is not None and not is_same_program(statement.program, occurrence.program):
+            return False
+        if statement.packages is None:  # it covers the whole image
+            return True
+        return any(is_same_package(package, occurrence.package) for package in statement.packages)
 
-        The newest certain match (`YES`) decides. An uncertain match (`PERHAPS`) never suppresses, and overrides only older
-        statements.
+    def _decide(self, statements: Iterable[VexStatement], occurrence: Occurrence) -> _VexOutcome:
+        """Let the newest certain matches (`YES`) decide.
+
+        An uncertain match (`PERHAPS`) is always a statement that does not suppress. It overrides only older statements.
         """
-        matched = [
-            (statement, result)
-            for statement in statements
-            if (result := self.match(statement, place)) is not ProductMatch.NO
-        ]
-        newest_time = max((statement.since for statement, result in matched if result is ProductMatch.YES), default=None)
-        if newest_time is None:
-            return False if matched else None  # uncertain matches come only from statements that do not suppress
-        for statement, result in matched:
-            decides = statement.since > newest_time or (statement.since == newest_time and result is ProductMatch.YES)
-            if decides and not statement.suppresses:
-                return False
-        return True
+        certain, uncertain = [], []
+        for statement in statements:
+            product_match = self.match(statement, occurrence)
+            if product_match is ProductMatch.YES:
+                certain.append(statement)
+            elif product_match is ProductMatch.PERHAPS:
+                uncertain.append(statement)
+        if not certain:
+            return _VexOutcome.NOT_SUPPRESSED if uncertain else _VexOutcome.NO_STATEMENT
+        newest_time = max(statement.since for statement in certain)
+        if any(statement.since == newest_time and not statement.suppresses for statement in certain):
+            return _VexOutcome.NOT_SUPPRESSED
+        if any(statement.since > newest_time for statement in uncertain):
+            return _VexOutcome.NOT_SUPPRESSED
+        return _VexOutcome.SUPPRESSED
 
-    def _about(self, own: frozenset[str], advisories: frozenset[str]) -> Iterator[VexStatement]:
-        """Return the statements about the vulnerability with the identifiers `own`, which `advisories` cover.
-
-        A statement that does not suppress is found by every name, also by the aliases in other statements. If it names the
-        finding itself, another CVE identifier beside that name does not matter. A statement that suppresses must name this
-        vulnerability, or nothing but an advisory that covers it.
-        """
-        # First, the statements that name the finding itself and do not suppress. The empty `cves` filters nothing.
-        direct = [statement for name in own for statement in self._named(name, cves=frozenset())]
+    def _statements_about(self, identifiers: frozenset[str], advisories: frozenset[str]) -> Iterator[VexStatement]:
+        """Return the statements about the vulnerability with these `identifiers`, which `advisories` cover."""
+        # A statement that does not suppress applies if it has any of the identifiers, whatever else it names.
+        direct = [statement for name in identifiers for statement in self._statements_named(name)]
         yield from (statement for statement in direct if not statement.suppresses)
-        cves = frozenset(filter(is_cve, own))
+        cves = frozenset(filter(is_cve, identifiers))
         if not cves:  # the scanner reported another name, such as a GHSA identifier; the statements may know its CVE
             cves = frozenset(cve for statement in direct for cve in statement.cves)
-        # Then, the statements that are connected with it through aliases. `linked` follows every name. `certain_names` are
-        # reached without passing an advisory, so they are other names of this very vulnerability.
-        linked, _ = self._linked(own | advisories, cves)
-        _, certain_names = self._linked(filter(_is_single, own), cves, certain=True)
-        for statement in linked:
-            names_vulnerability = statement.name in own or not certain_names.isdisjoint(statement.names)
-            has_no_other_name = statement.names <= own | advisories
-            if names_vulnerability or has_no_other_name or not statement.suppresses:
+        # It also applies if any chain of aliases leads to it. A statement that suppresses needs more: it must name this very
+        # vulnerability, or have no names except `identifiers` and `advisories`.
+        linked_statements = self._follow_aliases(identifiers | advisories, cves).statements
+        single_identifiers = filter(_is_single_vulnerability, identifiers)
+        certain_aliases = self._follow_aliases(single_identifiers, cves, skip_advisories=True).names
+        for statement in linked_statements:
+            names_vulnerability = statement.name in identifiers or not certain_aliases.isdisjoint(statement.names)
+            has_no_other_name = statement.names <= identifiers | advisories
+            if not statement.suppresses or names_vulnerability or has_no_other_name:
                 yield statement
 
-    def _linked(
-        self, start: Iterable[str], cves: frozenset[str], *, certain: bool = False
-    ) -> tuple[Iterable[VexStatement], set[str]]:
-        """Return the statements that share a name with `start` or with a statement found so far, and all their names.
+    def _follow_aliases(
+        self, start: Iterable[str], cves: frozenset[str], *, skip_advisories: bool = False
+    ) -> _AliasSearchResult:
+        """Collect the statements with a name in `start`, then the statements with any of their names, and so on.
 
-        Statements that have CVE identifiers, but none of `cves`, are left out. With `certain`, only names of a single
-        vulnerability are followed, and statements about several CVEs are left out, too.
+        `cves` filters the statements as in `_statements_named`. With `skip_advisories`, the search follows neither the names
+        of advisories nor statements about several CVEs, so all names in the result mean the same vulnerability.
         """
         names = set(start)
-        linked, waiting = dict[int, VexStatement](), list(names)
+        waiting = list(names)
+        statements_by_id: dict[int, VexStatement] = {}
         while waiting:
-            for statement in self._named(waiting.pop(), cves):
-                if id(statement) in linked or (certain and len(statement.cves) > 1):
+            for statement in self._statements_named(waiting.pop(), cves):
+                if id(statement) in statements_by_id:
                     continue
-                linked[id(statement)] = statement
-                new_names = {name for name in statement.names - names if not certain or _is_single(name)}
+                if skip_advisories and len(statement.cves) > 1:
+                    continue
+                statements_by_id[id(statement)] = statement
+                new_names = statement.names - names
+                if skip_advisories:
+                    new_names = frozenset(filter(_is_single_vulnerability, new_names))
                 names |= new_names
                 waiting += new_names
-        return linked.values(), names
+        return _AliasSearchResult(statements_by_id.values(), names)
 
-    def _named(self, name: str, cves: frozenset[str]) -> Iterator[VexStatement]:
-        """Return the statements with a name.
-
-        Statements that have CVE identifiers, but none of `cves`, are left out. If `cves` is empty, all statements are
-        returned.
-        """
+    def _statements_named(self, name: str, cves: frozenset[str] = frozenset()) -> Iterator[VexStatement]:
+        """Return the statements with a name. If `cves` is given, leave out statements that have only different CVEs."""
         by_cve = self._by_name.get(name, {})
-        keys = ("", *cves) if cves else by_cve
-        for statement in chain.from_iterable(by_cve.get(key, ()) for key in keys):
-            if not cves or not statement.cves or not cves.isdisjoint(statement.cves):
-                yield statement
+        if not cves:
+            yield from chain.from_iterable(by_cve.values())
+            return
+        for key in (_NO_SINGLE_CVE, *cves):
+            for statement in by_cve.get(key, ()):
+                if not statement.cves or not cves.isdisjoint(statement.cves):
+                    yield statement
 
-    def _about_advisory(self, own: frozenset[str], parts: frozenset[str]) -> Iterator[VexStatement]:
-        """Return the statements about a whole advisory: they name it, and not only some of its vulnerabilities."""
-        distinct = {id(statement): statement for name in own for statement in self._named(name, cves=frozenset())}
+    def _statements_about_advisory(self, identifiers: frozenset[str], parts: frozenset[str]) -> Iterator[VexStatement]:
+        """Return the statements about the whole advisory with these `identifiers`, which covers the vulnerabilities `parts`.
+
+        A statement that also names some CVEs, but not all `parts`, is only about these CVEs.
+        """
+        distinct = {id(statement): statement for name in identifiers for statement in self._statements_named(name)}
         for statement in distinct.values():
-            names_only_advisory = not statement.cves and (statement.name in own or not statement.suppresses)
-            if names_only_advisory or parts <= statement.names:
+            if parts <= statement.names:
                 yield statement
+            elif not statement.cves:
+                # To suppress the advisory, a statement must have it as its main name, and not only as an alias.
+                is_main_name = statement.name in identifiers
+                if is_main_name or not statement.suppresses:
+                    yield statement
 
 
-def places(finding: ScanFinding) -> list[Place]:
+def occurrences_of(finding: ScanFinding) -> list[Occurrence]:
     """Return the package of a finding in each program that contains it."""
     package = packages.read(finding.purl)
-    return [Place(package, packages.read(program)) for program in finding.programs] or [Place(package)]
+    return [Occurrence(package, packages.read(program)) for program in finding.programs] or [Occurrence(package)]
 
 
 def deciding(statements: Sequence[VexStatement]) -> Iterable[VexStatement]:
     """Return the statements on which the verdict depends. The caller notes the documents that contain them.
 
-    These are the statements in force, of equal ones only the newest. If a document has several versions, one statement of
-    the newest version is added, because that version withdraws the older ones.
+    These are the statements in force. Among statements with the same content, only the newest is returned. If a document has
+    several versions, a statement of the newest version is added, because that version withdraws the older versions.
     """
     newest: dict[Hashable, VexStatement] = {}
     for statement in _in_force(statements):
+        if not statement.names:  # a placeholder that only carries the version of its document
+            continue
         # The key uses `repr`, because `==` of package URLs ignores their qualifiers, which matter here.
         key = (
             statement.name,
@@ -225,8 +262,7 @@ def deciding(statements: Sequence[VexStatement]) -> Iterable[VexStatement]:
             statement.images,
             statement.suppresses,
         )
-        # A statement without names is only the placeholder for the version of its document.
-        if statement.names and (key not in newest or statement.since > newest[key].since):
+        if key not in newest or statement.since > newest[key].since:
             newest[key] = statement
     by_document: dict[str, dict[int, VexStatement]] = {}
     for statement in statements:
@@ -235,16 +271,31 @@ def deciding(statements: Sequence[VexStatement]) -> Iterable[VexStatement]:
     return chain(newest.values(), replacing)
 
 
-def _is_other_program(named: PackageUrl, place: Place) -> bool:
-    """Whether a product with subcomponents is certainly neither the program nor the library at this place."""
-    if place.program is None or (place.package and may_be(named, place.package)):
+def _match_packages_loosely(statement: VexStatement, occurrence: Occurrence) -> ProductMatch:
+    """Compare the program and the packages of a statement that does not suppress with an occurrence."""
+    if statement.program and _is_other_program(statement.program, occurrence):
+        return ProductMatch.NO
+    if statement.packages is None:  # it covers the whole image
+        return ProductMatch.YES
+    if statement.program and occurrence.package:  # its packages are libraries in the program, and contain no packages
+        is_listed = any(may_be_same_package(library, occurrence.package) for library in statement.packages)
+        return ProductMatch.YES if is_listed else ProductMatch.NO
+    return max(match_package(package, occurrence) for package in statement.packages)
+
+
+def _is_other_program(stated_program: PackageUrl, occurrence: Occurrence) -> bool:
+    """Whether the program in a statement is certainly neither the program nor the package of this occurrence."""
+    if occurrence.program is None:
         return False
-    # Ask whether `named` concerns the program, by treating the program as if it were the vulnerable package.
-    return concerns(named, Place(place.program, place.program)) is ProductMatch.NO
+    if occurrence.package and may_be_same_package(stated_program, occurrence.package):
+        return False
+    # `match_package` compares with a vulnerable package, so the scanned program is passed in that role.
+    program_itself = Occurrence(package=occurrence.program, program=occurrence.program)
+    return match_package(stated_program, program_itself) is ProductMatch.NO
 
 
-def _is_single(name: str) -> bool:
-    return name.startswith(_SINGLE)
+def _is_single_vulnerability(name: str) -> bool:
+    return name.startswith(_SINGLE_VULNERABILITY_PREFIXES)
 
 
 def _newest_versions(statements: Iterable[VexStatement]) -> dict[str, int]:
@@ -256,12 +307,14 @@ def _newest_versions(statements: Iterable[VexStatement]) -> dict[str, int]:
 
 
 def _in_force(statements: Sequence[VexStatement]) -> Iterator[VexStatement]:
-    """Return all statements except suppressing statements with a flaw, or of replaced documents.
+    """Return the statements that have an effect.
 
-    The newest version of the document may have withdrawn such a statement.
+    A statement that does not suppress always has an effect. A statement that suppresses must have no flaw, and must be in
+    the newest version of its document.
     """
     newest = _newest_versions(statements)
     for statement in statements:
         is_current = not statement.source or statement.version == newest[statement.source]
-        if not statement.suppresses or (is_current and not statement.flaw):
+        may_suppress = is_current and not statement.flaw
+        if may_suppress or not statement.suppresses:
             yield statement

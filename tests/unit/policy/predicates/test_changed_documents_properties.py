@@ -23,7 +23,9 @@ from tests.support.builders.evidence import IMAGE
 from tests.support.builders.scans import predicate, trivy
 
 SBOM = SbomRule((DeniedPackage.parse("pkg:npm/left-*", "deny"),), LicenseLists(allow=("mit",)), supplier=True, most=100)
-SCAN = ScanRule(ScanSeverity.LOW, only_fixable=False, ignored={}, aged=False, most=100, kept=100)
+SCAN = ScanRule(
+    ScanSeverity.LOW, only_fixable=False, ignored={}, requires_time=False, max_findings=100, max_blocking_findings=100
+)
 TEXTS = st.sampled_from(["", "type", "@id", "id", spdx3.PACKAGE, "expandedlicensing_OrLaterOperator", "root", "net"])
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | TEXTS,

@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 
 from controller.gate.decision.report import Verdict
-from controller.policy.predicates.licenses.names import meant, possible
+from controller.policy.predicates.licenses.names import meant, possible_identifiers
 from controller.policy.predicates.licenses.spdx_list import LICENSES
-from controller.policy.predicates.licenses.texts import texts_in
+from controller.policy.predicates.licenses.texts import licences_in_text
 from tests.support.builders.evidence import attestation, bill, statement
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
 from tests.support.signers.keys import signing_key
@@ -398,7 +398,7 @@ def test_fedoras_former_short_names() -> None:
         "GPL+": "GPL-1.0-or-later",
         "CC0": "CC0-1.0",
     }
-    assert {name.partition("-")[0] for name in possible("GFDL")} == {"GFDL"}
+    assert {name.partition("-")[0] for name in possible_identifiers("GFDL")} == {"GFDL"}
 
 
 def test_each_licence_of_the_list_is_found_by_its_name_and_text() -> None:
@@ -408,7 +408,7 @@ def test_each_licence_of_the_list_is_found_by_its_name_and_text() -> None:
         found = meant(listed.name)
         assert not found or LICENSES[found].name.startswith(listed.name[:3]) or found == identifier, listed
         if listed.opening:
-            assert (identifier,) in texts_in(listed.opening)
+            assert (identifier,) in licences_in_text(listed.opening)
 
 
 @pytest.mark.parametrize(

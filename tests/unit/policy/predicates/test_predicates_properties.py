@@ -33,7 +33,14 @@ from tests.support.builders.provenances import (
 from tests.support.builders.scans import OPENSSL, openvex, predicate, product
 
 SBOM_RULE = SbomRule((DeniedPackage.parse("pkg:npm/x", "deny"),), LicenseLists(("mit",), ()), supplier=True, most=100)
-SCAN_RULE = ScanRule(ScanSeverity.HIGH, only_fixable=False, ignored={"cve-1": 9.0}, aged=True, most=100, kept=10)
+SCAN_RULE = ScanRule(
+    ScanSeverity.HIGH,
+    only_fixable=False,
+    ignored={"cve-1": 9.0},
+    requires_time=True,
+    max_findings=100,
+    max_blocking_findings=10,
+)
 PROVENANCE_RULE = ProvenanceRule((UriPattern("https://**"),), SHOP, (UriPattern("refs/heads/*"),))
 
 

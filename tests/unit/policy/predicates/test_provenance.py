@@ -8,7 +8,12 @@ from controller.base.errors import Code, Refused
 from controller.base.structs import replace
 from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance.build_types import BUILD_TYPES
-from controller.policy.predicates.provenance.builds import BuildSource, from_context, located, normal
+from controller.policy.predicates.provenance.builds import (
+    BuildSource,
+    normalize_repository,
+    parse_docker_context,
+    parse_download_location,
+)
 from controller.policy.predicates.provenance.check import ProvenanceRule
 from tests.support.builders.provenances import (
     ABSENT,
@@ -74,7 +79,7 @@ def test_each_known_build_type_has_a_row_in_the_table_of_meanings(known: Any) ->
     ],
 )
 def test_download_locations(address: str, source: BuildSource) -> None:
-    assert located(address) == source
+    assert parse_download_location(address) == source
 
 
 @pytest.mark.parametrize(
@@ -91,11 +96,11 @@ def test_download_locations(address: str, source: BuildSource) -> None:
     ],
 )
 def test_git_contexts(context: str, ref: str) -> None:
-    assert from_context(f"{SHOP}.git{context}") == BuildSource(SHOP, ref)
+    assert parse_docker_context(f"{SHOP}.git{context}") == BuildSource(SHOP, ref)
 
 
 def test_addresses_of_different_repositories_stay_different() -> None:
-    assert normal("git+https://X.example/A.git/") == "https://x.example/A"
+    assert normalize_repository("git+https://X.example/A.git/") == "https://x.example/A"
     for other in (f"{SHOP}2", SHOP.replace("acme", "Acme"), f"{SHOP}/web", SHOP.replace("https", "http")):
         assert code(FROM_SHOP, v02(f"{GENERATOR}/container@v1", f"git+{other}@{MAIN}")) is Code.WRONG_SOURCE, other
 

@@ -321,7 +321,7 @@ class TestAge:
     def test_the_earliest_time_in_the_predicate_and_the_report(self, dated: Callable[[str], dict[str, Any]]) -> None:
         started = at(-3600)
         for written, expected in ((at(-7200), at(-7200)), (at(-60), started), ("yesterday", None)):
-            made = scan_reports.of_cosign(predicate(dated(written), scanStartedOn=started)).created
+            made = scan_reports.read_cosign(predicate(dated(written), scanStartedOn=started)).created
             assert made == (expected and datetime.fromisoformat(expected).timestamp())
 
     @pytest.mark.parametrize("moment", [None, "yesterday", "2026-11-20T10:00:00"])
@@ -337,8 +337,8 @@ class TestAge:
         assert "does not say when it was made" in why(self.aged("80000h", **made_up))
         for found in (trivy(), grype()):
             assert (
-                scan_reports.of_cosign(predicate(found, **made_up)).created
-                == scan_reports.of_cosign(predicate(found)).created
+                scan_reports.read_cosign(predicate(found, **made_up)).created
+                == scan_reports.read_cosign(predicate(found)).created
             )
 
 

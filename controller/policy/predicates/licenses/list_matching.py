@@ -1,0 +1,99 @@
+"""Whether the entries of a policy's `allow` or `deny` list match a licence, which documents spell in many ways.
+
+Entries are in lower case, and `*` stands for any part of a name. `covers` is the comparison for both lists. The `denies…`
+functions add looser comparisons, because a hint at a denied licence is enough to deny.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from controller.policy.predicates.licenses.enumerations import identifiers_in_parts
+from controller.policy.predicates.licenses.expression import WITH
+from controller.policy.predicates.licenses.identifiers import current_form, expand_short_name, expand_short_names_in
+from controller.policy.predicates.licenses.names import meant, mentioned_identifiers, possible_identifiers
+from controller.policy.predicates.licenses.texts import LicenseGroup
+from controller.policy.predicates.patterns import stands_for
+
+_WORD: Final = re.compile(r"[A-Za-z0-9.-]+\+?")
+_OR_LATER: Final = re.compile(r"-or-later$", re.IGNORECASE)
+_REFERENCE: Final = re.compile(r"licenseref-(?P<fedora>callaway-)?(?P<name>.+?)-*", re.IGNORECASE)
+"""A `LicenseRef-NAME`. Fedora writes its former short names as `LicenseRef-Callaway-NAME`."""
+
+
+def covers(entries: tuple[str, ...], licence: str) -> bool:
+    """Whether an entry matches the licence: as written, in its current form, or by the identifier for its name."""
+    identifier = (meant(licence) or meant(fedora_name(licence))).lower()
+    spellings = {licence.lower(), current_form(licence.lower())}
+    if identifier:
+        # The identifier may end in `with` and an exception on SPDX's list. Such an exception only permits more, so an entry
+        # for the licence alone covers it.
+        without_exception = identifier.partition(" with ")[0]
+        spellings |= {identifier, without_exception}
+    if any(stands_for(entry, spelling) for entry in entries for spelling in spellings):
+        return True
+    return covers_family(entries, possible_identifiers(licence))
+
+
+def covers_family(entries: tuple[str, ...], identifiers: tuple[str, ...]) -> bool:
+    """Whether a name may mean several licences (`identifiers`), as `BSD License` does, and the entries match all of them."""
+    if len(identifiers) <= 1:
+        return False
+    return all(any(stands_for(entry, identifier.lower()) for entry in entries) for identifier in identifiers)
+
+
+def denies_by_name(entries: tuple[str, ...], licence: str) -> bool:
+    """Whether the entries cover the licence in any of three spellings.
+
+    The spellings are the licence itself, the licence without a prefix `DocumentRef-…:`, and its first version: the entry
+    `GPL-2.0-only` also denies `GPL-2.0+` and `GPL-2.0-or-later`. An exception behind the licence stays.
+    """
+    name, separator, exception = licence.partition(f" {WITH} ")
+    without_document = name.rpartition(":")[2]
+    first_version = _OR_LATER.sub("-only", without_document).rstrip("+")
+    spellings = {name, without_document, first_version}
+    return any(covers(entries, f"{spelling}{separator}{exception}") for spelling in spellings)
+
+
+def denies(entries: tuple[str, ...], licence: str) -> bool:
+    """Whether the entries deny the licence by its name, or deny the licence that the name most likely means."""
+    if denies_by_name(entries, licence):
+        return True
+    without_exception = licence.partition(f" {WITH} ")[0]
+    bare_name = without_exception.rpartition(":")[2]
+    # A name without a version is taken for its licence if only one version exists.
+    candidates = possible_identifiers(bare_name)
+    if len(candidates) == 1 and covers(entries, candidates[0]):
+        return True
+    # `LicenseRef-GPL-3.0` is taken for `GPL-3.0`.
+    reference = _REFERENCE.fullmatch(bare_name)
+    return reference is not None and denies(entries, reference["name"])
+
+
+def denies_group(entries: tuple[str, ...], group: LicenseGroup) -> bool:
+    """Whether the entries deny a text that may be any licence in `group`: they must deny all of these licences."""
+    return all(denies(entries, licence) for licence in group)
+
+
+def denies_any_part(entries: tuple[str, ...], text: str) -> bool:
+    """Whether the entries deny a licence that a free text names anywhere."""
+    return any(denies(entries, name) for name in _candidate_names(text))
+
+
+def _candidate_names(text: str) -> Iterator[str]:
+    """Return the text itself, its words, its licences with an exception, and the licences that it names in words."""
+    yield text
+    written_words = _WORD.findall(expand_short_names_in(text))
+    words = " ".join(map(expand_short_name, written_words)).split()  # a word may expand to the three words `A WITH B`
+    yield from words
+    for licence, middle_word, exception in zip(words, words[1:], words[2:], strict=False):
+        if middle_word.upper() == WITH:
+            yield f"{licence} {WITH} {exception}"
+    yield from mentioned_identifiers(text)
+    yield from identifiers_in_parts(text)
+
+
+def fedora_name(licence: str) -> str:
+    """Return the `NAME` in Fedora's `LicenseRef-Callaway-NAME`; empty for any other licence."""
+    reference = _REFERENCE.fullmatch(licence)
+    return reference["name"] if reference and reference["fedora"] else ""
