@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from enum import Enum
 from typing import Any, Final
 
-from controller.policy.cel.budget import CHARACTERS, StepBudget
+from controller.policy.cel.budget import CHARACTERS_PER_STEP, StepBudget
 from controller.policy.cel.values import (
     ABSENT,
     EvaluationError,
@@ -22,6 +22,7 @@ from controller.policy.cel.values import (
 )
 
 _MISSING: Final = object()
+_INSERT_STEPS: Final = 2
 
 
 class _BoolKey(Enum):
@@ -31,7 +32,7 @@ class _BoolKey(Enum):
     TRUE = True
 
 
-def _stored(key: Any) -> Any:
+def _to_dict_key(key: Any) -> Any:
     """Return a key in the form in which the dict stores it."""
     return _BoolKey(key) if type(key) is bool else key
 
@@ -44,72 +45,83 @@ def items(container: list[Any] | dict[Any, Any]) -> Iterable[Any]:
 
 
 def entries(container: list[Any] | dict[Any, Any]) -> Iterable[tuple[Any, Any]]:
-    """Return each index or key with its value. A value of a map may be `UNKNOWN`."""
-    return enumerate(container) if isinstance(container, list) else zip(items(container), container.values(), strict=True)
+    """Return the pairs of index and item of a list, or of key and value of a map. A value of a map may be `UNKNOWN`."""
+    if isinstance(container, list):
+        return enumerate(container)
+    return zip(items(container), container.values(), strict=True)
 
 
 def check_optional(function: str, value: Any) -> OptionalValue:
-    """Return an optional value, or raise `EvaluationError` for any other value."""
+    """Return an optional value, or raise `EvaluationError` for a value that is not optional."""
     if not isinstance(value, OptionalValue):
         raise undefined(function, value)
     return value
 
 
-def make_list(values: list[Any], optional: frozenset[int]) -> list[Any]:
-    """Return a list literal. The items at the `optional` positions are unwrapped, or left out if they are absent."""
+def make_list(values: list[Any], optional_positions: frozenset[int]) -> list[Any]:
+    """Return a list literal. The items at `optional_positions` are unwrapped, or left out if they are absent."""
     result: list[Any] = []
     for position, value in enumerate(values):
-        if position not in optional:
+        if position not in optional_positions:
             result.append(value)
         elif check_optional("?", value).is_present:
             result.append(value.value)
     return result
 
 
-def make_map(pairs: Iterable[tuple[Any, Any]], optional: frozenset[int]) -> dict[Any, Any]:
-    """Return a map literal. The values at the `optional` positions are unwrapped, or left out if they are absent."""
+def make_map(pairs: Iterable[tuple[Any, Any]], optional_positions: frozenset[int]) -> dict[Any, Any]:
+    """Return a map literal. The values at `optional_positions` are unwrapped, or left out if they are absent."""
     result: dict[Any, Any] = {}
     for position, (key, value) in enumerate(pairs):
-        if position not in optional:
+        if position not in optional_positions:
             _insert(result, key, value)
         elif check_optional("?", value).is_present:
             _insert(result, key, value.value)
     return result
 
 
-def extend_map(budget: StepBudget, total: dict[Any, Any], *added: Any) -> dict[Any, Any]:
-    """Run one step of `transformMap` or `transformMapEntry`: add entries to `total`, the map that the macro builds.
+def extend_map(budget: StepBudget, target: dict[Any, Any], *arguments: Any) -> dict[Any, Any]:
+    """Add entries to `target`, the map that the macro `transformMap` or `transformMapEntry` is building.
 
-    `added` is a key and a value for the first macro, and a single map for the second. Nothing else refers to `total`, so it
-    is changed in place.
+    Nothing else refers to `target`, so it is changed in place.
     """
-    if len(added) == 1 and not isinstance(added[0], dict):
-        raise undefined("transformMapEntry", *added)
-    new_entries = entries(added[0]) if len(added) == 1 else [added]  # `added` is (map,) or (key, value)
+    new_entries: Iterable[tuple[Any, Any]]
+    match arguments:
+        case [dict() as added_map]:  # from `transformMapEntry`
+            new_entries = entries(added_map)
+        case [not_a_map]:
+            raise undefined("transformMapEntry", not_a_map)
+        case _:  # from `transformMap`
+            key, value = arguments
+            new_entries = [(key, value)]
     for key, value in new_entries:
-        # Each entry costs 2 steps, and more for hashing a long text as its key.
-        budget.spend(2 + (len(key) // CHARACTERS if isinstance(key, str) else 0))
-        budget.check_items(len(total) + 1)
-        _insert(total, key, value)
-    return total
+        hashing_steps = len(key) // CHARACTERS_PER_STEP if isinstance(key, str) else 0
+        budget.spend(_INSERT_STEPS + hashing_steps)
+        budget.check_items(len(target) + 1)
+        _insert(target, key, value)
+    return target
 
 
 def _insert(target: dict[Any, Any], key: Any, value: Any) -> None:
     if not isinstance(key, (str, int)):
         raise EvaluationError(f"a map with a key of type {type_name(key)}")
-    if (stored := _stored(key)) in target:
+    dict_key = _to_dict_key(key)
+    if dict_key in target:
         raise EvaluationError("a map with a repeated key")
-    target[stored] = value
+    target[dict_key] = value
 
 
 def _find(budget: StepBudget, function: str, container: Any, key: Any) -> Any:
-    """Return the value for an index or key, or `_MISSING`. Numbers of all types are compared by value."""
+    """Return the value for an index or key, or `_MISSING`. The keys 1, 1u and 1.0 are the same.
+
+    `function` is the name of the calling operator, for the error message.
+    """
     if isinstance(container, dict):
         if isinstance(key, str):
-            budget.spend(len(key) // CHARACTERS)
+            budget.spend(len(key) // CHARACTERS_PER_STEP)
             return container.get(key, _MISSING)
         if isinstance(key, (int, float)):
-            return container.get(_stored(key), _MISSING)
+            return container.get(_to_dict_key(key), _MISSING)
     # An index may be any number without a fraction, so `list[1.0]` is `list[1]`.
     elif isinstance(container, list) and is_number(key) and key % 1 == 0:
         return container[int(key)] if 0 <= key < len(container) else _MISSING
@@ -119,7 +131,7 @@ def _find(budget: StepBudget, function: str, container: Any, key: Any) -> Any:
 def index(budget: StepBudget, container: Any, key: Any) -> Any:
     """`container[key]`. For an optional container, the result is optional, too."""
     if type(container) is OptionalValue:
-        return _optional(budget, container.value, key) if container.is_present else ABSENT
+        return _find_optional(budget, container.value, key) if container.is_present else ABSENT
     value = _find(budget, "_[_]", container, key)
     if value is _MISSING:
         raise EvaluationError("no such key" if isinstance(container, dict) else "an index outside the list")
@@ -133,12 +145,15 @@ def optional_index(budget: StepBudget, container: Any, key: Any) -> OptionalValu
     document of another shape must not look like an empty document.
     """
     if type(container) is OptionalValue:
-        # An absent optional has the value None, so the next line treats it like null.
+        if not container.is_present:
+            return ABSENT
         container = container.value
-    return ABSENT if container is None else _optional(budget, container, key)
+    if container is None:
+        return ABSENT
+    return _find_optional(budget, container, key)
 
 
-def _optional(budget: StepBudget, container: Any, key: Any) -> OptionalValue:
+def _find_optional(budget: StepBudget, container: Any, key: Any) -> OptionalValue:
     budget.spend(1)
     value = _find(budget, "_[?_]", container, key)
     return ABSENT if value is _MISSING else OptionalValue(check_known(value))

@@ -1,8 +1,8 @@
 """Conversions between CEL's types (cel-spec, langdef.md, "Types and Conversions").
 
-`CONVERSIONS` at the end maps the names in CEL, such as `int`, to these functions. Like every operation, each takes the
-budget as its first argument, and ignores it (`_`) if its work is constant. A `case bool()` comes before `case int()` because
-Python's bool is an int, and CEL's is not.
+`CONVERSIONS` at the end maps the names in CEL, such as `int`, to these functions. Like every operation, a conversion
+takes the budget as its first argument, and ignores it (`_`) if its work is constant. A `case bool()` comes before
+`case int()` because Python's bool is an int, and CEL's is not.
 """
 
 import contextlib
@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from decimal import Decimal
 from typing import Any, Final
 
-from controller.policy.cel.budget import CHARACTERS, StepBudget
+from controller.policy.cel.budget import CHARACTERS_PER_STEP, StepBudget
 from controller.policy.cel.values import (
     INT_MAX,
     INT_MIN,
@@ -27,26 +27,20 @@ from controller.policy.cel.values import (
     undefined,
 )
 
-_NUMBER_LENGTH: Final = 64
+_MAX_NUMBER_LENGTH: Final = 64
 """The maximum length of the text of a number, in characters."""
-_TEXT_STEPS: Final = 10
+_FORMAT_STEPS: Final = 10
 """The steps to write a double, a time or an address."""
 _PLAIN_EXPONENTS: Final = range(-4, 6)
 """Go's `%g` writes doubles of these magnitudes without an exponent."""
-_BOOLS: Final = dict.fromkeys(("1", "t", "T", "true", "True", "TRUE"), True) | dict.fromkeys(
-    ("0", "f", "F", "false", "False", "FALSE"), False
-)
+_TRUE_TEXTS: Final = frozenset({"1", "t", "T", "true", "True", "TRUE"})
+_FALSE_TEXTS: Final = frozenset({"0", "f", "F", "false", "False", "FALSE"})
 _FULL_NAMES: Final = {"null": "null_type", "timestamp": "google.protobuf.Timestamp", "duration": "google.protobuf.Duration"}
-"""The types that an expression calls by another name than `type_name` does in messages."""
+"""Maps a short type name, which `type_name` returns for messages, to the name of the type in expressions."""
 ADDRESS_TYPES: Final = ("net.IP", "net.CIDR")
+_SIMPLE_NAMES: Final = ("bool", "int", "uint", "double", "string", "bytes", "list", "map", "type", "optional_type")
 TYPES: Final[Mapping[str, TypeValue]] = {
-    name: TypeValue(name)
-    for names in (
-        ("bool", "int", "uint", "double", "string", "bytes", "list", "map", "type", "optional_type"),
-        _FULL_NAMES.values(),
-        ADDRESS_TYPES,
-    )
-    for name in names
+    name: TypeValue(name) for name in (*_SIMPLE_NAMES, *_FULL_NAMES.values(), *ADDRESS_TYPES)
 }
 """The types that an expression can name."""
 
@@ -64,7 +58,7 @@ def to_int(_: StepBudget, value: Any) -> int:
             return checked_int(int(value))
         case str():
             digits = value[1:] if value[:1] in {"+", "-"} else value
-            if len(value) > _NUMBER_LENGTH or not (digits.isascii() and digits.isdigit()):
+            if len(value) > _MAX_NUMBER_LENGTH or not (digits.isascii() and digits.isdigit()):
                 raise EvaluationError("text that is not a number")
             return checked_int(int(value))
         case Timestamp():
@@ -83,7 +77,7 @@ def to_uint(_: StepBudget, value: Any) -> UInt:
                 raise EvaluationError("a number out of range")
             return checked_uint(int(value))
         case str():
-            if len(value) > _NUMBER_LENGTH or not (value.isascii() and value.isdigit()):
+            if len(value) > _MAX_NUMBER_LENGTH or not (value.isascii() and value.isdigit()):
                 raise EvaluationError("text that is not a number")
             return checked_uint(int(value))
         case _:
@@ -96,9 +90,11 @@ def to_bool(_: StepBudget, value: Any) -> bool:
         return value
     if not isinstance(value, str):
         raise undefined("bool", value)
-    if value not in _BOOLS:
-        raise EvaluationError("text that is neither true nor false")
-    return _BOOLS[value]
+    if value in _TRUE_TEXTS:
+        return True
+    if value in _FALSE_TEXTS:
+        return False
+    raise EvaluationError("text that is neither true nor false")
 
 
 def to_bytes(budget: StepBudget, value: Any) -> bytes:
@@ -107,7 +103,7 @@ def to_bytes(budget: StepBudget, value: Any) -> bytes:
         return value
     if not isinstance(value, str):
         raise undefined("bytes", value)
-    budget.spend(len(value) // CHARACTERS)
+    budget.spend(len(value) // CHARACTERS_PER_STEP)
     return value.encode()
 
 
@@ -125,7 +121,7 @@ def to_double(_: StepBudget, value: Any) -> float:
         case str():
             # Python's `float` accepts underscores, surrounding spaces and digits of other scripts. CEL does not, so
             # rule them out first.
-            if len(value) <= _NUMBER_LENGTH and value.isascii() and "_" not in value and value == value.strip():
+            if len(value) <= _MAX_NUMBER_LENGTH and value.isascii() and "_" not in value and value == value.strip():
                 with contextlib.suppress(ValueError):
                     return float(value)
             raise EvaluationError("text that is not a number")
@@ -141,48 +137,52 @@ def to_string(budget: StepBudget, value: Any) -> str:
         case int() | str():
             return str(value)
         case bytes():
-            budget.spend(len(value) // CHARACTERS)
+            budget.spend(len(value) // CHARACTERS_PER_STEP)
             try:
                 return value.decode()
             except UnicodeDecodeError:
                 raise EvaluationError("bytes that are not UTF-8") from None
         case _:
-            text = _text(value)
-            budget.spend(_TEXT_STEPS)
+            text = _format_value(value)
+            budget.spend(_FORMAT_STEPS)
             return text
 
 
-def _text(value: Any) -> str:
+def _format_value(value: Any) -> str:
     """Return the text of a double, timestamp, duration, IP address or network."""
     match value:
         case float():
-            return _double_text(value)
+            return _format_double(value)
         case Timestamp():
             # The first 19 characters are `YYYY-MM-DDTHH:MM:SS`.
-            return f"{value.moment.isoformat()[:19]}{_fraction(value.nanoseconds)}Z"
+            return f"{value.moment.isoformat()[:19]}{_format_fraction(value.nanoseconds)}Z"
         case Duration():
             length = abs(value.nanoseconds)
-            return f"{'-' if value.nanoseconds < 0 else ''}{length // SECOND}{_fraction(length)}s"
+            sign = "-" if value.nanoseconds < 0 else ""
+            return f"{sign}{length // SECOND}{_format_fraction(length)}s"
         case _ if type_name(value) in ADDRESS_TYPES:
             return str(value)
         case _:
             raise undefined("string", value)
 
 
-def _fraction(nanoseconds: int) -> str:
+def _format_fraction(nanoseconds: int) -> str:
     """Return the fraction of a second without trailing zeros: `.5` for 1.5 s, and an empty text for 2 s."""
     return f".{nanoseconds % SECOND:09}".rstrip("0").rstrip(".")
 
 
-def _double_text(value: float) -> str:
+def _format_double(value: float) -> str:
     """Return the shortest text that identifies a double, in the notation of Kubernetes: `0.5`, `123456`, `1.5e+06`."""
-    if not math.isfinite(value):
-        return {math.inf: "+Inf", -math.inf: "-Inf"}.get(value, "NaN")
-    # `repr` gives the shortest digits. For 1500000.0, `adjusted` is the exponent 6, and `scaleb(-6)` is the mantissa
-    # 1.5.
-    number = Decimal(repr(value)).normalize()
-    exponent = number.adjusted()
-    return f"{number:f}" if exponent in _PLAIN_EXPONENTS else f"{number.scaleb(-exponent):f}e{exponent:+03}"
+    if math.isnan(value):
+        return "NaN"
+    if math.isinf(value):
+        return "+Inf" if value > 0 else "-Inf"
+    number = Decimal(repr(value)).normalize()  # `repr` gives the shortest digits
+    exponent = number.adjusted()  # 6 for 1500000.0
+    if exponent in _PLAIN_EXPONENTS:
+        return f"{number:f}"
+    mantissa = number.scaleb(-exponent)  # 1.5 for 1500000.0
+    return f"{mantissa:f}e{exponent:+03}"
 
 
 def to_timestamp(_: StepBudget, value: Any) -> Timestamp:

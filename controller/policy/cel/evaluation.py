@@ -3,10 +3,10 @@
 The CEL library can evaluate expressions, too, but it cannot be stopped. Here an evaluation ends when its budget is used up,
 at the same step on every replica (ADR 0015).
 
-`evaluator` runs once, when a policy is compiled. It turns each node into a closure that calls the closures of the node's
+`compile_node` runs once, when a policy is compiled. It turns every node into a closure that calls the closures of the node's
 children. A request then calls the outermost closure with a `Frame`.
 
-The parser names an operator by its symbol, with `_` for each operand: `_&&_` is `a && b`, and `_?_:_` is `a ? b : c`. It
+The parser names an operator by its symbol, with `_` for an operand: `_&&_` is `a && b`, and `_?_:_` is `a ? b : c`. It
 expands a macro such as `list.all(x, x > 0)` to a *comprehension*: a `Loop` that collects its result in a hidden variable,
 the *total*. `syntax_tree.Loop` has an example.
 """
@@ -65,11 +65,11 @@ class _FailedTotal(Struct, frozen=True):
 
 
 def count_operations(node: Node) -> int:
-    """Return the number of operations in a tree. Those in a comprehension count once."""
+    """Return the number of operations in a tree. The body of a comprehension is counted once."""
     return sum(1 for _ in walk(node))
 
 
-def evaluator(node: Node) -> Evaluator:
+def compile_node(node: Node) -> Evaluator:
     """Return the function that evaluates a tree.
 
     Raises:
@@ -79,56 +79,60 @@ def evaluator(node: Node) -> Evaluator:
         case Literal(value=value):
             return lambda _: value
         case Items() | Entries():
-            return _collection(node)
+            return _compile_collection(node)
         case Name(name=name):
-            return _name(name)
+            return _compile_name(name)
         case SelectNode():
-            return _select(node)
+            return _compile_select(node)
         case Loop():
-            return _loop(node)
+            return _compile_loop(node)
         case CallNode():
-            return _call(node)
+            return _compile_call(node)
 
 
-def _collection(node: Items | Entries) -> Evaluator:
-    optional = node.optional
+def _compile_collection(node: Items | Entries) -> Evaluator:
+    optional_positions = node.optional_positions
     if isinstance(node, Items):
-        items = [evaluator(item) for item in node.items]
-        if optional:
-            return lambda frame: containers.make_list([item(frame) for item in items], optional)
+        items = [compile_node(item) for item in node.items]
+        if optional_positions:
+            return lambda frame: containers.make_list([item(frame) for item in items], optional_positions)
         return lambda frame: [item(frame) for item in items]
-    entries = [(evaluator(key), evaluator(value)) for key, value in node.entries]
-    return lambda frame: containers.make_map(((key(frame), value(frame)) for key, value in entries), optional)
+    entries = [(compile_node(key), compile_node(value)) for key, value in node.entries]
+    return lambda frame: containers.make_map(((key(frame), value(frame)) for key, value in entries), optional_positions)
 
 
-def _name(name: str) -> Evaluator:
-    """Return the reader of a variable. It tries the variables of comprehensions, then the declared ones, then type names."""
-    declared = name.removeprefix(".")  # `.x` means the declared x, even if a comprehension has a variable x
-    default = TYPES.get(declared, _MISSING)
+def _compile_name(name: str) -> Evaluator:
+    """Return the reader of a variable. It tries loop variables, then declared variables, then type names."""
+    declared_name = name.removeprefix(".")  # `.x` means the declared x, even if a comprehension has a variable x
+    type_value = TYPES.get(declared_name, _MISSING)
 
     def read(frame: Frame) -> Any:
-        value = frame.locals.get(name, frame.values.get(declared, default))
+        value = frame.locals.get(name, frame.values.get(declared_name, type_value))
         if value is _MISSING:
-            raise EvaluationError(f"{declared} is not known here")
+            raise EvaluationError(f"{declared_name} is not known here")
         if type(value) is _FailedTotal:
             raise value.error
-        # `check_known` raises for `UNKNOWN`. Testing for that first saves the call for all other values.
-        return check_known(value) if value is UNKNOWN else value
+        if value is UNKNOWN:
+            check_known(value)  # raises
+        return value
 
     return read
 
 
-def _select(node: SelectNode) -> Evaluator:
-    """Return the evaluator of `operand.field`, or of `has(operand.field)` if `node.test` is set."""
-    operand, name, only_test = evaluator(node.operand), node.field, node.test
+def _compile_select(node: SelectNode) -> Evaluator:
+    """Return the evaluator of `operand.field`, or of `has(operand.field)` if `is_presence_test` is set."""
+    operand = compile_node(node.operand)
+    name, is_presence_test = node.field, node.is_presence_test
 
     def read(frame: Frame) -> Any:
         value = operand(frame)
         if type(value) is OptionalValue:
-            return containers.has_field(value, name) if only_test else containers.index(frame.budget, value, name)
+            if is_presence_test:
+                return containers.has_field(value, name)
+            return containers.index(frame.budget, value, name)
         if not isinstance(value, dict):
             raise EvaluationError(f"no field {name} in {type_name(value)}")
-        if only_test:
+        if is_presence_test:
             return name in value
         if name not in value:
             raise EvaluationError(f"no such key: {name}")
@@ -137,25 +141,25 @@ def _select(node: SelectNode) -> Evaluator:
     return read
 
 
-def _call(node: CallNode) -> Evaluator:
-    """Return the evaluator of a call. The first cases are special: they skip an argument, or catch its error."""
+def _compile_call(node: CallNode) -> Evaluator:
+    """Return the evaluator of a call. Operators that may skip an argument, or catch its error, have a special case."""
     match node.function, node.arguments:
         case "_&&_", (left, right):
-            return _logical(evaluator(left), evaluator(right), "_&&_", decisive=False)
+            return _compile_logical(compile_node(left), compile_node(right), "_&&_", decisive=False)
         case "_||_", (left, right):
-            return _logical(evaluator(left), evaluator(right), "_||_", decisive=True)
+            return _compile_logical(compile_node(left), compile_node(right), "_||_", decisive=True)
         case "_?_:_", (condition, then, otherwise):
-            return _choice(evaluator(condition), evaluator(then), evaluator(otherwise))
+            return _compile_conditional(compile_node(condition), compile_node(then), compile_node(otherwise))
         case "@not_strictly_false", (argument,):
-            return _not_strictly_false(evaluator(argument))
+            return _compile_not_strictly_false(compile_node(argument))
         case "or" | "orValue", (left, right):
-            return _alternative(evaluator(left), evaluator(right), node.function)
+            return _compile_optional_or(compile_node(left), compile_node(right), node.function)
         case _:
-            function, arguments = _function(node)
-            return _operation(function, [evaluator(argument) for argument in arguments])
+            function, arguments = _resolve_function(node)
+            return _compile_operation(function, [compile_node(argument) for argument in arguments])
 
 
-def _function(node: CallNode) -> tuple[Callable[..., Any], tuple[Node, ...]]:
+def _resolve_function(node: CallNode) -> tuple[Callable[..., Any], tuple[Node, ...]]:
     """Return the function of a call, and the arguments to evaluate for it.
 
     A regular expression must be a literal, as in `text.matches('^v')`. It is compiled here, and so is not among the returned
@@ -163,8 +167,8 @@ def _function(node: CallNode) -> tuple[Callable[..., Any], tuple[Node, ...]]:
     policy invalid at once.
     """
     match node.function, node.arguments:
-        case "matches" | "find" | "findAll", (text, Literal(value=str(pattern)), *others):
-            return patterns.with_pattern(node.function, pattern), (text, *others)
+        case "matches" | "find" | "findAll", (text, Literal(value=str(pattern)), *further_arguments):
+            return patterns.with_pattern(node.function, pattern), (text, *further_arguments)
         case "matches" | "find" | "findAll", _:
             raise Unsupported(f"{node.function} with a pattern that is not a literal")
         case name, (_, Literal(value=str(zone))) if name in times.GETTERS and times.find_zone(zone) is None:
@@ -176,44 +180,47 @@ def _function(node: CallNode) -> tuple[Callable[..., Any], tuple[Node, ...]]:
             return function, arguments
 
 
-def _operation(operation: Callable[..., Any], arguments: list[Evaluator]) -> Evaluator:
-    """Return an evaluator that calls `operation` with the budget and all arguments. The first two cases are only faster."""
+def _compile_operation(operation: Callable[..., Any], arguments: list[Evaluator]) -> Evaluator:
+    """Return an evaluator that calls `operation` with the budget and all arguments."""
+    # The last case would do for any number of arguments. The first two exist for speed.
     match arguments:
         case [only]:
             return lambda frame: operation(frame.budget, only(frame))
-        case [one, other]:
-            return lambda frame: operation(frame.budget, one(frame), other(frame))
+        case [left, right]:
+            return lambda frame: operation(frame.budget, left(frame), right(frame))
         case _:
             return lambda frame: operation(frame.budget, *[argument(frame) for argument in arguments])
 
 
-def _alternative(one: Evaluator, other: Evaluator, function: str) -> Evaluator:
-    """Evaluate `one.or(other)` or `one.orValue(other)`. `other` replaces an absent value, and never an error."""
+def _compile_optional_or(left: Evaluator, right: Evaluator, function: str) -> Evaluator:
+    """Evaluate `left.or(right)` or `left.orValue(right)`. `right` replaces an absent value, and never an error."""
 
     def evaluate(frame: Frame) -> Any:
-        first = containers.check_optional(function, one(frame))
+        first = containers.check_optional(function, left(frame))
         if function == "orValue":
-            return first.value if first.is_present else other(frame)
-        return first if first.is_present else containers.check_optional(function, other(frame))
+            return first.value if first.is_present else right(frame)
+        return first if first.is_present else containers.check_optional(function, right(frame))
 
     return evaluate
 
 
-def _logical(one: Evaluator, other: Evaluator, function: str, *, decisive: bool) -> Evaluator:
+def _compile_logical(left: Evaluator, right: Evaluator, function: str, *, decisive: bool) -> Evaluator:
     """Evaluate `&&` or `||` (langdef.md, "Logical Operators").
 
     `decisive` is the value that settles the result alone: False for `&&`, and True for `||`. It does so on either side, even
-    if the other side fails: `error && false` is false.
+    if the opposite side fails: `error && false` is false.
     """
 
     def evaluate(frame: Frame) -> bool:
         try:
-            first = _check_bool(function, one(frame))
+            first = _check_bool(function, left(frame))
         except EvaluationError as error:
-            if _check_bool(function, other(frame)) is decisive:
+            if _check_bool(function, right(frame)) is decisive:
                 return decisive
             raise error from None
-        return first if first is decisive else _check_bool(function, other(frame))
+        if first is decisive:
+            return decisive
+        return _check_bool(function, right(frame))
 
     return evaluate
 
@@ -224,11 +231,11 @@ def _check_bool(function: str, value: Any) -> bool:
     return value
 
 
-def _choice(condition: Evaluator, then: Evaluator, otherwise: Evaluator) -> Evaluator:
+def _compile_conditional(condition: Evaluator, then: Evaluator, otherwise: Evaluator) -> Evaluator:
     return lambda frame: then(frame) if _check_bool("_?_:_", condition(frame)) else otherwise(frame)
 
 
-def _not_strictly_false(argument: Evaluator) -> Evaluator:
+def _compile_not_strictly_false(argument: Evaluator) -> Evaluator:
     """Evaluate the hidden condition with which `all` and `exists` go on to the next item: an error counts as true."""
 
     def evaluate(frame: Frame) -> bool:
@@ -240,71 +247,81 @@ def _not_strictly_false(argument: Evaluator) -> Evaluator:
     return evaluate
 
 
-def _loop(node: Loop) -> Evaluator:
+def _compile_loop(node: Loop) -> Evaluator:
     """Return the evaluator of a comprehension. `syntax_tree.Loop` explains its parts."""
-    over, start, result = evaluator(node.over), evaluator(node.start), evaluator(node.result)
-    condition, step = evaluator(node.condition), _appending_step(node) or evaluator(node.step)
+    evaluate_container = compile_node(node.over)
+    evaluate_start = compile_node(node.start)
+    evaluate_result = compile_node(node.result)
+    evaluate_condition = compile_node(node.condition)
+    evaluate_step = _compile_step(node)
     steps_per_item = count_operations(node.condition) + count_operations(node.step)
     item_name, value_name, total_name = node.item, node.value, node.total
+    has_two_variables = bool(value_name)  # as in `labels.all(key, value, …)`
 
     def run(frame: Frame) -> Any:
-        items = over(frame)
-        if not isinstance(items, list | dict):
-            raise undefined("a macro", items)
-        frame.budget.spend_on_items(len(items))
-        total = start(frame)
-        # The loop writes its variables into the frame's own dictionary. This copy restores the dictionary at the end.
+        container = evaluate_container(frame)
+        if not isinstance(container, list | dict):
+            raise undefined("a macro", container)
+        frame.budget.spend_on_items(len(container))
+        total = evaluate_start(frame)
+        # The variables of this loop may hide variables of an enclosing loop. The `finally` below restores them.
         outer_variables = dict(frame.locals)
         scope = frame.locals
         try:
-            for item in containers.entries(items) if value_name else containers.items(items):
+            elements = containers.entries(container) if has_two_variables else containers.items(container)
+            for element in elements:
                 frame.budget.spend(steps_per_item)
-                scope[item_name], scope[total_name] = item, total
-                if value_name:  # a macro with two variables: the item is a pair of index or key, and value
-                    scope[item_name], scope[value_name] = item
-                if not condition(frame):
+                scope[total_name] = total
+                if has_two_variables:
+                    scope[item_name], scope[value_name] = element
+                else:
+                    scope[item_name] = element
+                if not evaluate_condition(frame):
                     break
                 try:
-                    total = step(frame)
+                    total = evaluate_step(frame)
                 except EvaluationError as error:
                     total = _FailedTotal(error)
             # The result expression sees the final total, but no item.
             scope.pop(item_name, None)
             scope[total_name] = total
-            return result(frame)
-        finally:  # the loop's variables may have hidden those of a loop around it
+            return evaluate_result(frame)
+        finally:
             scope.clear()
             scope.update(outer_variables)
 
     return run
 
 
-def _appending_step(node: Loop) -> Evaluator | None:
-    """Return a fast step for `map`, `filter` and `transformList`, or None for other macros.
+def _compile_step(loop: Loop) -> Evaluator:
+    """Return the evaluator of the step of a comprehension, with a faster form for `map`, `filter` and `transformList`.
 
     The parser writes their step as `total + [item]`, or with a filter as `condition ? total + [item] : total`. `+` would
-    copy the list for every item, so that the work grows with the square of their number. The fast step appends to the list
+    copy the list for every item, so that the work grows with the square of their number. The faster form appends to the list
     instead, which is safe because nothing else refers to it.
     """
-
-    def append_to_total(step: Node) -> Evaluator | None:
-        """Return the fast form of `total + [item]`, or None if `step` has another shape."""
-        match step:
-            case CallNode(function="_+_", arguments=(Name(name=name), Items(items=(item,)))) if name == node.total:
-                return _append(evaluator(item), node.total)
-        return None
-
-    match node.step:
-        case CallNode(function="_?_:_", arguments=(condition, then, otherwise)):
-            append = append_to_total(then) if otherwise == Name(node.total) else None
-            # `append` is None if the step has another shape, and then so is the result.
-            return append and _choice(evaluator(condition), append, evaluator(otherwise))
-        case step:
-            return append_to_total(step)
+    item = _find_appended_item(loop.step, loop.total)
+    if item is not None:
+        return _compile_append(compile_node(item), loop.total)
+    match loop.step:
+        case CallNode(function="_?_:_", arguments=(condition, then, otherwise)) if otherwise == Name(loop.total):
+            item = _find_appended_item(then, loop.total)
+            if item is not None:
+                append = _compile_append(compile_node(item), loop.total)
+                return _compile_conditional(compile_node(condition), append, compile_node(otherwise))
+    return compile_node(loop.step)
 
 
-def _append(item: Evaluator, total: str) -> Evaluator:
-    read_total = _name(total)
+def _find_appended_item(step: Node, total_name: str) -> Node | None:
+    """Return the `item` of `total + [item]`, or None if `step` has another shape."""
+    match step:
+        case CallNode(function="_+_", arguments=(Name(name=name), Items(items=(item,)))) if name == total_name:
+            return item
+    return None
+
+
+def _compile_append(item: Evaluator, total_name: str) -> Evaluator:
+    read_total = _compile_name(total_name)
 
     def append(frame: Frame) -> list[Any]:
         value = item(frame)

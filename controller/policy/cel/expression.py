@@ -39,7 +39,7 @@ class CompiledExpression:
 
     Attributes:
         text: The expression as written in the policy.
-        paths: The variables that it reads, each with the fields that it selects from them; see `Path`.
+        paths: The variables that it reads, together with the fields that it selects from them; see `Path`.
         steps: The number of its operations.
     """
 
@@ -79,23 +79,23 @@ class CompiledExpression:
         return result
 
 
-def compile_expression(text: str, field: str, names: Mapping[str, str], limits: Limits) -> CompiledExpression:
+def compile_expression(text: str, field: str, variable_types: Mapping[str, str], limits: Limits) -> CompiledExpression:
     """Check and compile an expression.
 
     Args:
         text: The expression as written in the policy.
         field: Its path in the policy, for error messages.
-        names: The available variables and their types (`variables.CONDITION`, `variables.VALIDATION`).
+        variable_types: The available variables and their types (`variables.CONDITION`, `variables.VALIDATION`).
         limits: `expression_nesting` and `expression_steps`.
 
     Raises:
         Invalid: `InvalidPolicy`, with line and column if it is not valid CEL, uses an unknown name, or has wrong types. Also
             if its result is neither true nor false, if it needs an unsupported part of CEL, or if it exceeds a limit.
     """
-    key = (text, tuple(names), limits.expression_nesting, limits.expression_steps)
+    key = (text, tuple(variable_types), limits.expression_nesting, limits.expression_steps)
     expression = _IN_USE.get(key)
     if expression is None:
-        expression = _IN_USE[key] = _compile(text, field, names, limits)
+        expression = _IN_USE[key] = _compile(text, field, variable_types, limits)
     return expression
 
 
@@ -104,72 +104,80 @@ def count_tokens(text: str) -> int:
     return checker.count_tokens(text)
 
 
-def _compile(text: str, field: str, names: Mapping[str, str], limits: Limits) -> CompiledExpression:
-    # Refuse unprintable characters, such as a zero-width space, because a reviewer of the policy could not see them.
-    unprintable = (character for character in text if not character.isprintable() and character not in "\n\t")
-    if hidden := next(unprintable, None):
-        # `ascii` gives the escape in quotes, such as '\u200b', and `[1:-1]` removes the quotes.
-        expected, found = f"in a string, the escape {ascii(hidden)[1:-1]}", f"U+{ord(hidden):04X}"
-        raise Invalid(
-            Code.INVALID_POLICY, "has a character that is not printable", field=field, expected=expected, found=found
-        )
+def _compile(text: str, field: str, variable_types: Mapping[str, str], limits: Limits) -> CompiledExpression:
+    _refuse_unprintable(text, field)
     try:
-        node = checker.check(text, names)
-        depth = _nesting(node)
+        node = checker.check(text, variable_types)
+        depth = _loop_depth(node)
         if depth > limits.expression_nesting:
             expected = f"at most {limits.expression_nesting} comprehensions within one another"
             message = "has too many comprehensions (all, exists, exists_one, map, filter) within one another, or in a chain"
             raise Invalid(Code.INVALID_POLICY, message, field=field, expected=expected, found=str(depth))
-        evaluate = evaluation.evaluator(node)
+        evaluate = evaluation.compile_node(node)
     except checker.CheckError as error:
         message, found = "does not compile", str(error)
         raise Invalid(Code.INVALID_POLICY, message, field=field, expected=error.expected, found=found) from None
     except Unsupported as error:
         raise Invalid(Code.INVALID_POLICY, f"needs {error}, which is not supported", field=field) from None
-    if (steps := evaluation.count_operations(node)) > limits.expression_steps:
+    steps = evaluation.count_operations(node)
+    if steps > limits.expression_steps:
         raise Invalid(Code.INVALID_POLICY, "is too long", field=field, expected=f"at most {limits.expression_steps} steps")
-    distinct_paths = tuple(dict.fromkeys(_paths(node, frozenset())))
+    distinct_paths = tuple(dict.fromkeys(_find_paths(node, loop_variables=frozenset())))
     return CompiledExpression(text, distinct_paths, steps, evaluate)
 
 
-def _nesting(node: Node) -> int:
+def _refuse_unprintable(text: str, field: str) -> None:
+    """Refuse characters such as a zero-width space, because a reviewer of the policy could not see them."""
+    for character in text:
+        if not character.isprintable() and character not in "\n\t":
+            escape = ascii(character).strip("'")  # such as \u200b
+            raise Invalid(
+                Code.INVALID_POLICY,
+                "has a character that is not printable",
+                field=field,
+                expected=f"in a string, the escape {escape}",
+                found=f"U+{ord(character):04X}",
+            )
+
+
+def _loop_depth(node: Node) -> int:
     """Return the depth of nested comprehensions, which are loops such as `all` and `map`.
 
-    The depths of those in a chain are added: both `a.all(x, b.all(y, …))` and `a.map(…).filter(…)` have depth 2.
+    The depths of chained comprehensions are added: both `a.all(x, b.all(y, …))` and `a.map(…).filter(…)` have depth 2.
     """
     if not isinstance(node, Loop):
-        return max(map(_nesting, children(node)), default=0)
-    if node.is_binding:  # it only names a value, and repeats nothing
-        return _nesting(node.start) + _nesting(node.result)
-    inside = max(map(_nesting, (node.start, node.condition, node.step, node.result)))
-    return 1 + _nesting(node.over) + inside
+        return max(map(_loop_depth, children(node)), default=0)
+    if node.is_binding:  # not a real loop: `optMap` and `sortBy` use this form to give a value a name
+        return _loop_depth(node.start) + _loop_depth(node.result)
+    body_depth = max(map(_loop_depth, (node.start, node.condition, node.step, node.result)))
+    return 1 + _loop_depth(node.over) + body_depth
 
 
-def _paths(node: Node, bound: frozenset[str]) -> Iterator[Path]:
-    """Return all paths that a tree reads. `bound` are the variables of comprehensions around it, which start no path."""
-    path = _path(node, bound)
+def _find_paths(node: Node, loop_variables: frozenset[str]) -> Iterator[Path]:
+    """Return all paths that a tree reads. A variable of an enclosing loop, such as x in `all(x, …)`, is no path."""
+    path = _as_path(node, loop_variables)
     if path is not None:
         yield path
     elif isinstance(node, Loop):
-        yield from _paths(node.over, bound)
-        yield from _paths(node.start, bound)
+        yield from _find_paths(node.over, loop_variables)
+        yield from _find_paths(node.start, loop_variables)
         for part in (node.condition, node.step):
-            yield from _paths(part, bound | {node.item, node.value, node.total})
-        yield from _paths(node.result, bound | {node.total})
+            yield from _find_paths(part, loop_variables | {node.item, node.value, node.total})
+        yield from _find_paths(node.result, loop_variables | {node.total})
     else:
         for child in children(node):
-            yield from _paths(child, bound)
+            yield from _find_paths(child, loop_variables)
 
 
-def _path(node: Node, bound: frozenset[str]) -> Path | None:
-    """Return the path of a variable or field, or None for any other node."""
+def _as_path(node: Node, loop_variables: frozenset[str]) -> Path | None:
+    """Return the path of a variable or field, or None if the node is neither."""
     match node:
-        case Name(name=name) if name not in bound and name not in TYPES:
+        case Name(name=name) if name not in loop_variables and name not in TYPES:
             return (name.removeprefix("."),)
         case SelectNode(operand=operand, field=name):  # operand.name
-            parent_path = _path(operand, bound)
+            parent_path = _as_path(operand, loop_variables)
         case CallNode(function="_[_]" | "_[?_]" | "_?._", arguments=(operand, Literal(value=str(name)))):
-            parent_path = _path(operand, bound)  # operand['name'], operand[?'name'] or operand.?name
+            parent_path = _as_path(operand, loop_variables)  # operand['name'], operand[?'name'] or operand.?name
         case _:
             return None
     return None if parent_path is None else (*parent_path, name)

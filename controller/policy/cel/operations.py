@@ -1,6 +1,6 @@
 """CEL's operators and functions (cel-spec, langdef.md, "List of Standard Definitions").
 
-Each function gets the budget and the arguments. It raises `EvaluationError` if it is not defined for their types.
+Every function gets the budget and the arguments. It raises `EvaluationError` if it is not defined for their types.
 
 `evaluation` looks them up in `OPERATIONS`, by the names that the parser gives them: `_` stands for an operand, so `_-_` is
 `a - b` and `-_` is `-a`. Python's own operators are not enough: CEL mixes no types in arithmetic (`1 + 1.0` is an error),
@@ -8,11 +8,12 @@ has ints of 64 bits, and divides as Go does.
 """
 
 import math
+import operator
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from controller.policy.cel import containers, conversions, times
-from controller.policy.cel.budget import CHARACTERS, StepBudget
+from controller.policy.cel.budget import CHARACTERS_PER_STEP, StepBudget
 from controller.policy.cel.values import (
     INT_MAX,
     SECOND,
@@ -28,11 +29,15 @@ from controller.policy.cel.values import (
 )
 
 Operation = Callable[..., Any]
-_LONGEST_DIFFERENCE: Final = 9000 * 365 * 86400 * SECOND
+ORDERED: Final = (str, bytes, bool, int, float, Timestamp, Duration)
+"""The types for which `<` is defined."""
+_INT_MAX_AND_ITS_DOUBLE: Final = frozenset({INT_MAX, float(INT_MAX)})
+"""The largest int, 2**63 - 1, is rounded to the double 2**63. Python finds the double greater, but CEL orders them alike."""
+_MAX_TIME_DIFFERENCE: Final = 9000 * 365 * 86400 * SECOND
 """The longest time between two timestamps that `-` accepts.
 
-CEL requires an error for the difference between the first timestamp (year 1) and the last (year 9999). But documents write
-both for "never", so the difference between either of them and the present must have a result. 9,000 years meets both needs.
+CEL requires an error for the difference between year 1 and year 9999, so the limit must be below 9,998 years. Documents use
+these two years to mean "never", and subtracting the present from them must work, so the limit must exceed 8,000 years.
 """
 
 
@@ -41,59 +46,67 @@ def _is_int(value: Any) -> bool:
     return type(value) is int
 
 
-def add(budget: StepBudget, one: Any, other: Any) -> Any:
+def add(budget: StepBudget, left: Any, right: Any) -> Any:
     """`+` for numbers of the same type, strings, bytes, lists, timestamps and durations."""
-    match one, other:
+    match left, right:
         case (str(), str()) | (bytes(), bytes()):
-            budget.spend_on_text(len(one) + len(other))
-            return one + other
+            budget.spend_on_text(len(left) + len(right))
+            return left + right
         case list(), list():
-            budget.spend_on_items(len(one) + len(other))
-            return one + other
+            budget.spend_on_items(len(left) + len(right))
+            return left + right
         case (Timestamp(), Duration()) | (Duration(), Timestamp()):
-            return Timestamp(one.nanoseconds + other.nanoseconds)
+            return Timestamp(left.nanoseconds + right.nanoseconds)
         case Duration(), Duration():
-            return Duration(one.nanoseconds + other.nanoseconds)
+            return Duration(left.nanoseconds + right.nanoseconds)
         case _:
-            return _numbers("_+_", one, other, lambda a, b: a + b)
+            return _apply_to_numbers("_+_", left, right, operator.add)
 
 
-def subtract(_: StepBudget, one: Any, other: Any) -> Any:
+def subtract(_: StepBudget, left: Any, right: Any) -> Any:
     """`-` for numbers of the same type, timestamps and durations."""
-    match one, other:
+    match left, right:
         case Timestamp(), Timestamp():
-            if abs(one.nanoseconds - other.nanoseconds) > _LONGEST_DIFFERENCE:
+            if abs(left.nanoseconds - right.nanoseconds) > _MAX_TIME_DIFFERENCE:
                 raise EvaluationError("times that are more than 9,000 years apart")
-            return Duration(one.nanoseconds - other.nanoseconds)
+            return Duration(left.nanoseconds - right.nanoseconds)
         case Timestamp(), Duration():
-            return Timestamp(one.nanoseconds - other.nanoseconds)
+            return Timestamp(left.nanoseconds - right.nanoseconds)
         case Duration(), Duration():
-            return Duration(one.nanoseconds - other.nanoseconds)
+            return Duration(left.nanoseconds - right.nanoseconds)
         case _:
-            return _numbers("_-_", one, other, lambda a, b: a - b)
+            return _apply_to_numbers("_-_", left, right, operator.sub)
 
 
-def multiply(_: StepBudget, one: Any, other: Any) -> Any:
+def multiply(_: StepBudget, left: Any, right: Any) -> Any:
     """`*` for numbers of the same type."""
-    return _numbers("_*_", one, other, lambda a, b: a * b)
+    return _apply_to_numbers("_*_", left, right, operator.mul)
 
 
-def divide(_: StepBudget, one: Any, other: Any) -> Any:
+def divide(_: StepBudget, left: Any, right: Any) -> Any:
     """`/` for numbers of the same type. The quotient of ints is rounded towards zero."""
-    if isinstance(one, float) and isinstance(other, float) and not other:  # Python raises; CEL follows IEEE 754
-        signs = math.copysign(1.0, one) * math.copysign(1.0, other)
-        # 0 / 0 and NaN / 0 are NaN. Anything else is infinite, with the product of both signs; a zero has a sign, too.
-        return math.nan if not one or math.isnan(one) else math.copysign(math.inf, signs)
-    return _numbers("_/_", one, other, lambda a, b: _quotient(a, b) if isinstance(a, int) else a / b)
+    if isinstance(left, float) and isinstance(right, float):
+        return _divide_doubles(left, right)
+    return _apply_to_numbers("_/_", left, right, _quotient)
 
 
-def modulo(_: StepBudget, one: Any, other: Any) -> Any:
+def _divide_doubles(left: float, right: float) -> float:
+    """Divide as IEEE 754 does: a division by zero gives NaN or an infinity, where Python would raise."""
+    if right != 0:
+        return left / right
+    if left == 0 or math.isnan(left):
+        return math.nan
+    sign = math.copysign(1.0, left) * math.copysign(1.0, right)  # `right` is 0.0 or -0.0
+    return sign * math.inf
+
+
+def modulo(_: StepBudget, left: Any, right: Any) -> Any:
     """`%` for ints or uints. The result has the sign of the first."""
-    if type(one) is UInt and type(other) is UInt:
-        return UInt(one - other * _quotient(one, other))
-    if not (_is_int(one) and _is_int(other)):
-        raise undefined("_%_", one, other)
-    return one - other * _quotient(one, other)
+    if type(left) is UInt and type(right) is UInt:
+        return UInt(left - right * _quotient(left, right))
+    if not (_is_int(left) and _is_int(right)):
+        raise undefined("_%_", left, right)
+    return left - right * _quotient(left, right)
 
 
 def negate(_: StepBudget, value: Any) -> Any:
@@ -103,61 +116,55 @@ def negate(_: StepBudget, value: Any) -> Any:
     return checked_int(-value) if _is_int(value) else -value
 
 
-def _quotient(one: int, other: int) -> int:
+def _quotient(left: int, right: int) -> int:
     """Divide and round towards zero: -7 / 2 is -3. Python's `//` would give -4."""
-    if not other:
+    if not right:
         raise EvaluationError("a division by zero")
-    quotient = abs(one) // abs(other)
-    return quotient if (one < 0) is (other < 0) else -quotient
+    quotient = abs(left) // abs(right)
+    return quotient if (left < 0) is (right < 0) else -quotient
 
 
-def _numbers(function: str, one: Any, other: Any, operation: Callable[[Any, Any], Any]) -> Any:
+def _apply_to_numbers(function: str, left: Any, right: Any, operation: Callable[[Any, Any], Any]) -> Any:
     """Apply `operation` to two numbers of the same type, and check the range. `function` is the operator, for the error."""
-    if _is_int(one) and _is_int(other):
-        return checked_int(operation(one, other))
-    if isinstance(one, float) and isinstance(other, float):
-        return operation(one, other)
-    if type(one) is UInt and type(other) is UInt:
-        return checked_uint(operation(one, other))
-    raise undefined(function, one, other)
+    if _is_int(left) and _is_int(right):
+        return checked_int(operation(left, right))
+    if isinstance(left, float) and isinstance(right, float):
+        return operation(left, right)
+    if type(left) is UInt and type(right) is UInt:
+        return checked_uint(operation(left, right))
+    raise undefined(function, left, right)
 
 
-def equals(budget: StepBudget, one: Any, other: Any) -> bool:
+def equals(budget: StepBudget, left: Any, right: Any) -> bool:
     """`==`."""
-    return equal(one, other, budget)
+    return equal(left, right, budget)
 
 
-def differs(budget: StepBudget, one: Any, other: Any) -> bool:
+def differs(budget: StepBudget, left: Any, right: Any) -> bool:
     """`!=`."""
-    return not equal(one, other, budget)
+    return not equal(left, right, budget)
 
 
-def _comparison(function: str, is_true: Callable[[Any, Any], bool]) -> Operation:
-    """Return the operation for `<`, `<=`, `>` or `>=`. It takes any two numbers, or two values of one ordered type."""
+def _comparison(function: str, predicate: Callable[[Any, Any], bool]) -> Operation:
+    """Return the operation for `<`, `<=`, `>` or `>=`. It takes any two numbers, or two values of the same ordered type."""
 
-    def compare(budget: StepBudget, one: Any, other: Any) -> bool:
-        if is_number(one) and is_number(other):
-            is_mixed = type(one) is not type(other) and float in {type(one), type(other)}  # a double and a whole number
-            # The largest int and its nearest double count as equal, although Python finds the double greater. Comparing
-            # `one` with itself gives the answer for equal numbers.
-            if is_mixed and {one, other} == _LARGEST_INT:
-                return is_true(one, one)
-        elif type(one) is not type(other) or not isinstance(one, ORDERED):
-            raise undefined(function, one, other)
-        elif isinstance(one, (str, bytes)):
-            budget.spend(min(len(one), len(other)) // CHARACTERS)
-        return is_true(one, other)
+    def compare(budget: StepBudget, left: Any, right: Any) -> bool:
+        if is_number(left) and is_number(right):
+            has_one_double = (type(left) is float) != (type(right) is float)
+            if has_one_double and {left, right} == _INT_MAX_AND_ITS_DOUBLE:
+                return predicate(INT_MAX, INT_MAX)
+            return predicate(left, right)
+        if type(left) is not type(right) or not isinstance(left, ORDERED):
+            raise undefined(function, left, right)
+        if isinstance(left, (str, bytes)):
+            budget.spend(min(len(left), len(right)) // CHARACTERS_PER_STEP)
+        return predicate(left, right)
 
     return compare
 
 
-ORDERED: Final = (str, bytes, bool, int, float, Timestamp, Duration)
-_LARGEST_INT: Final = frozenset({INT_MAX, float(INT_MAX)})
-"""The largest int has no exact double. CEL orders it neither before nor after the nearest double."""
-
-
-def negated(_: StepBudget, value: Any) -> bool:
-    """`!` before a bool. For `-` before a number, see `negate`."""
+def logical_not(_: StepBudget, value: Any) -> bool:
+    """`!` before a bool."""
     if not isinstance(value, bool):
         raise undefined("!_", value)
     return not value
@@ -178,12 +185,12 @@ def contains(budget: StepBudget, text: Any, part: Any) -> bool:
     return part in text
 
 
-def _text_test(function: str, is_true: Callable[[str, str], bool]) -> Operation:
+def _text_test(function: str, predicate: Callable[[str, str], bool]) -> Operation:
     def test(budget: StepBudget, text: Any, part: Any) -> bool:
         if not isinstance(text, str) or not isinstance(part, str):
             raise undefined(function, text, part)
-        budget.spend((len(text) + len(part)) // CHARACTERS)
-        return is_true(text, part)
+        budget.spend((len(text) + len(part)) // CHARACTERS_PER_STEP)
+        return predicate(text, part)
 
     return test
 
@@ -195,13 +202,13 @@ OPERATIONS: Final[Mapping[str, Operation]] = {
     "_/_": divide,
     "_%_": modulo,
     "-_": negate,
-    "!_": negated,
+    "!_": logical_not,
     "_==_": equals,
     "_!=_": differs,
-    "_<_": _comparison("_<_", lambda one, other: bool(one < other)),
-    "_<=_": _comparison("_<=_", lambda one, other: bool(one <= other)),
-    "_>_": _comparison("_>_", lambda one, other: bool(one > other)),
-    "_>=_": _comparison("_>=_", lambda one, other: bool(one >= other)),
+    "_<_": _comparison("_<_", operator.lt),
+    "_<=_": _comparison("_<=_", operator.le),
+    "_>_": _comparison("_>_", operator.gt),
+    "_>=_": _comparison("_>=_", operator.ge),
     "_[_]": containers.index,
     "_[?_]": containers.optional_index,
     "_?._": containers.optional_index,

@@ -1,7 +1,7 @@
 """The functions with regular expressions: CEL's `matches`, and Kubernetes' `find` and `findAll`.
 
-`evaluation` calls `with_pattern` when a policy is compiled, because the pattern must be a literal. Patterns run in RE2,
-whose time is bounded by the size of the pattern times the length of the text. So each search can pay its steps in advance.
+`evaluation` calls `with_pattern` when a policy is compiled, because the pattern must be a literal. Patterns run in RE2.
+Its time is bounded by the size of the pattern times the length of the text, so a search can spend its steps in advance.
 """
 
 from collections.abc import Callable
@@ -10,18 +10,18 @@ from typing import Any, Final
 
 import re2
 
-from controller.policy.cel.budget import CHARACTERS, OverLimitError, StepBudget
+from controller.policy.cel.budget import CHARACTERS_PER_STEP, OverLimitError, StepBudget
 from controller.policy.cel.syntax_tree import Unsupported
 from controller.policy.cel.values import undefined
 
-_REGEX_LENGTH: Final = 256
-_REGEX_SIZE: Final = 256
+_MAX_PATTERN_LENGTH: Final = 256
+_MAX_INSTRUCTIONS: Final = 256
 """The maximum number of instructions of a compiled regular expression. RE2's time is proportional to it."""
-_REGEX_MEMORY: Final = 1 << 18
+_MAX_MEMORY: Final = 1 << 18
 """The maximum number of bytes of a compiled regular expression."""
-_REGEX_WORK: Final = 64
+_WORK_PER_STEP: Final = 64
 """Instructions times characters that count as a step."""
-_REGEX_TEXT: Final = 4096
+_MAX_TEXT_LENGTH: Final = 4096
 """The maximum length of a searched text, in characters."""
 _MATCH_STEPS: Final = 20
 """The steps to read a match from RE2."""
@@ -33,11 +33,11 @@ def with_pattern(function: str, pattern: str) -> Callable[..., Any]:
     Raises:
         Unsupported: The pattern is invalid or too large.
     """
-    if len(pattern) > _REGEX_LENGTH:
-        raise Unsupported(f"a regular expression of more than {_REGEX_LENGTH} characters")
+    if len(pattern) > _MAX_PATTERN_LENGTH:
+        raise Unsupported(f"a regular expression of more than {_MAX_PATTERN_LENGTH} characters")
     options = re2.Options()
     options.log_errors = False
-    options.max_mem = _REGEX_MEMORY
+    options.max_mem = _MAX_MEMORY
     # `find` and `findAll` return only whole matches, and capturing groups would add work to each of them.
     options.never_capture = function != "matches"
     try:
@@ -46,52 +46,55 @@ def with_pattern(function: str, pattern: str) -> Callable[..., Any]:
         message = error.args[0] if error.args else ""
         message = message.decode(errors="replace") if isinstance(message, bytes) else str(message)
         raise Unsupported(f"the regular expression {pattern[:80]!r} ({message[:120]})") from None
-    if (size := regex.programsize) > _REGEX_SIZE:
-        raise Unsupported(f"a regular expression of {size} instructions (at most {_REGEX_SIZE})")
-    return partial({"matches": _matches, "find": _find, "findAll": _find_all}[function], regex)
+    if (size := regex.programsize) > _MAX_INSTRUCTIONS:
+        raise Unsupported(f"a regular expression of {size} instructions (at most {_MAX_INSTRUCTIONS})")
+    implementations: dict[str, Callable[..., Any]] = {"matches": _matches, "find": _find, "findAll": _find_all}
+    return partial(implementations[function], regex)
 
 
 def _check_text(function: str, text: Any) -> None:
     if not isinstance(text, str):
         raise undefined(function, text)
-    if len(text) > _REGEX_TEXT:
-        raise OverLimitError(f"a text of at most {_REGEX_TEXT} characters for {function}", str(len(text)))
+    if len(text) > _MAX_TEXT_LENGTH:
+        raise OverLimitError(f"a text of at most {_MAX_TEXT_LENGTH} characters for {function}", str(len(text)))
 
 
-def _search(expression: Any, budget: StepBudget, text: str, start: int = 0) -> Any:
+def _search(regex: Any, budget: StepBudget, text: str, start: int = 0) -> Any:
     """Return the first match or None. RE2 may read the text to its end, even for a short match at the start."""
     # Pay for skipping to `start`, and for running every instruction on every remaining character.
-    budget.spend(1 + start // CHARACTERS + expression.programsize * (len(text) - start) // _REGEX_WORK)
-    return expression.search(text, start)
+    budget.spend(1 + start // CHARACTERS_PER_STEP + regex.programsize * (len(text) - start) // _WORK_PER_STEP)
+    return regex.search(text, start)
 
 
-def _matches(expression: Any, budget: StepBudget, text: Any) -> bool:
+def _matches(regex: Any, budget: StepBudget, text: Any) -> bool:
     _check_text("matches", text)
-    return _search(expression, budget, text) is not None
+    return _search(regex, budget, text) is not None
 
 
-def _find(expression: Any, budget: StepBudget, text: Any) -> str:
+def _find(regex: Any, budget: StepBudget, text: Any) -> str:
     """Return the first match, or an empty text if there is none."""
     _check_text("find", text)
-    # The list has one match or none, so joining it gives that match or an empty text.
-    return "".join(_find_all(expression, budget, text, 1))
+    matches = _find_all(regex, budget, text, limit=1)
+    return matches[0] if matches else ""
 
 
-def _find_all(expression: Any, budget: StepBudget, text: Any, limit: Any = -1) -> list[str]:
+def _find_all(regex: Any, budget: StepBudget, text: Any, limit: Any = -1) -> list[str]:
     """Return at most `limit` matches, or all if it is negative. As in Go, an empty match right after a match is left out."""
     _check_text("findAll", text)
     if type(limit) is not int:
         raise undefined("findAll", text, limit)
     matches: list[str] = []
-    position, last_end = 0, -1
+    position = 0
+    previous_end: int | None = None
     while len(matches) != limit and position <= len(text):
         budget.spend(_MATCH_STEPS)
-        match = _search(expression, budget, text, position)
+        match = _search(regex, budget, text, position)
         if match is None:
             break
         start, end = match.span()
         # A match that ends where the previous one ended is an empty match right after it.
-        if end != last_end:
+        if end != previous_end:
             matches.append(text[start:end])
-        position, last_end = max(end, start + 1), end  # after an empty match, move on by one character
+        previous_end = end
+        position = max(end, start + 1)  # after an empty match, move on by one character
     return matches

@@ -17,7 +17,7 @@ from controller.policy.cel.values import SECOND, Duration, EvaluationError, Time
 
 _OFFSET: Final = re.compile(r"([+-]?)([01]?[0-9]|2[0-3]):([0-5][0-9])")
 _ZONE_STEPS: Final = 10
-_PARTS: Final[Mapping[str, Callable[[datetime], int]]] = {
+_TIMESTAMP_PARTS: Final[Mapping[str, Callable[[datetime], int]]] = {
     "getFullYear": lambda moment: moment.year,
     "getMonth": lambda moment: moment.month - 1,
     "getDate": lambda moment: moment.day,
@@ -41,13 +41,14 @@ _DURATION_PARTS: Final[Mapping[str, Callable[[int], int]]] = {
 def find_zone(name: str) -> tzinfo | None:
     """Return the time zone for a name of the IANA database or an offset such as `-08:00`; None if there is none.
 
-    The rules come from the package `tzdata` and never from the system, so that a command and a replica agree.
+    The rules come from the package `tzdata` and never from the system, so that the CLI and the webhook agree.
     """
     if not name:
         return UTC
     if offset_match := _OFFSET.fullmatch(name):
-        offset = timedelta(hours=int(offset_match[2]), minutes=int(offset_match[3]))
-        return timezone(-offset if offset_match[1] == "-" else offset)
+        sign, hours, minutes = offset_match.groups()
+        offset = timedelta(hours=int(hours), minutes=int(minutes))
+        return timezone(-offset if sign == "-" else offset)
     return _load_zone(name) if name in _zone_names() else None
 
 
@@ -62,7 +63,7 @@ def _load_zone(name: str) -> ZoneInfo:
         return ZoneInfo.from_file(file, name)
 
 
-def _local(time: Timestamp, name: str) -> datetime:
+def _to_local_time(time: Timestamp, name: str) -> datetime:
     zone = find_zone(name)
     if zone is None:
         raise EvaluationError("an unknown time zone")
@@ -72,20 +73,20 @@ def _local(time: Timestamp, name: str) -> datetime:
         raise EvaluationError("a time outside the years 1 to 9999") from None
 
 
-def _part(function: str, budget: StepBudget, *arguments: Any) -> int:
+def _get_part(function: str, budget: StepBudget, *arguments: Any) -> int:
     """Run the getter `function` on a timestamp, on a timestamp in a time zone, or on a duration."""
     match arguments:
         case [Timestamp() as time]:
-            return _PARTS[function](time.moment)
+            return _TIMESTAMP_PARTS[function](time.moment)
         case [Timestamp() as time, str(zone)]:
             budget.spend(_ZONE_STEPS)
-            return _PARTS[function](_local(time, zone))
+            return _TIMESTAMP_PARTS[function](_to_local_time(time, zone))
         case [Duration(nanoseconds=length)] if function in _DURATION_PARTS:
-            # The sign is applied last, so that the result is rounded towards zero: -90 minutes have -1 hour, and not
-            # -2.
-            return _DURATION_PARTS[function](abs(length)) * (-1 if length < 0 else 1)
+            # Round towards zero: -90 minutes have -1 hour, where Python's `//` would give -2.
+            part = _DURATION_PARTS[function](abs(length))
+            return -part if length < 0 else part
         case _:
             raise undefined(function, *arguments)
 
 
-GETTERS: Final[Mapping[str, Callable[..., int]]] = {function: partial(_part, function) for function in _PARTS}
+GETTERS: Final[Mapping[str, Callable[..., int]]] = {function: partial(_get_part, function) for function in _TIMESTAMP_PARTS}

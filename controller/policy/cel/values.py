@@ -3,7 +3,7 @@
 null, bool, int, double, string, list and map are the Python types of decoded JSON. This module defines uint, timestamp,
 duration, optional and type.
 
-All other modules of the evaluation build on it. Times are whole nanoseconds, because `datetime` has only microseconds.
+Times are whole nanoseconds, because `datetime` has only microseconds.
 """
 
 import re
@@ -13,7 +13,7 @@ from typing import Any, ClassVar, Final
 
 from msgspec import Struct
 
-from controller.policy.cel.budget import CHARACTERS, StepBudget
+from controller.policy.cel.budget import CHARACTERS_PER_STEP, StepBudget
 
 SECOND: Final = 1_000_000_000
 _MINUTE: Final = 60 * SECOND
@@ -22,8 +22,8 @@ INT_MIN: Final = -(2**63)
 INT_MAX: Final = 2**63 - 1
 _EARLIEST: Final = -62_135_596_800 * SECOND  # 0001-01-01T00:00:00Z
 _LATEST: Final = 253_402_300_800 * SECOND - 1  # 9999-12-31T23:59:59.999999999Z
-_LONGEST: Final = 315_576_000_000 * SECOND  # google.protobuf.Duration: 10,000 years
-_MAX_TEXT: Final = 64
+_MAX_DURATION: Final = 315_576_000_000 * SECOND  # google.protobuf.Duration: 10,000 years
+_MAX_TEXT_LENGTH: Final = 64
 """The maximum length of the text of a timestamp or duration, in characters."""
 
 _TIME: Final = re.compile(
@@ -35,7 +35,7 @@ _UNITS: Final = {"ns": 1, "us": 1000, "µs": 1000, "ms": 1_000_000, "s": SECOND,
 
 
 class EvaluationError(Exception):
-    """An error of CEL. `false && error` is false and `true || error` is true. Every other operation with it fails, too.
+    """An error of CEL. `false && error` is false and `true || error` is true. All remaining operations pass it on.
 
     Its message never contains a value: the reader of a refusal may not be allowed to see the values.
     """
@@ -80,7 +80,7 @@ class Timestamp:
         Raises:
             EvaluationError: It has another format.
         """
-        match = _TIME.fullmatch(text) if len(text) <= _MAX_TEXT else None
+        match = _TIME.fullmatch(text) if len(text) <= _MAX_TEXT_LENGTH else None
         if match is None:
             raise EvaluationError("text that is not an RFC 3339 time")
         date_and_time, fraction, zone = match.groups()
@@ -111,7 +111,7 @@ class Duration:
         Raises:
             EvaluationError: The duration is longer.
         """
-        if abs(self.nanoseconds) > _LONGEST:
+        if abs(self.nanoseconds) > _MAX_DURATION:
             raise EvaluationError("a duration of more than 10,000 years")
 
     @classmethod
@@ -123,14 +123,15 @@ class Duration:
         """
         if text in {"0", "+0", "-0"}:
             return cls(0)
-        match = _DURATION.fullmatch(text) if len(text) <= _MAX_TEXT else None
+        match = _DURATION.fullmatch(text) if len(text) <= _MAX_TEXT_LENGTH else None
         if match is None:
             raise EvaluationError("text that is not a duration")
         nanoseconds = 0
         for whole, fraction, unit in _DURATION_PART.findall(text.lstrip("+-")):
             nanoseconds += int(whole or "0") * _UNITS[unit]
             # The digits after the point are divided by their power of ten: in `1.25h`, they add 25 hours / 100.
-            nanoseconds += int(fraction or "0") * _UNITS[unit] // 10 ** len(fraction) if fraction else 0
+            if fraction:
+                nanoseconds += int(fraction) * _UNITS[unit] // 10 ** len(fraction)
         return cls(-nanoseconds if match.group(1) == "-" else nanoseconds)
 
 
@@ -164,7 +165,7 @@ class Opaque:
 
     @property
     def steps(self) -> int:
-        """The steps to compare this value with another one."""
+        """The steps to compare this value with another value."""
         return 4
 
 
@@ -205,7 +206,10 @@ def symbol(function: str) -> str:
 
 def type_name(value: Any) -> str:
     """Return the name of a value's type in CEL."""
-    return _TYPE_NAMES.get(type(value)) or (value.TYPE_NAME if isinstance(value, Opaque) else "another type")
+    name = _TYPE_NAMES.get(type(value))
+    if name is not None:
+        return name
+    return value.TYPE_NAME if isinstance(value, Opaque) else "another type"
 
 
 _TYPE_NAMES: Final = {
@@ -230,36 +234,35 @@ def is_number(value: Any) -> bool:
     return isinstance(value, int | float) and not isinstance(value, bool)
 
 
-def equal(one: Any, other: Any, budget: StepBudget) -> bool:
-    """Whether two values are equal in CEL. An int can equal a double. Values of other different types are not equal.
+def equal(left: Any, right: Any, budget: StepBudget) -> bool:
+    """Whether two values are equal in CEL. An int can equal a double. Apart from numbers, values of different types differ.
 
     Raises:
         EvaluationError: A value is unknown, or a type of Kubernetes is compared with another type.
         OverLimitError: The budget is used up.
     """
     budget.spend(1)
-    if one is UNKNOWN or other is UNKNOWN:
+    if left is UNKNOWN or right is UNKNOWN:
         raise EvaluationError("a value that is too long to be known")
-    if is_number(one) and is_number(other):
-        return bool(one == other)
-    if type(one) is not type(other):
-        # A type that Kubernetes adds, such as a quantity, can be compared only with its own type and with null. As in
-        # Kubernetes, the left operand decides, so the error arises only if it has such a type.
-        if isinstance(one, Opaque) and other is not None:
-            raise undefined("_==_", one, other)
+    if is_number(left) and is_number(right):
+        return bool(left == right)
+    if type(left) is not type(right):
+        # As in Kubernetes, `quantity('1') == 1` is an error, but `1 == quantity('1')` and `quantity('1') == null` are false.
+        if isinstance(left, Opaque) and right is not None:
+            raise undefined("_==_", left, right)
         return False
-    if isinstance(one, OptionalValue):
-        return one.is_present is other.is_present and equal(one.value, other.value, budget)
-    if isinstance(one, list):
-        return len(one) == len(other) and all(
-            equal(item, other_item, budget) for item, other_item in zip(one, other, strict=True)
+    if isinstance(left, OptionalValue):
+        return left.is_present is right.is_present and equal(left.value, right.value, budget)
+    if isinstance(left, list):
+        return len(left) == len(right) and all(
+            equal(left_item, right_item, budget) for left_item, right_item in zip(left, right, strict=True)
         )
-    if isinstance(one, dict):
-        return len(one) == len(other) and all(
-            key in other and equal(value, other[key], budget) for key, value in one.items()
+    if isinstance(left, dict):
+        return len(left) == len(right) and all(
+            key in right and equal(value, right[key], budget) for key, value in left.items()
         )
-    if isinstance(one, (str, bytes)):
-        budget.spend(min(len(one), len(other)) // CHARACTERS)
-    elif isinstance(one, Opaque):
-        budget.spend(one.steps)
-    return bool(one == other)
+    if isinstance(left, (str, bytes)):
+        budget.spend(min(len(left), len(right)) // CHARACTERS_PER_STEP)
+    elif isinstance(left, Opaque):
+        budget.spend(left.steps)
+    return bool(left == right)

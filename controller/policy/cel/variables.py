@@ -2,8 +2,8 @@
 
 Structured variables are declared field by field (`image.tag`), so that a misspelt field is found when the policy is applied.
 
-Each table maps names to types. `dyn` is any JSON value, `map` a map of strings, `list` a list of strings, and `subjects` the
-list of subjects of an in-toto statement. `compile_expression` takes one of the last three tables.
+A table maps names to types. `dyn` is any JSON value, `map` a map of strings, `list` a list of strings, and `subjects` the
+list of subjects of an in-toto statement. `compile_expression` takes `CONDITION`, `VALIDATION` or `CONFIG_VALIDATION`.
 """
 
 from collections.abc import Mapping

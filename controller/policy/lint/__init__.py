@@ -1,9 +1,9 @@
 """Finds likely mistakes in policies, TrustRoots and TrustExceptions: `sigward lint`.
 
 `lint` returns findings and never affects the evaluation of images. `finding` contains all rules. The remaining modules check
-one part of a policy, or compare resources.
+a part of a policy, or compare resources.
 
-A *finding* says that a lint rule, such as `wide-subject`, applies to one field of one resource. This module lints a set of
+A *finding* says that a lint rule, such as `wide-subject`, applies to a field of a resource. This module lints a set of
 documents as a whole; `cluster` lints a single object for the webhook and the operator.
 """
 
@@ -32,7 +32,7 @@ EXPIRES_SOON: Final = 30 * 86400.0
 INVALID: Final = "invalid"
 """The rule for invalid resources. All other rules are about valid ones."""
 
-_ORDER: Final = (LintSeverity.ERROR, LintSeverity.WARNING, LintSeverity.INFO)
+_SEVERITY_ORDER: Final = (LintSeverity.ERROR, LintSeverity.WARNING, LintSeverity.INFO)
 
 
 def lint(documents: Sequence[Document], limits: Limits, now: float, soon: float = EXPIRES_SOON) -> tuple[LintFinding, ...]:
@@ -44,13 +44,16 @@ def lint(documents: Sequence[Document], limits: Limits, now: float, soon: float 
         now: The present time (POSIX seconds).
         soon: Report keys and certificates that expire within this time (seconds).
     """
-    findings = tuple(_all(documents, limits, now, soon))
-    # `dict.fromkeys` removes duplicates and keeps the order.
-    return tuple(sorted(dict.fromkeys(findings), key=lambda item: (_ORDER.index(item.severity), item.origin, item.field)))
+    distinct_findings = dict.fromkeys(_check_documents(documents, limits, now, soon))
+    return tuple(sorted(distinct_findings, key=_sort_key))
 
 
-def _all(documents: Sequence[Document], limits: Limits, now: float, soon: float) -> Iterator[LintFinding]:
-    """Yield the findings of all rules. An invalid policy gets only `invalid`, and is not compared with others."""
+def _sort_key(lint_finding: LintFinding) -> tuple[int, str, str]:
+    return _SEVERITY_ORDER.index(lint_finding.severity), lint_finding.origin, lint_finding.field
+
+
+def _check_documents(documents: Sequence[Document], limits: Limits, now: float, soon: float) -> Iterator[LintFinding]:
+    """Yield the findings of all rules. An invalid policy gets only `invalid`, and is not compared with valid policies."""
     roots = Roots.read(documents, limits)
     policies: list[LintedPolicy] = []
     for document in documents:
@@ -60,9 +63,9 @@ def _all(documents: Sequence[Document], limits: Limits, now: float, soon: float)
                 spec = TrustPolicyResource.model_validate(document.value).spec
                 policies.append(LintedPolicy(document, spec, compiled))
             elif document.kind == TRUST_ROOT:
-                yield from _trust_root(document, limits, roots)
+                yield from _check_trust_root(document, limits, roots)
         except Invalid as error:
-            yield from _invalid(document, error)
+            yield from _report_invalid(document, error)
     given_objects = {ObjectRef(document.kind, document.namespace, document.name) for document in documents}
     neighbours = Neighbours(policies)
     for policy in policies:
@@ -70,28 +73,31 @@ def _all(documents: Sequence[Document], limits: Limits, now: float, soon: float)
         has_all_referenced_objects = references_of(policy.document, limits).keys() <= given_objects
         if has_all_referenced_objects:
             yield from authorities.unavailable_keys(policy)
-        yield from matching.check(policy, [policies[position] for position in neighbours.of(policy)])
+        related_policies = [policies[index] for index in neighbours.find_indexes(policy)]
+        yield from matching.check(policy, related_policies)
         yield from authorities.check(policy, now, soon)
         yield from requirements.check(policy, now)
         yield from image_conditions.check(policy, limits)
     yield from conflicts.check(policies, neighbours, documents)
     for document in documents:
         if document.kind == TRUST_EXCEPTION:
-            yield from _exception(document, policies, limits, now)
+            yield from _check_exception(document, policies, limits, now)
 
 
-def _trust_root(document: Document, limits: Limits, roots: Roots) -> Iterator[LintFinding]:
+def _check_trust_root(document: Document, limits: Limits, roots: Roots) -> Iterator[LintFinding]:
     """Check a TrustRoot. If its fields are invalid, no rule can read them, so raise; the caller reports the error."""
     try:
         check_root(document, limits)
     except InvalidFields:
         raise
     except Invalid as error:  # only the inline trusted root is invalid, so the rules below can still run
-        yield from _invalid(document, error)
+        yield from _report_invalid(document, error)
     yield from trust_roots.check(document, roots.data, limits)
 
 
-def _exception(document: Document, policies: Sequence[LintedPolicy], limits: Limits, now: float) -> Iterator[LintFinding]:
+def _check_exception(
+    document: Document, policies: Sequence[LintedPolicy], limits: Limits, now: float
+) -> Iterator[LintFinding]:
     metadata = document.value["metadata"]
     dated_document = document
     if metadata.get("creationTimestamp") is None:  # usual before an exception is applied; check it as if it were created now
@@ -103,20 +109,21 @@ def _exception(document: Document, policies: Sequence[LintedPolicy], limits: Lim
     try:
         compiled = compile_exception(dated_document, limits)
     except Invalid as error:
-        yield from _invalid(document, error)
+        yield from _report_invalid(document, error)
         return
-    yield from conflicts.exception(document, compiled, [policy.compiled for policy in policies], now)
+    yield from conflicts.check_exception(document, compiled, [policy.compiled for policy in policies], now)
 
 
-def _invalid(document: Document, error: Invalid) -> Iterator[LintFinding]:
-    """Yield a finding for every invalid field. After the first `SHOWN` fields, a single finding stands for the rest."""
+def _report_invalid(document: Document, error: Invalid) -> Iterator[LintFinding]:
+    """Yield a finding per invalid field for at most `SHOWN` fields, and a single finding for all further fields."""
     if isinstance(error, InvalidFields):
         for problem in error.problems[:SHOWN]:
             yield finding(document, INVALID, problem.field, str(problem).removeprefix(f"{problem.field}: "))
-        if (remaining := len(error.problems) - SHOWN) > 0:
-            yield finding(
-                document, INVALID, error.problems[SHOWN].field, f"is wrong, and so are {remaining - 1} further fields"
-            )
+        omitted_problems = error.problems[SHOWN:]
+        if omitted_problems:
+            first_omitted, *further_omitted = omitted_problems
+            summary = f"is wrong, and so are {len(further_omitted)} further fields"
+            yield finding(document, INVALID, first_omitted.field, summary)
         return
     reason = str(error.reason).removeprefix(f"{error.field}: ") if error.field else str(error.reason)
     yield finding(document, INVALID, error.field, reason)

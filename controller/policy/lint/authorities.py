@@ -1,7 +1,7 @@
 """Rules for authorities: wide identities, weak certificate checks, and keys that expire.
 
-An *authority* is an entry of a policy that names trusted signers. Each function yields findings under the name of a lint
-rule; `finding.RULES` has the explanation and the correction for each name. `field` is always the path of the checked part,
+An *authority* is an entry of a policy that names trusted signers. The functions yield findings under the name of a lint
+rule; `finding.RULES` has the explanation and the correction for every name. `field` is always the path of the checked part,
 such as `spec.authorities[0]`.
 """
 
@@ -17,7 +17,7 @@ from controller.policy.api.authorities import Authority, Identity, ValuePattern
 from controller.policy.api.field_types import TransparencyLog
 from controller.policy.compile.warnings import DISABLED_KEY
 from controller.policy.lint import identities, reusable_workflows
-from controller.policy.lint.finding import LintedPolicy, LintFinding, LintSeverity
+from controller.policy.lint.finding import RULES, LintedPolicy, LintFinding, LintSeverity
 from controller.verify.authorities.identity import IdentityPattern, Kind
 from controller.verify.authorities.x509_options import Level, Revocation
 
@@ -31,11 +31,11 @@ def check(policy: LintedPolicy, now: float, soon: float) -> Iterator[LintFinding
     """Check the authorities of a policy. Report keys that expire within `soon` seconds after `now`."""
     for index, authority in enumerate(policy.spec.authorities):
         field = f"spec.authorities[{index}]"
-        yield from _identities(policy, authority, field)
-        yield from _certificates(policy, authority, field)
-        yield from _kms_keys(policy, authority, field)
-        yield from _expiry(policy, index, field, now, soon)
-    # The compilation has already found unused authorities, and signers that two authorities share.
+        yield from _check_keyless(policy, authority, field)
+        yield from _check_x509(policy, authority, field)
+        yield from _check_kms_keys(policy, authority, field)
+        yield from _check_expiry(policy, index, field, now, soon)
+    # Pass on the warnings from compiling the policy: unused authorities, and signers that two authorities share.
     for warning in policy.compiled.warnings:
         # A key that is disabled in its KMS is no mistake in the policy. The policy's status condition `Ready` shows it.
         if warning.rule != DISABLED_KEY:
@@ -47,62 +47,57 @@ def unavailable_keys(policy: LintedPolicy) -> Iterator[LintFinding]:
     for index, authority in enumerate(policy.compiled.authorities):
         if any(key.kms for key in policy.spec.authorities[index].keys or ()):
             continue  # lint fetches no keys from a KMS; the policy's status condition `Ready` reports a missing one
-        # A verifier is `Incomplete` if some of its keys, or its trusted root, could not be read. An unavailable root is
-        # reported elsewhere, so it is skipped here.
-        reason = authority.verifier.undecided().reason if isinstance(authority.verifier, Incomplete) else None
-        if reason is not None and reason.code is not Code.ROOT_UNAVAILABLE:
+        if not isinstance(authority.verifier, Incomplete):
+            continue  # all keys and the trusted root could be read
+        reason = authority.verifier.undecided().reason
+        if reason.code is not Code.ROOT_UNAVAILABLE:  # this function reports only keys and certificates
             yield policy.finding("trust-unavailable", f"spec.authorities[{index}]", reason.message)
 
 
-def _kms_keys(policy: LintedPolicy, authority: Authority, field: str) -> Iterator[LintFinding]:
-    """Report names in a KMS that can later stand for another key, such as an alias."""
-    for number, key in enumerate(authority.keys or ()):
-        if key.kms and not KmsKeyName.parse(key.kms).is_fixed:
-            yield policy.finding("kms-key-may-change", f"{field}.keys[{number}].kms", key.kms)
-
-
-def _identities(policy: LintedPolicy, authority: Authority, field: str) -> Iterator[LintFinding]:
+def _check_keyless(policy: LintedPolicy, authority: Authority, field: str) -> Iterator[LintFinding]:
     if authority.keyless is None:
         return
     for number, identity in enumerate(authority.keyless.identities):
-        yield from _identity(policy, identity, f"{field}.keyless.identities[{number}]")
+        yield from _check_identity(policy, identity, f"{field}.keyless.identities[{number}]")
     # GitHub's Sigstore instance has no log, so there `Optional` is the only choice.
     if authority.transparency_log is TransparencyLog.OPTIONAL and authority.keyless.trust_root != "github":
         yield policy.finding("log-optional", f"{field}.transparencyLog", "Optional")
 
 
-def _identity(policy: LintedPolicy, identity: Identity, field: str) -> Iterator[LintFinding]:
+def _check_identity(policy: LintedPolicy, identity: Identity, field: str) -> Iterator[LintFinding]:
     """Report a keyless identity that matches more signers than its author wants, or none at all.
 
     A wide subject is no mistake if a claim, such as `sourceRepositoryURI`, limits the owner or the branch.
     """
-    subject, issuer = _pattern(identity.subject), _pattern(identity.issuer)
+    subject, issuer = _to_identity_pattern(identity.subject), _to_identity_pattern(identity.issuer)
+    subject_field = f"{field}.subject.{subject.kind}"
+    has_owner_claim = not identities.OWNER_CLAIMS.isdisjoint(identity.claims)
+    has_ref_claim = not identities.REF_CLAIMS.isdisjoint(identity.claims)
     if identity.insecure_any_subject:
         yield policy.finding("any-subject", f"{field}.insecureAnySubject", "true")
-    elif identities.OWNER_CLAIMS.isdisjoint(identity.claims) and identities.matches_other_owners(subject):
-        yield policy.finding("wide-subject", f"{field}.subject.{subject.kind}", subject.text)
+    elif not has_owner_claim and identities.matches_other_owners(subject):
+        yield policy.finding("wide-subject", subject_field, subject.text)
     else:
         if reusable_workflows.trusts_every_caller(subject, issuer, identity.claims):
-            # Unlike the other findings, this one does not quote the subject: the warning would get too long and be cut
-            # off, and lose the correction at its end.
-            yield policy.finding("any-caller", f"{field}.subject.{subject.kind}")
-        if identities.REF_CLAIMS.isdisjoint(identity.claims) and identities.matches_any_branch(subject):
-            yield policy.finding("any-branch", f"{field}.subject.{subject.kind}", subject.text)
+            # The subject is not quoted: it is so long that the correction at the end of the warning would be cut off.
+            yield policy.finding("any-caller", subject_field)
+        if not has_ref_claim and identities.matches_any_branch(subject):
+            yield policy.finding("any-branch", subject_field, subject.text)
     if identities.is_impossible_subject(subject, issuer):
-        yield policy.finding("nobodys-identity", f"{field}.subject.{subject.kind}", subject.text)
+        yield policy.finding("nobodys-identity", subject_field, subject.text)
     if identities.is_impossible_issuer(issuer):
         yield policy.finding("nobodys-identity", f"{field}.issuer", issuer.text)
     if any(map(issuer.matches, _FOREIGN_ISSUERS)):
         yield policy.finding("wide-issuer", f"{field}.issuer", issuer.text)
 
 
-def _pattern(value: ValuePattern) -> IdentityPattern:
-    """Return the pattern in `exact`, `glob` or `regex`. A valid policy sets exactly one of them."""
+def _to_identity_pattern(value: ValuePattern) -> IdentityPattern:
+    """Return the pattern in `exact`, `glob` or `regex`. A valid policy sets a single field of the three."""
     fields: tuple[tuple[Kind, str | None], ...] = (("exact", value.exact), ("glob", value.glob), ("regex", value.regex))
     return next(IdentityPattern(kind, text) for kind, text in fields if text is not None)
 
 
-def _certificates(policy: LintedPolicy, authority: Authority, field: str) -> Iterator[LintFinding]:
+def _check_x509(policy: LintedPolicy, authority: Authority, field: str) -> Iterator[LintFinding]:
     if authority.x509 is None:
         return
     for number, subject in enumerate(authority.x509.identities or ()):
@@ -117,20 +112,26 @@ def _certificates(policy: LintedPolicy, authority: Authority, field: str) -> Ite
         yield policy.finding("timestamp-never-verified", f"{field}.x509.verifyTimestamp", found)
 
 
-def _expiry(policy: LintedPolicy, index: int, field: str, now: float, soon: float) -> Iterator[LintFinding]:
+def _check_kms_keys(policy: LintedPolicy, authority: Authority, field: str) -> Iterator[LintFinding]:
+    """Report names in a KMS that can later stand for another key, such as an alias."""
+    for number, key in enumerate(authority.keys or ()):
+        if key.kms and not KmsKeyName.parse(key.kms).is_fixed:
+            yield policy.finding("kms-key-may-change", f"{field}.keys[{number}].kms", key.kms)
+
+
+def _check_expiry(policy: LintedPolicy, index: int, field: str, now: float, soon: float) -> Iterator[LintFinding]:
     """Report expired keys and trust anchors. They matter less if the authority also has a key that is valid for longer."""
     verifier = policy.compiled.authorities[index].verifier
     keys = verifier.trusted if isinstance(verifier, ListsTrusted) else ()
-    has_lasting_key = any(key.until is None or key.until > now + soon for key in keys)
+    report_until = now + soon
+    has_lasting_key = any(key.until is None or key.until > report_until for key in keys)
     for key in keys:
-        if key.until is None or key.until > now + soon:
+        if key.until is None or key.until > report_until:
             continue
-        expires = format_time(key.until)
-        found = f"SHA256:{key.sha256[:12]}… until {expires}"
-        # The last argument overrides the rule's severity; None keeps it.
         if key.until > now:
-            yield policy.finding("trust-ends-soon", field, found, LintSeverity.INFO if has_lasting_key else None)
+            rule = "trust-ends-soon"
+            severity = LintSeverity.INFO if has_lasting_key else RULES[rule].severity
         else:
-            yield policy.finding(
-                "trust-ended", field, found, LintSeverity.WARNING if has_lasting_key else LintSeverity.ERROR
-            )
+            rule = "trust-ended"
+            severity = LintSeverity.WARNING if has_lasting_key else LintSeverity.ERROR
+        yield policy.finding(rule, field, f"SHA256:{key.sha256[:12]}… until {format_time(key.until)}", severity)

@@ -1,7 +1,7 @@
 """Lints a single object among the objects of a cluster, for the warnings of `kubectl apply` and for its status.
 
-A cluster policy is compared only with cluster policies, and a TrustPolicy also with those of its namespace. So a tenant
-learns nothing about other namespaces, and cannot cause findings in cluster policies.
+A cluster policy is compared only with cluster policies, and a TrustPolicy also with the policies of its namespace. So a
+tenant learns nothing about foreign namespaces, and cannot cause findings in cluster policies.
 
 The webhook and the operator create a `ClusterLint` and call `check`. Unlike `sigward lint`, it limits its work (see `work`),
 because tenants write the policies that it compares.
@@ -24,6 +24,8 @@ from controller.policy.compile.roots import Roots, read_root, root_problems
 from controller.policy.lint import authorities, conflicts, image_conditions, matching, requirements, trust_roots, work
 from controller.policy.lint.finding import LintedPolicy, LintFinding, LintSeverity, finding
 
+_CLUSTER_SCOPE: Final = ""
+"""The namespace in the ID of a cluster-scoped object."""
 _CLUSTER_FACTOR: Final = 20
 """Cluster-scoped objects get this many times `lint_steps`, because administrators write them, and not tenants."""
 
@@ -36,7 +38,7 @@ class LintResult(Struct, frozen=True):
 
 
 class ClusterLint:
-    """Lints objects of a cluster. Use it in one thread at a time.
+    """Lints objects of a cluster. It is not thread-safe.
 
     Args:
         documents: The objects of the cluster, with the Secrets and ConfigMaps that they name.
@@ -49,14 +51,16 @@ class ClusterLint:
         self._documents = documents
         self._limits = limits
         self._soon = soon
-        self._compiled = {policy.id: policy for policy in snapshot.policies}
-        # The valid policies by namespace, with the cluster policies under "". `_parsed` caches them in parsed form.
-        self._valid: dict[str, dict[PolicyId, Document]] = {}
-        self._parsed: dict[str, list[LintedPolicy]] = {}
+        self._compiled_policies = {policy.id: policy for policy in snapshot.policies}
+        # Both have the valid policies by namespace. `_policies_in` fills the second on demand.
+        self._valid_documents: dict[str, dict[PolicyId, Document]] = {}
+        self._parsed_policies: dict[str, list[LintedPolicy]] = {}
         for document in documents:
-            compiled = self._compiled.get(policy_id(document)) if document.kind in POLICY_KINDS else None
+            if document.kind not in POLICY_KINDS:
+                continue
+            compiled = self._compiled_policies.get(policy_id(document))
             if compiled is not None and compiled.invalid_reason is None:
-                self._valid.setdefault(compiled.id.namespace, {})[compiled.id] = document
+                self._valid_documents.setdefault(compiled.id.namespace, {})[compiled.id] = document
 
     def check(self, document: Document, now: float) -> LintResult:
         """Lint a stored object, or a new version that replaces it."""
@@ -65,11 +69,11 @@ class ClusterLint:
         try:
             factor = 1 if policy_id(document).namespace else _CLUSTER_FACTOR
             with work.limited(self._limits.lint_steps * factor):
-                for new_finding in self._findings(document, now):  # one by one, to keep those from before an error
+                for new_finding in self._check_document(document, now):  # one by one, to keep those from before an error
                     findings[new_finding] = None
         except Invalid as error:
             findings[finding(document, "invalid", "spec", str(error.reason))] = None
-        except Undecided as error:  # the steps are used up
+        except Undecided as error:  # raised by `work.spend` when the steps are used up
             incomplete = error.reason.message
         by_severity = sorted(findings, key=lambda reported: list(LintSeverity).index(reported.severity))
         return LintResult(tuple(by_severity), incomplete)
@@ -78,45 +82,54 @@ class ClusterLint:
     def _roots(self) -> Roots:
         return Roots.read(self._documents, self._limits)
 
-    def _policies(self, namespace: str) -> list[LintedPolicy]:
-        """Return the valid policies of a namespace, or the cluster policies for "". They are parsed at the first call."""
-        if namespace not in self._parsed:
-            valid = self._valid.get(namespace, {})
-            self._parsed[namespace] = [_parse(document, self._compiled[name]) for name, document in valid.items()]
-        return self._parsed[namespace]
+    def _policies_in(self, namespace: str) -> list[LintedPolicy]:
+        """Return the valid policies of a namespace, or of `_CLUSTER_SCOPE`. They are parsed at the first call."""
+        if namespace not in self._parsed_policies:
+            valid = self._valid_documents.get(namespace, {})
+            self._parsed_policies[namespace] = [
+                _parse(document, self._compiled_policies[name]) for name, document in valid.items()
+            ]
+        return self._parsed_policies[namespace]
 
-    def _findings(self, document: Document, now: float) -> Iterator[LintFinding]:
+    def _check_document(self, document: Document, now: float) -> Iterator[LintFinding]:
         if document.kind == TRUST_EXCEPTION:
             compiled = compile_exception(document, self._limits)
-            yield from conflicts.exception(document, compiled, self._compiled.values(), now)
+            yield from conflicts.check_exception(document, compiled, self._compiled_policies.values(), now)
         elif document.kind == TRUST_ROOT:
-            yield from trust_roots.check(document, self._roots.data, self._limits)
-            if isinstance(root := read_root(document, self._limits, self._roots.data), Reason):
-                yield finding(document, "trust-unavailable", "spec", root.message)
-            stored_policies = (
-                stored_policy for namespace_policies in self._valid.values() for stored_policy in namespace_policies.values()
-            )
-            yield from conflicts.unused_roots(stored_policies, [document])
+            yield from self._check_trust_root(document)
         else:
-            yield from self._policy(document, now)
+            yield from self._check_policy(document, now)
 
-    def _policy(self, document: Document, now: float) -> Iterator[LintFinding]:
+    def _check_trust_root(self, document: Document) -> Iterator[LintFinding]:
+        yield from trust_roots.check(document, self._roots.data, self._limits)
+        root_or_reason = read_root(document, self._limits, self._roots.data)
+        if isinstance(root_or_reason, Reason):
+            yield finding(document, "trust-unavailable", "spec", root_or_reason.message)
+        all_policies: list[Document] = []
+        for documents_by_id in self._valid_documents.values():
+            all_policies += documents_by_id.values()
+        yield from conflicts.unused_roots(all_policies, [document])
+
+    def _check_policy(self, document: Document, now: float) -> Iterator[LintFinding]:
         """Check a policy. Cheap rules come first, so that their findings are reported even if the steps run out."""
-        own_id = policy_id(document)
+        checked_id = policy_id(document)
         # The stored version is already compiled in the snapshot. A new version, from the webhook, is compiled here.
-        is_stored = self._valid.get(own_id.namespace, {}).get(own_id) is document
-        compiled = self._compiled[own_id] if is_stored else compile_new_policy(document, self._limits, self._roots)
+        stored_document = self._valid_documents.get(checked_id.namespace, {}).get(checked_id)
+        if document is stored_document:
+            compiled = self._compiled_policies[checked_id]
+        else:
+            compiled = compile_new_policy(document, self._limits, self._roots)
         policy = _parse(document, compiled)
-        others: list[LintedPolicy] = []
-        for namespace in sorted({"", own_id.namespace}):  # "" holds the cluster policies
-            others += [other for other in self._policies(namespace) if other.compiled.id != own_id]
+        other_policies: list[LintedPolicy] = []
+        for namespace in sorted({_CLUSTER_SCOPE, checked_id.namespace}):
+            other_policies += [other for other in self._policies_in(namespace) if other.compiled.id != checked_id]
         yield from authorities.unavailable_keys(policy)
         yield from self._unavailable_roots(policy)
-        yield from matching.check(policy, [policy, *others])
+        yield from matching.check(policy, [policy, *other_policies])
         yield from requirements.check(policy, now)
         yield from authorities.check(policy, now, self._soon)
         yield from image_conditions.check(policy, self._limits)
-        yield from conflicts.of_policy(policy, others)
+        yield from conflicts.check_policy(policy, other_policies)
 
     def _unavailable_roots(self, policy: LintedPolicy) -> Iterator[LintFinding]:
         """Report authorities whose trusted root is missing, invalid, or lacks the required log.
@@ -125,7 +138,7 @@ class ClusterLint:
         them.
         """
         for index, authority in enumerate(policy.spec.authorities):
-            # This call must come first: looking a root up is what adds it to `tuf_repositories`.
+            # `root_problems` loads the root. If that is a TUF root, loading adds it to `tuf_repositories`, tested below.
             problems = root_problems([authority], self._roots)
             root_name = authority.keyless.trust_root if authority.keyless else authority.trust_root
             if root_name not in self._roots.tuf_repositories:

@@ -1,15 +1,14 @@
 """Rules that compare several resources: contradictory policies, exceptions without effect, and unused TrustRoots.
 
-An image must pass every policy that matches it. So two policies contradict each other if they match the same images, and
-their lists of `digests` have nothing in common, or one has `unsafeAllowUnsigned` while the other requires a signature.
+An image must pass every policy that matches it. So two policies for the same images are contradictory in two cases: their
+lists of `digests` have nothing in common, or the first has `unsafeAllowUnsigned` while the second requires a signature.
 
-`sigward lint` calls `check` for all policies at once, and `ClusterLint` calls `of_policy` for one. `finding.RULES` explains
-each rule name.
+`sigward lint` calls `check` for all policies at once, and `ClusterLint` calls `check_policy` for a single policy.
+`finding.RULES` explains the rule names.
 """
 
 import difflib
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import combinations
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from controller.policy.api.files import TRUST_ROOT, Document
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
@@ -17,7 +16,7 @@ from controller.policy.lint import revocations, wildcards
 from controller.policy.lint.finding import LintedPolicy, LintFinding, finding
 from controller.policy.lint.neighbours import Neighbours
 from controller.policy.lint.patterns import overlap
-from controller.policy.lint.requirements import requires_evidence
+from controller.policy.lint.requirements import required_digests, requires_evidence
 from controller.policy.lint.work import spend
 
 _EVERY_IMAGE = "*/**"
@@ -25,32 +24,31 @@ _EVERY_IMAGE = "*/**"
 
 def check(policies: Sequence[LintedPolicy], neighbours: Neighbours, documents: Sequence[Document]) -> Iterator[LintFinding]:
     """Report contradictions between policies, and TrustRoots to which no policy refers."""
-    # Each pair has the lower position first, so that two policies are compared only once.
-    position_pairs: set[tuple[int, int]] = set()
-    for position, policy in enumerate(policies):
-        if _may_contradict(policy):
-            position_pairs.update(
-                (min(position, neighbour), max(position, neighbour))
-                for neighbour in neighbours.of(policy)
-                if neighbour != position
-            )
-    for first, second in sorted(position_pairs):
-        one, other = policies[first], policies[second]
-        if _overlap(one, other):
-            yield from _digests(one, other)
-            yield from _still_required(one, other)
-            yield from _still_required(other, one)
+    # A pair has the lower index first, so that two policies are compared only once.
+    index_pairs: set[tuple[int, int]] = set()
+    for index, policy in enumerate(policies):
+        if not _may_contradict(policy):
+            continue
+        for neighbour_index in neighbours.find_indexes(policy):
+            if neighbour_index != index:
+                index_pairs.add((min(index, neighbour_index), max(index, neighbour_index)))
+    for earlier_index, later_index in sorted(index_pairs):
+        earlier, later = policies[earlier_index], policies[later_index]
+        if _can_match_same_image(earlier, later):
+            yield from _check_disjoint_digests(compared=earlier, reported=later)
+            yield from _check_allow_unsigned(lenient=earlier, strict=later)
+            yield from _check_allow_unsigned(lenient=later, strict=earlier)
     yield from unused_roots((policy.document for policy in policies), documents)
 
 
-def of_policy(policy: LintedPolicy, others: Sequence[LintedPolicy]) -> Iterator[LintFinding]:
-    """Report the contradictions with other policies as findings of this policy."""
+def check_policy(policy: LintedPolicy, other_policies: Sequence[LintedPolicy]) -> Iterator[LintFinding]:
+    """Report the contradictions with `other_policies` as findings of `policy`."""
     if not _may_contradict(policy):
         return
-    for other in others:
-        if _overlap(policy, other):
-            yield from _digests(other, policy)
-            yield from _still_required(policy, other)
+    for other in other_policies:
+        if _can_match_same_image(policy, other):
+            yield from _check_disjoint_digests(compared=other, reported=policy)
+            yield from _check_allow_unsigned(lenient=policy, strict=other)
 
 
 def unused_roots(policies: Iterable[Document], documents: Sequence[Document]) -> Iterator[LintFinding]:
@@ -65,7 +63,7 @@ def unused_roots(policies: Iterable[Document], documents: Sequence[Document]) ->
             yield finding(document, "unused-trust-root", "metadata.name", document.name)
 
 
-def exception(
+def check_exception(
     document: Document, compiled: TrustException, policies: Iterable[CompiledPolicy], now: float
 ) -> Iterator[LintFinding]:
     """Report a TrustException that has expired, turns off everything, or names a policy or requirement that does not exist.
@@ -79,16 +77,23 @@ def exception(
     if has_only_wildcards and any(pattern.text == _EVERY_IMAGE for pattern in compiled.images):
         yield finding(document, "exception-too-wide", "spec", "images */**; namespaces, policies and requirements *")
     policies_by_name = {str(policy.id): policy for policy in policies}
-    yield from revocations.of_exception(document, compiled, policies_by_name.values())
+    yield from revocations.check_exception(document, compiled, policies_by_name.values())
+    yield from _check_exception_names(document, compiled, policies_by_name)
+
+
+def _check_exception_names(
+    document: Document, compiled: TrustException, policies_by_name: Mapping[str, CompiledPolicy]
+) -> Iterator[LintFinding]:
+    """Report names of policies and requirements that do not exist. A TrustPolicy has a name such as `team-a/images`."""
     unknown_names = sorted((compiled.policies or frozenset()) - policies_by_name.keys())
     for name in unknown_names:
-        # Suggest only a policy of the same namespace, or one whose namespace the author may have forgotten.
+        # Suggest only a policy of the same namespace, or `team-a/images` if the author wrote just `images`.
         namespace = name.rpartition("/")[0]
         peers = [peer for peer in policies_by_name if peer.rpartition("/")[0] == namespace or peer.endswith(f"/{name}")]
         similar = difflib.get_close_matches(name, peers, n=1, cutoff=0.6)
         hint = f"; expected {similar[0]} (did you mean it?)" if similar else ""
         yield finding(document, "exception-names-nothing", "spec.policies", f"{name}{hint}")
-    if unknown_names:  # the requirements of these policies are unknown, too
+    if unknown_names:  # a requirement may belong to a misspelt policy, so its name cannot be checked
         return
     named_policies = (
         policies_by_name.values() if compiled.policies is None else [policies_by_name[name] for name in compiled.policies]
@@ -100,56 +105,56 @@ def exception(
 
 def has_effect(compiled: TrustException, policies: Iterable[CompiledPolicy]) -> bool:
     """Whether any of the policies and requirements that an exception names exists. None in `compiled` stands for all."""
-    named_policies = (policy for policy in policies if compiled.policies is None or str(policy.id) in compiled.policies)
-    if compiled.requirements is None:
-        # The exception is for all requirements, so it is enough that it is for all policies, or that a named one
-        # exists.
-        return compiled.policies is None or any(named_policies)
-    return any(requirement.name in compiled.requirements for policy in named_policies for requirement in policy.requirements)
+    if compiled.policies is None and compiled.requirements is None:
+        return True
+    for policy in policies:
+        if compiled.policies is not None and str(policy.id) not in compiled.policies:
+            continue
+        if compiled.requirements is None:
+            return True
+        if any(requirement.name in compiled.requirements for requirement in policy.requirements):
+            return True
+    return False
 
 
 def _may_contradict(policy: LintedPolicy) -> bool:
-    """Whether a policy has one of the two requirements that can contradict another policy."""
+    """Whether a policy has `digests` or `unsafeAllowUnsigned`. Only these requirements can contradict another policy."""
     return any(requirement.digests or requirement.unsafe_allow_unsigned for requirement in policy.spec.require or ())
 
 
-def _overlap(one: LintedPolicy, other: LintedPolicy) -> bool:
+def _can_match_same_image(first: LintedPolicy, second: LintedPolicy) -> bool:
     """Whether both policies can match the same image in the same namespace. Labels are unknown, so they are ignored."""
-    namespaces = {policy.compiled.id.namespace for policy in (one, other)} - {""}
-    if len(namespaces) > 1:
+    first_namespace, second_namespace = first.compiled.id.namespace, second.compiled.id.namespace
+    if first_namespace and second_namespace and first_namespace != second_namespace:  # a cluster policy has no namespace
         return False
-    return any(overlap(left, right) for left in one.spec.match.images for right in other.spec.match.images)
+    return any(overlap(left, right) for left in first.spec.match.images for right in second.spec.match.images)
 
 
-def _digests(one: LintedPolicy, other: LintedPolicy) -> Iterator[LintFinding]:
-    """Report lists of `digests` in two policies that have no digest in common. The finding belongs to `other`."""
-    digest_lists: list[tuple[LintedPolicy, int, frozenset[str]]] = []
-    for policy in (one, other):
-        for index, requirement in enumerate(policy.spec.require or ()):
-            if requirement.digests:
-                digest_lists.append((policy, index, frozenset(requirement.digests)))
-    # Charge the comparisons below to lint's budget of work. `spend` raises if that is used up.
-    spend(len(digest_lists) ** 2)
-    for (first, _, first_digests), (second, index, second_digests) in combinations(digest_lists, 2):
-        if first is second:  # `requirements.check` compares the lists within one policy
-            continue
-        if first_digests.isdisjoint(second_digests) and not _excluded(first, second):
-            yield second.finding("contradictory-digests", f"spec.require[{index}].digests", f"policy {first.compiled.id}")
+def _check_disjoint_digests(compared: LintedPolicy, reported: LintedPolicy) -> Iterator[LintFinding]:
+    """Report lists of `digests` in `reported` that have no digest in common with a list in `compared`."""
+    compared_lists, reported_lists = required_digests(compared), required_digests(reported)
+    spend((len(compared_lists) + len(reported_lists)) ** 2)  # steps of lint's limit, for the comparisons below
+    for compared_digests in compared_lists.values():
+        for index, digests in reported_lists.items():
+            if compared_digests.isdisjoint(digests) and not _either_excludes_the_other(compared, reported):
+                field = f"spec.require[{index}].digests"
+                yield reported.finding("contradictory-digests", field, f"policy {compared.compiled.id}")
 
 
-def _still_required(lenient: LintedPolicy, strict: LintedPolicy) -> Iterator[LintFinding]:
+def _check_allow_unsigned(lenient: LintedPolicy, strict: LintedPolicy) -> Iterator[LintFinding]:
     """Report `unsafeAllowUnsigned` in `lenient` if `strict` denies the same images without a signature or attestation."""
     for index, requirement in enumerate(lenient.spec.require or ()):
         # A policy without `require` asks for a signature by its only authority.
         needs_evidence = strict.spec.require is None or any(map(requires_evidence, strict.spec.require))
-        if requirement.unsafe_allow_unsigned and needs_evidence and strict.enforces and not _excluded(lenient, strict):
+        denies_unsigned = needs_evidence and strict.enforces
+        if requirement.unsafe_allow_unsigned and denies_unsigned and not _either_excludes_the_other(lenient, strict):
             field = f"spec.require[{index}].unsafeAllowUnsigned"
             yield lenient.finding("still-demanded", field, f"policy {strict.compiled.id}")
 
 
-def _excluded(one: LintedPolicy, other: LintedPolicy) -> bool:
-    """Whether either policy excludes images of the other. Then the author has probably considered both."""
-    for excluding, matching in ((one, other), (other, one)):
+def _either_excludes_the_other(first: LintedPolicy, second: LintedPolicy) -> bool:
+    """Whether `excludeImages` of either policy overlaps the images of its counterpart, which suggests a deliberate split."""
+    for excluding, matching in ((first, second), (second, first)):
         for exclusion in excluding.spec.match.exclude_images:
             if any(overlap(exclusion, pattern) for pattern in matching.spec.match.images):
                 return True

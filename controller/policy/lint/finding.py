@@ -1,7 +1,7 @@
 """The rules of `sigward lint`, and the findings that they report.
 
-The other modules of this package detect the mistakes, and create a `LintFinding` with the name of a rule. `RULES` has the
-severity, the explanation and the correction for each name.
+The modules of this package detect the mistakes, and create a `LintFinding` with the name of a rule. `RULES` has the
+severity, the explanation and the correction for every name.
 """
 
 from collections.abc import Mapping
@@ -16,11 +16,14 @@ from controller.policy.api.resources import Spec
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.warnings import SHARED_IDENTITY, SHARED_KEY, UNUSED, WHY
 
+MAX_FOUND_LENGTH: Final = 160
+"""Rules cut a long value, such as a list of names, to this many characters before they quote it in a finding."""
+
 
 class LintSeverity(StrEnum):
     """Severity of a rule.
 
-    `Error`: the resource is invalid or cannot work. `Warning`: it probably does not do what the user wants. `Info`: the
+    `Error`: the resource is invalid or cannot work. `Warning`: it probably does not work as the user intends. `Info`: the
     choice has a drawback.
     """
 
@@ -38,7 +41,16 @@ class LintRule(Struct, frozen=True):
 
 
 class LintFinding(Struct, frozen=True):
-    """A place where a rule applies. `origin` is file and line, `resource` the object, and `found` the value of `field`."""
+    """A mistake in a field of a resource.
+
+    Attributes:
+        rule: The name of the rule in `RULES`.
+        origin: The file and line of the field.
+        resource: The kind and name of the resource, such as `TrustPolicy team-a/images`.
+        field: The path of the field, such as `spec.match.images[0]`.
+        found: The offending value; empty if the finding quotes none.
+        severity: Usually the severity of the rule.
+    """
 
     rule: str
     origin: str

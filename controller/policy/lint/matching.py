@@ -1,7 +1,6 @@
 """Lint rules for `spec.match` of a policy: image patterns that miss their aim, and selectors that a user can avoid.
 
-`check` also reports `onUnavailable: Warn` and `unsafeKeepTag`. Each finding has the name of a rule, which `finding.RULES`
-explains. Values in findings are cut to 160 characters.
+`check` also reports `onUnavailable: Warn` and `unsafeKeepTag`. `finding.RULES` explains the rule names.
 """
 
 import re
@@ -10,7 +9,7 @@ from typing import Final
 
 from controller.policy.api.field_types import OnUnavailable
 from controller.policy.lint import wildcards
-from controller.policy.lint.finding import LintedPolicy, LintFinding
+from controller.policy.lint.finding import MAX_FOUND_LENGTH, LintedPolicy, LintFinding
 from controller.policy.lint.patterns import covers
 
 _TENANT_FIELDS: Final = re.compile(r"\bobject\.metadata\.(?:labels|annotations)\b|\bobject\.spec\b|\brequest\.userInfo\b")
@@ -25,25 +24,26 @@ def check(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> Iterator[Li
     yield from wildcards.single_segments(policy, policies)
     fully_excluded_indexes = [index for index, pattern in enumerate(match.images) if covers(match.exclude_images, pattern)]
     if len(fully_excluded_indexes) == len(match.images):
-        yield policy.finding("matches-nothing", "spec.match.excludeImages", ", ".join(match.exclude_images)[:160])
+        yield policy.finding(
+            "matches-nothing", "spec.match.excludeImages", ", ".join(match.exclude_images)[:MAX_FOUND_LENGTH]
+        )
     else:
         for index in fully_excluded_indexes:
             yield policy.finding("pattern-excluded", f"spec.match.images[{index}]", match.images[index])
     for index, pattern in enumerate(match.images):
-        # Only a cluster policy (it has no namespace) can block the cluster's own components in this way.
+        # A cluster policy (it has no namespace) for every registry also matches system images, such as CoreDNS.
         if pattern.startswith("*/") and policy.enforces and not policy.compiled.id.namespace:
             yield policy.finding("matches-every-registry", f"spec.match.images[{index}]", pattern)
     if policy.spec.on_unavailable is OnUnavailable.WARN and policy.enforces:
         yield policy.finding("unavailable-passes", "spec.onUnavailable", "Warn")
     if policy.spec.unsafe_keep_tag:
-        yield policy.finding("keeps-tag", "spec.unsafeKeepTag", policy.spec.unsafe_keep_tag.reason[:160])
-    # A user may be able to avoid a policy with an object selector or conditions, unless other policies cover its
-    # images.
-    if policy.enforces and (match.object_selector or match.match_conditions) and not _covered(policy, policies):
-        yield from _avoidable(policy)
+        yield policy.finding("keeps-tag", "spec.unsafeKeepTag", policy.spec.unsafe_keep_tag.reason[:MAX_FOUND_LENGTH])
+    has_selectors = bool(match.object_selector or match.match_conditions)
+    if policy.enforces and has_selectors and not _is_covered_by_unavoidable_policies(policy, policies):
+        yield from _check_avoidable_selectors(policy)
 
 
-def _avoidable(policy: LintedPolicy) -> Iterator[LintFinding]:
+def _check_avoidable_selectors(policy: LintedPolicy) -> Iterator[LintFinding]:
     """Report selectors and conditions by which a user can avoid the policy."""
     match = policy.spec.match
     if match.object_selector is not None:
@@ -52,20 +52,20 @@ def _avoidable(policy: LintedPolicy) -> Iterator[LintFinding]:
             *(expression.key for expression in match.object_selector.match_expressions),
         ]
         if labels:
-            yield policy.finding("tenant-chosen-label", "spec.match.objectSelector", ", ".join(labels)[:160])
+            yield policy.finding("tenant-chosen-label", "spec.match.objectSelector", ", ".join(labels)[:MAX_FOUND_LENGTH])
     for index, condition in enumerate(match.match_conditions):
         if variable := _TENANT_FIELDS.search(condition.expression):
             yield policy.finding("tenant-chosen-condition", f"spec.match.matchConditions[{index}].expression", variable[0])
 
 
-def _covered(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> bool:
-    """Whether other policies, which a user cannot avoid, match all images of this policy in all of its namespaces.
+def _is_covered_by_unavoidable_policies(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> bool:
+    """Whether policies that a user cannot avoid match all images of this policy in all of its namespaces.
 
     Then it does no harm that a user can avoid this policy by changing the labels of a Pod.
     """
     unavoidable_patterns: list[str] = []
     for other in policies:
-        # Only an enforcing cluster policy with requirements (`counts_as_match`) can stand in for this one.
+        # A covering policy must enforce, and must be a cluster policy with requirements (`counts_as_match`).
         if other is policy or not other.enforces or not other.compiled.counts_as_match:
             continue
         other_match = other.spec.match

@@ -2,51 +2,56 @@
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from controller.policy.lint.finding import LintedPolicy
 
+_CLUSTER_SCOPE: Final = ""
+"""The namespace in the ID of a cluster policy."""
+
 
 class Neighbours:
-    """An index of policies by their namespace and by the *start* of each image pattern: its text before the first `*`.
+    """An index of policies by their namespace and by the *prefix* of their image patterns: the text before the first `*`.
 
-    Two patterns can match the same name only if one start begins with the other. So `ghcr.io/acme/**` is a neighbour of
-    `ghcr.io/**`, but not of `ghcr.io/corp/*`. A *position* is the index of a policy in `policies`.
+    Two patterns can match the same name only if the longer prefix begins with the shorter prefix. So `ghcr.io/acme/**` is a
+    neighbour of `ghcr.io/**`, but not of `ghcr.io/corp/*`.
     """
 
     def __init__(self, policies: Sequence[LintedPolicy]) -> None:
-        # For each start, the positions of the policies that have it, grouped by namespace ("" for cluster policies).
-        self._positions: dict[str, dict[str, list[int]]] = {}
-        for position, policy in enumerate(policies):
-            for start in _starts(policy):
-                by_namespace = self._positions.setdefault(start, {})
-                by_namespace.setdefault(policy.compiled.id.namespace, []).append(position)
-        self._sorted_starts = sorted(self._positions)
+        self._indexes: dict[str, dict[str, list[int]]] = {}  # prefix -> namespace -> indexes in `policies`
+        for index, policy in enumerate(policies):
+            for prefix in _pattern_prefixes(policy):
+                by_namespace = self._indexes.setdefault(prefix, {})
+                by_namespace.setdefault(policy.compiled.id.namespace, []).append(index)
+        self._sorted_prefixes = sorted(self._indexes)
 
-    def of(self, policy: LintedPolicy) -> list[int]:
-        """Return the positions of the policies that may apply to one image together with `policy`, and its own."""
-        namespace = policy.compiled.id.namespace
-        positions: set[int] = set()
-        for start in _starts(policy):
-            for related_start in self._related_starts(start):
-                by_namespace = self._positions[related_start]
-                # A TrustPolicy can apply together with the policies of its own namespace and the cluster policies ("").
-                # A cluster policy can apply together with those of every namespace.
-                namespaces = (namespace, "") if namespace else by_namespace.keys()
-                for name in namespaces:
-                    positions.update(by_namespace.get(name, ()))
-        return sorted(positions)
+    def find_indexes(self, policy: LintedPolicy) -> list[int]:
+        """Return the indexes of the policies that may match the same image as `policy`, including `policy` itself."""
+        policy_namespace = policy.compiled.id.namespace
+        indexes: set[int] = set()
+        for prefix in _pattern_prefixes(policy):
+            for related_prefix in self._related_prefixes(prefix):
+                by_namespace = self._indexes[related_prefix]
+                # A cluster policy applies together with the policies of every namespace. A TrustPolicy applies together
+                # with the policies of its namespace and the cluster policies.
+                namespaces = (
+                    by_namespace.keys() if policy_namespace == _CLUSTER_SCOPE else (policy_namespace, _CLUSTER_SCOPE)
+                )
+                for namespace in namespaces:
+                    indexes.update(by_namespace.get(namespace, ()))
+        return sorted(indexes)
 
-    def _related_starts(self, start: str) -> Iterator[str]:
-        """Yield the starts in the index that are a prefix of `start`, and then those that begin with `start`."""
-        for length in range(len(start)):
-            if start[:length] in self._positions:
-                yield start[:length]
-        # In sorted order, all texts that begin with `start` stand next to each other.
-        index = bisect_left(self._sorted_starts, start)
-        while index < len(self._sorted_starts) and self._sorted_starts[index].startswith(start):
-            yield self._sorted_starts[index]
-            index += 1
+    def _related_prefixes(self, prefix: str) -> Iterator[str]:
+        """Yield the known prefixes with which `prefix` begins, and then the known prefixes that begin with `prefix`."""
+        for length in range(len(prefix)):
+            if prefix[:length] in self._indexes:
+                yield prefix[:length]
+        # In sorted order, all texts that begin with `prefix` are adjacent.
+        position = bisect_left(self._sorted_prefixes, prefix)
+        while position < len(self._sorted_prefixes) and self._sorted_prefixes[position].startswith(prefix):
+            yield self._sorted_prefixes[position]
+            position += 1
 
 
-def _starts(policy: LintedPolicy) -> set[str]:
+def _pattern_prefixes(policy: LintedPolicy) -> set[str]:
     return {pattern.partition("*")[0] for pattern in policy.spec.match.images}

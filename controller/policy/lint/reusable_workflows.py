@@ -15,59 +15,62 @@ from typing import Final
 from controller.policy.lint import identities
 from controller.verify.authorities.identity import IdentityPattern
 
-_ISSUER: Final = "https://token.actions.githubusercontent.com"
+_GITHUB_ISSUER: Final = "https://token.actions.githubusercontent.com"
 _CALLER_CLAIMS: Final = (identities.OWNER_CLAIMS - {"buildSignerURI"}) | {"tokenSubject"}
 """Claims that identify the calling repository. `buildSignerURI` does not: like the subject, it names the called workflow."""
-_FOR_OTHERS: Final[Mapping[str, str]] = {
+_SHARED_WORKFLOW_REPOSITORIES: Final[Mapping[str, str]] = {
     "docker/github-builder": "build.yml",
     "fluxcd/gha-workflows": "controller-release.yaml",
     "grafana/shared-workflows": "sign-and-attest.yml",
     "slsa-framework/slsa-github-generator": "generator_container_slsa3.yml",
 }
-"""Public repositories whose workflows are written for other repositories, each with an example."""
-_OF_PUBLISHERS: Final[Mapping[str, str]] = {
+"""Public repositories in which every workflow is reusable, with the file of an example."""
+_RELEASE_WORKFLOWS: Final[Mapping[str, str]] = {
     "aquasecurity/trivy": "reusable-release.yaml",
     "argoproj/argo-cd": "image-reuse.yaml",
     "dexidp/dex": "artifacts.yaml",
     "falcosecurity/falco": "reusable_publish_docker.yaml",
     "open-telemetry/opentelemetry-collector-releases": "base-release.yaml",
 }
-"""Public repositories that sign their own releases in a reusable workflow."""
-_KNOWN: Final = tuple(
+"""Public repositories that sign their releases in a reusable workflow, with the file of that workflow."""
+_KNOWN_WORKFLOWS: Final = tuple(
     f"https://github.com/{repository}/.github/workflows/{file}"
-    for repository, file in (*_FOR_OTHERS.items(), *_OF_PUBLISHERS.items())
+    for repository, file in (*_SHARED_WORKFLOW_REPOSITORIES.items(), *_RELEASE_WORKFLOWS.items())
 )
-_NAMED_SO: Final = re.compile(r"reusable|/(?:shared|common)[-_]workflows/")
+_USUAL_NAME: Final = re.compile(r"reusable|/(?:shared|common)[-_]workflows/")
 """Usual names of reusable workflows and of their repositories."""
-_REFS: Final = ("refs/tags/v1.0.0", "refs/heads/main")
+_EXAMPLE_REFS: Final = ("refs/tags/v1.0.0", "refs/heads/main")
 
 
 def trusts_every_caller(subject: IdentityPattern, issuer: IdentityPattern, claims: Mapping[str, str]) -> bool:
     """Whether an identity matches a reusable workflow, and has no claim about its caller."""
-    if not issuer.matches(_ISSUER) or not _CALLER_CLAIMS.isdisjoint(claims):
+    if not issuer.matches(_GITHUB_ISSUER) or not _CALLER_CLAIMS.isdisjoint(claims):
         return False
     # If the policy sets `buildSignerURI`, only this one workflow can match, however wide the subject is. So judge the
     # claim, and not the subject.
     if signer := claims.get("buildSignerURI"):
-        return _is_named(signer)
+        return _names_reusable_workflow(signer)
     # Remove a regex's escapes first: `github\.com` and `github[.]com` become `github.com`.
-    if _is_named(subject.text.replace("\\", "").replace("[.]", ".")):
+    if _names_reusable_workflow(subject.text.replace("\\", "").replace("[.]", ".")):
         return True
     # The text names no reusable workflow, but its wildcards may still match one.
     workflow_pattern = identities.without_ref(subject)
-    for workflow in _KNOWN:
+    for workflow in _KNOWN_WORKFLOWS:
         if workflow_pattern and workflow_pattern.matches(workflow):
             return True
-        if any(subject.matches(f"{workflow}@{ref}") for ref in _REFS):
+        if any(subject.matches(f"{workflow}@{ref}") for ref in _EXAMPLE_REFS):
             return True
     return False
 
 
-def _is_named(subject: str) -> bool:
-    """Whether the text of a subject names a known reusable workflow, or has a name that is usual for one."""
+def _names_reusable_workflow(subject: str) -> bool:
+    """Whether the text of a subject names a known reusable workflow, or has a name that is usual for such workflows."""
     workflow = subject.lower().partition("@")[0]
-    # `path` is the part after `github.com/OWNER/`. An owner called "reusable" does not make its workflows reusable.
-    path = workflow.partition("github.com/")[2].partition("/")[2]
-    # In `_FOR_OTHERS`, every workflow of a repository is reusable. In `_OF_PUBLISHERS`, only the listed file is.
-    is_listed = any(f"github.com/{repository}/" in workflow for repository in _FOR_OTHERS)
-    return is_listed or workflow.endswith(_KNOWN) or _NAMED_SO.search(f"/{path}") is not None
+    if any(f"github.com/{repository}/" in workflow for repository in _SHARED_WORKFLOW_REPOSITORIES):
+        return True
+    if workflow.endswith(_KNOWN_WORKFLOWS):
+        return True
+    # Skip the owner: an owner called "reusable" does not make its workflows reusable.
+    _, _, after_host = workflow.partition("github.com/")
+    _, _, after_owner = after_host.partition("/")
+    return _USUAL_NAME.search(f"/{after_owner}") is not None

@@ -1,8 +1,9 @@
 """Reports ways in which an image in `revoked.digests` could still start.
 
 To compare an image with revoked digests, Sigward must resolve its tag, or read the entries of its index. If the registry
-rejects Sigward's login, for example because the Pod has no pull secret, the result is unknown. Wherever an unknown result is
-admitted, a user can so start a revoked image. `revoked.requireAccess` closes the gap: it treats such an image as revoked.
+rejects Sigward's login, for example because the Pod has no pull secret, the result is unknown. If unknown results are
+admitted, a user can start a revoked image by leaving out the pull secret. `revoked.requireAccess` prevents this: it treats
+an unreadable image as revoked.
 """
 
 from collections.abc import Iterable, Iterator
@@ -20,37 +21,39 @@ _RULE = "revocation-avoidable"
 
 def check(policy: LintedPolicy) -> Iterator[LintFinding]:
     """Report a policy that denies a revoked digest, but admits an image if the registry rejects Sigward's login."""
-    if not _relies_on_access(policy.compiled):
+    if not _revokes_without_require_access(policy.compiled):
         return
     if not policy.enforces:
-        # In mode Audit or Warn, a cluster policy still denies a revoked digest, but admits an unknown result: that is
-        # the gap. A TrustPolicy in these modes denies nothing at all, so there is nothing to avoid.
+        # In mode Audit or Warn, a cluster policy still denies a revoked digest, but admits an unreadable image. A
+        # TrustPolicy in these modes denies no image at all, so it has no revocation to avoid.
         if policy.compiled.is_cluster:
             yield policy.finding(_RULE, "spec.revoked.digests", f"mode {policy.spec.mode}")
     elif policy.spec.on_unavailable is OnUnavailable.WARN:
         yield policy.finding(_RULE, "spec.revoked.digests", "onUnavailable Warn")
 
 
-def of_exception(document: Document, exception: TrustException, policies: Iterable[CompiledPolicy]) -> Iterator[LintFinding]:
-    """Report an exception that opens the gap: it admits an image that cannot be read, although that may be a revoked one."""
-    for policy in filter(_relies_on_access, policies):
+def check_exception(
+    document: Document, exception: TrustException, policies: Iterable[CompiledPolicy]
+) -> Iterator[LintFinding]:
+    """Report an exception that admits an unreadable image, although a policy may have revoked that image."""
+    for policy in filter(_revokes_without_require_access, policies):
         namespace = policy.id.namespace
         # Skip a TrustPolicy in a namespace that the exception does not cover. None means all namespaces.
         if namespace and exception.namespaces is not None and namespace not in exception.namespaces:
             continue
         # The image is admitted only if the exception covers every requirement that can fail.
-        names = [
+        failable_requirement_names = [
             requirement.name
             for requirement in policy.requirements
             if not isinstance(requirement.rule, CompiledAllowUnsigned)
         ]
-        if not exception.applies_to(policy.id, names):
+        if not exception.applies_to(policy.id, failable_requirement_names):
             continue
         pattern_pairs = product(exception.images, policy.scope.images or ())
         if any(overlap(excepted.text, matched.text) for excepted, matched in pattern_pairs):
             yield finding(document, _RULE, "spec.policies", f"{policy.id} revokes digests")
 
 
-def _relies_on_access(policy: CompiledPolicy) -> bool:
+def _revokes_without_require_access(policy: CompiledPolicy) -> bool:
     """Whether a policy revokes digests without `requireAccess`, so that its revocations work only for readable images."""
     return bool(policy.revoked.digests) and not policy.revoked.requires_access

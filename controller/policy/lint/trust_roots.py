@@ -18,33 +18,33 @@ from controller.policy.lint.finding import LintFinding, finding
 _RULE: Final = "trust-root-without-start"
 _LOGS: Final = ("tlogs", "ctlogs")
 _AUTHORITIES: Final = ("certificateAuthorities", "timestampAuthorities")
-_SHOWN: Final = 4
-"""The number of members that a finding names."""
+_MAX_REPORTED_PATHS: Final = 4
+"""The number of missing members that a finding names."""
 
 
-def check(document: Document, data: ReferencedObjects, limits: Limits) -> Iterator[LintFinding]:
+def check(document: Document, referenced_objects: ReferencedObjects, limits: Limits) -> Iterator[LintFinding]:
     """Name every log and authority without a start.
 
     Args:
-        document: A TrustRoot that matches its schema. One that names a TUF repository has no JSON to check.
-        data: The ConfigMaps that the TrustRoot may name.
+        document: A TrustRoot that matches its schema. If it names a TUF repository, it has no JSON to check.
+        referenced_objects: The ConfigMaps that the TrustRoot may name.
         limits: The size limit for a trusted root.
     """
     spec = document.value["spec"]
     field, raw = "spec.inline", (spec.get("inline") or "").encode()
     if spec.get("configMapKeyRef"):
         field = "spec.configMapKeyRef"
-        # "": a TrustRoot has no namespace of its own, so it may refer to any namespace.
-        content = data.find(CONFIG_MAP, DataRef.model_validate(spec["configMapKeyRef"]), "")
+        reference = DataRef.model_validate(spec["configMapKeyRef"])
+        content = referenced_objects.find(CONFIG_MAP, reference, policy_namespace="")  # a TrustRoot is cluster-scoped
         # An unreadable ConfigMap is treated as empty text, which gives no finding here.
         raw = content if isinstance(content, bytes) else b""
-    members = _without_start(raw, limits)
-    if members:
-        more = f" and {len(members) - _SHOWN} more" if len(members) > _SHOWN else ""
-        yield finding(document, _RULE, field, ", ".join(members[:_SHOWN]) + more)
+    missing_paths = _find_missing_starts(raw, limits)
+    if missing_paths:
+        more = f" and {len(missing_paths) - _MAX_REPORTED_PATHS} more" if len(missing_paths) > _MAX_REPORTED_PATHS else ""
+        yield finding(document, _RULE, field, ", ".join(missing_paths[:_MAX_REPORTED_PATHS]) + more)
 
 
-def _without_start(raw: bytes, limits: Limits) -> list[str]:
+def _find_missing_starts(raw: bytes, limits: Limits) -> list[str]:
     """Return the paths of the missing `validFor.start` members in the JSON of a trusted root."""
     try:
         root = read_object(raw, "trusted root", limit=limits.trusted_root_bytes)
@@ -52,7 +52,7 @@ def _without_start(raw: bytes, limits: Limits) -> list[str]:
         return []
     missing_paths: list[str] = []
     for name, index, log in _entries(root, _LOGS):
-        if not _has_start(_object(log).get("publicKey")):
+        if not _has_start(_as_object(log).get("publicKey")):
             missing_paths.append(f"{name}[{index}].publicKey.validFor.start")
     for name, index, authority in _entries(root, _AUTHORITIES):
         if not _has_start(authority):
@@ -61,17 +61,18 @@ def _without_start(raw: bytes, limits: Limits) -> list[str]:
 
 
 def _has_start(key_or_authority: object) -> bool:
-    validity = _object(key_or_authority).get("validFor")
-    return bool(_object(validity).get("start"))
+    validity = _as_object(key_or_authority).get("validFor")
+    return bool(_as_object(validity).get("start"))
 
 
 def _entries(root: Mapping[str, Any], names: tuple[str, ...]) -> Iterator[tuple[str, int, object]]:
     """Yield the name of the list, the index and the entry, for all entries in the lists `names`."""
     for name in names:
-        listed = root.get(name)
-        for index, entry in enumerate(listed if isinstance(listed, list) else ()):
-            yield name, index, entry
+        entries = root.get(name)
+        if isinstance(entries, list):
+            for index, entry in enumerate(entries):
+                yield name, index, entry
 
 
-def _object(value: object) -> Mapping[str, Any]:
+def _as_object(value: object) -> Mapping[str, Any]:
     return value if isinstance(value, dict) else {}

@@ -1,8 +1,8 @@
 """Rules for image patterns that were written like a regular expression, or like a pattern of Kyverno.
 
-In Sigward's patterns, `*` matches text within one segment of the path, `**` matches across segments, and a dot is only a
+In Sigward's patterns, `*` matches text within a segment of the path, `**` matches across segments, and a dot is only a
 dot. So `ghcr.io/acme/.*` matches no image, and `ghcr.io/acme/*` misses `ghcr.io/acme/team/app`, which Kyverno's `*` would
-match. `finding.RULES` explains each rule name.
+match. `finding.RULES` explains the rule names.
 """
 
 from collections.abc import Iterator, Sequence
@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from controller.base.errors import Invalid
 from controller.base.model.reference import DEFAULT_REGISTRY, Reference
 from controller.policy.api.files import Document
-from controller.policy.lint.finding import LintedPolicy, LintFinding, LintSeverity, finding
+from controller.policy.lint.finding import RULES, LintedPolicy, LintFinding, LintSeverity, finding
 from controller.policy.lint.patterns import overlap
 
 
@@ -27,8 +27,8 @@ def check(document: Document, field: str, patterns: Sequence[str]) -> Iterator[L
 def single_segments(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> Iterator[LintFinding]:
     """Report a pattern that ends with `/*`, because its author may expect it to match longer paths, too.
 
-    The finding names an example, such as `ghcr.io/acme/team/app` for `ghcr.io/acme/*`. There is none if the author has
-    considered longer paths: this policy excludes the example, or a policy of the same namespace matches it.
+    The finding names an example, such as `ghcr.io/acme/team/app` for `ghcr.io/acme/*`. Nothing is reported if the author
+    has considered longer paths: this policy excludes the example, or a policy of the same namespace matches it.
     """
     for index, pattern in enumerate(policy.spec.match.images):
         registry, _, path = pattern.partition("/")
@@ -37,31 +37,34 @@ def single_segments(policy: LintedPolicy, policies: Sequence[LintedPolicy]) -> I
         # Paths on Docker Hub have only two segments, so `docker.io/acme/*` misses nothing. `docker.io/*` does.
         if registry == DEFAULT_REGISTRY and path != "*":
             continue
-        # Build a valid name that is one segment too long: the last `*` becomes `team/app`, other wildcards get any
-        # value.
-        host = "registry.example.com" if registry == "*" else registry.replace(":*", ":5000")
-        example = f"{host}/{path[:-1]}team/app".replace("*", "x")
+        example = _longer_example(registry, path)
         namespace = policy.compiled.id.namespace
         considered_patterns = list(policy.spec.match.exclude_images)
         for peer in policies:
             if peer.compiled.id.namespace == namespace:
                 considered_patterns += peer.spec.match.images
         if not any(overlap(considered, example) for considered in considered_patterns):
-            # `REGISTRY/*` misses nearly every image, so it keeps the rule's own severity (None). `REGISTRY/PROJECT/*`
-            # is only a hint, because many registries have no deeper paths.
-            severity = None if path == "*" else LintSeverity.INFO
+            # `REGISTRY/*` misses nearly every image. `REGISTRY/PROJECT/*` is only worth a hint, because many registries
+            # have no deeper paths.
+            severity = RULES["single-segment"].severity if path == "*" else LintSeverity.INFO
             yield policy.finding("single-segment", f"spec.match.images[{index}]", f"does not match {example}", severity)
+
+
+def _longer_example(registry: str, path: str) -> str:
+    """Return a valid image name with `team/app` in place of the final `*`, and arbitrary values for further wildcards."""
+    host = "registry.example.com" if registry == "*" else registry.replace(":*", ":5000")
+    return f"{host}/{path.removesuffix('*')}team/app".replace("*", "x")
 
 
 def _can_match(pattern: str) -> bool:
     """Whether any valid image name matches the pattern.
 
-    It tries the name with `a` for each wildcard, because a letter is valid everywhere. The path is parsed behind a dummy
-    registry. The labels of the registry's host must not be empty, and must not begin or end with a dash.
+    It tries the name with `a` for every wildcard, because a letter is valid everywhere.
     """
     registry, _, path = pattern.replace("*", "a").partition("/")
     try:
-        Reference.parse(f"a.a/{path}")
+        Reference.parse(f"a.a/{path}")  # `a.a` is a valid registry, so this tests only the path
     except Invalid:
         return False
-    return all(label and label == label.strip("-") for label in registry.partition(":")[0].split("."))
+    host, _, _ = registry.partition(":")
+    return all(label and not label.startswith("-") and not label.endswith("-") for label in host.split("."))

@@ -11,17 +11,17 @@ from typing import Final
 
 from controller.base.errors import Code, Undecided
 
-_LEFT: Final = ContextVar[int | None]("lint steps", default=None)
+_REMAINING_STEPS: Final = ContextVar[int | None]("lint steps", default=None)
 
 
 @contextmanager
 def limited(steps: int) -> Iterator[None]:
     """Allow this number of steps within the context. A step takes about a microsecond."""
-    token = _LEFT.set(steps)
+    token = _REMAINING_STEPS.set(steps)
     try:
         yield
     finally:
-        _LEFT.reset(token)
+        _REMAINING_STEPS.reset(token)
 
 
 def spend(steps: int) -> None:
@@ -30,8 +30,9 @@ def spend(steps: int) -> None:
     Raises:
         Undecided: With the code `LimitExceeded`, if fewer than `steps` steps are left.
     """
-    if (left := _LEFT.get()) is None:
+    remaining_steps = _REMAINING_STEPS.get()
+    if remaining_steps is None:
         return
-    if left < steps:
+    if remaining_steps < steps:
         raise Undecided(Code.LIMIT_EXCEEDED, "not every rule of lint was checked (limits.lintSteps); run sigward lint")
-    _LEFT.set(left - steps)
+    _REMAINING_STEPS.set(remaining_steps - steps)

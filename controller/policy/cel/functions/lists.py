@@ -1,17 +1,17 @@
 """Functions for lists: Kubernetes' list library, and the extensions for lists and sets of cel-go.
 
-`OVERLOADS` at the end pairs each signature in CEL with its implementation, which takes the step budget and then the
-arguments. `Overload.call` has already paid for one pass over each list, so the functions spend steps only for further work.
+`OVERLOADS` at the end pairs a signature in CEL with its implementation, which takes the step budget and then the arguments.
+The caller, `Overload.call`, has spent the steps to read the lists once, so the functions spend steps only for further work.
 In a signature, `~T` stands for any type. A signature without `-> type` is already declared by the CEL library.
 """
 
 import math
 from collections.abc import Callable
-from functools import partial, reduce
+from functools import partial
 from itertools import pairwise
 from typing import Any, Final
 
-from controller.policy.cel.budget import CHARACTERS, StepBudget
+from controller.policy.cel.budget import CHARACTERS_PER_STEP, StepBudget
 from controller.policy.cel.containers import contained
 from controller.policy.cel.functions.overload import function, method
 from controller.policy.cel.operations import ORDERED, add
@@ -22,14 +22,14 @@ _ZEROS: Final = {"int": 0, "uint": UInt(0), "double": 0.0, "duration": Duration(
 _ORDERED_TYPES: Final = (*_ZEROS, "bool", "timestamp", "string", "bytes")
 
 
-def _comparable(budget: StepBudget, name: str, items: list[Any], passes: int = 1) -> list[Any]:
-    """Return the items if they can be compared with each other, and spend the steps to compare each of them `passes` times.
+def _check_comparable(budget: StepBudget, name: str, items: list[Any], passes: int = 1) -> None:
+    """Raise unless the items are comparable, and spend the steps to compare every item `passes` times.
 
     Kubernetes skips an item that it cannot compare. Then `[1, '9.8'].max() < 7` would be true, so here it is an error.
     `name` is the calling function, for this error.
     """
     for item in items:
-        text_steps = len(item) // CHARACTERS if isinstance(item, (str, bytes)) else 0
+        text_steps = len(item) // CHARACTERS_PER_STEP if isinstance(item, (str, bytes)) else 0
         budget.spend(passes * (1 + text_steps))
         has_same_ordered_type = type(item) is type(items[0]) and isinstance(item, ORDERED)
         is_comparable = has_same_ordered_type or (is_number(item) and is_number(items[0]))
@@ -37,24 +37,26 @@ def _comparable(budget: StepBudget, name: str, items: list[Any], passes: int = 1
             raise undefined(name, items[0], item)
         if isinstance(item, float) and math.isnan(item):
             raise EvaluationError(f"{name} of a list with NaN")
-    return items
 
 
 def _extreme(choose: Callable[[list[Any]], Any], budget: StepBudget, items: list[Any]) -> Any:
     """Return the smallest or largest item. `choose` is Python's `min` or `max`."""
     if not items:
         raise EvaluationError(f"{choose.__name__} of an empty list")
-    return choose(_comparable(budget, choose.__name__, items))
+    _check_comparable(budget, choose.__name__, items)
+    return choose(items)
 
 
 def _is_sorted(budget: StepBudget, items: list[Any]) -> bool:
-    return all(one <= other for one, other in pairwise(_comparable(budget, "isSorted", items)))
+    _check_comparable(budget, "isSorted", items)
+    return all(earlier <= later for earlier, later in pairwise(items))
 
 
 def sort_by(budget: StepBudget, items: list[Any], keys: list[Any]) -> list[Any]:
     """Return the items in the order of their keys. Items with equal keys keep their order."""
-    _comparable(budget, "sort", keys, passes=len(keys).bit_length())  # sorting compares each key about log2(n) times
-    return [items[position] for position in sorted(range(len(items)), key=keys.__getitem__)]
+    _check_comparable(budget, "sort", keys, passes=len(keys).bit_length())  # sorting compares each key about log2(n) times
+    sorted_positions = sorted(range(len(items)), key=keys.__getitem__)
+    return [items[position] for position in sorted_positions]
 
 
 def _sum(zero: Any, budget: StepBudget, items: list[Any]) -> Any:
@@ -63,15 +65,24 @@ def _sum(zero: Any, budget: StepBudget, items: list[Any]) -> Any:
     if not (is_number(items[0]) or isinstance(items[0], Duration)):
         raise undefined("sum", items[0])
     budget.spend(3 * len(items))  # each addition costs about three steps
-    return reduce(partial(add, budget), items)
+    total = items[0]
+    for item in items[1:]:
+        total = add(budget, total, item)
+    return total
 
 
 def _index_of(budget: StepBudget, items: list[Any], wanted: Any) -> int:
-    return next((position for position, item in enumerate(items) if equal(item, wanted, budget)), -1)
+    for position, item in enumerate(items):
+        if equal(item, wanted, budget):
+            return position
+    return -1
 
 
 def _last_index_of(budget: StepBudget, items: list[Any], wanted: Any) -> int:
-    return next((position for position in reversed(range(len(items))) if equal(items[position], wanted, budget)), -1)
+    for position in reversed(range(len(items))):
+        if equal(items[position], wanted, budget):
+            return position
+    return -1
 
 
 def _includes(budget: StepBudget, value: Any, wanted: Any) -> bool:
@@ -93,7 +104,8 @@ def _flatten(budget: StepBudget, items: list[Any], depth: int = 1) -> list[Any]:
         parts = [item if isinstance(item, list) else [item] for item in items]
         budget.spend(3)  # a fixed cost for each level, even if it has few items
         budget.spend_on_items(sum(map(len, parts)))
-        items, depth = [item for part in parts for item in part], depth - 1
+        items = [item for part in parts for item in part]
+        depth -= 1
     return items
 
 
@@ -104,33 +116,33 @@ def _range(budget: StepBudget, count: int) -> list[int]:
     return list(range(count))
 
 
-class _Set:
-    """A set by CEL's equality. Strings are hashed, so that long lists of names need no comparison of each pair."""
+class _CelSet:
+    """A set by CEL's equality. Strings are hashed, so that long lists of names need no pairwise comparison."""
 
     def __init__(self, budget: StepBudget, items: list[Any]) -> None:
         self._budget = budget
-        self._texts: set[str] = set()
-        self._others: list[Any] = []
+        self._strings: set[str] = set()
+        self._non_strings: list[Any] = []
         for item in items:
             self.add(item)
 
     def add(self, item: Any) -> None:
         if isinstance(item, str):
-            self._budget.spend(len(item) // CHARACTERS)
-            self._texts.add(item)
+            self._budget.spend(len(item) // CHARACTERS_PER_STEP)
+            self._strings.add(item)
         else:
-            self._others.append(item)
+            self._non_strings.append(item)
 
     def has(self, item: Any) -> bool:
         if isinstance(item, str):
-            self._budget.spend(len(item) // CHARACTERS)
-            return item in self._texts
+            self._budget.spend(len(item) // CHARACTERS_PER_STEP)
+            return item in self._strings
         self._budget.spend(1)
-        return contained(self._budget, item, self._others)
+        return contained(self._budget, item, self._non_strings)
 
 
 def _distinct(budget: StepBudget, items: list[Any]) -> list[Any]:
-    seen, result = _Set(budget, []), []
+    seen, result = _CelSet(budget, []), []
     for item in items:
         if not seen.has(item):
             seen.add(item)
@@ -139,18 +151,24 @@ def _distinct(budget: StepBudget, items: list[Any]) -> list[Any]:
 
 
 def _contains(budget: StepBudget, items: list[Any], wanted: list[Any]) -> bool:
-    return all(map(_Set(budget, items).has, wanted))
+    members = _CelSet(budget, items)
+    return all(map(members.has, wanted))
 
 
-def _equivalent(budget: StepBudget, one: list[Any], other: list[Any]) -> bool:
-    return _contains(budget, one, other) and _contains(budget, other, one)
+def _intersects(budget: StepBudget, left: list[Any], right: list[Any]) -> bool:
+    members = _CelSet(budget, left)
+    return any(map(members.has, right))
+
+
+def _equivalent(budget: StepBudget, left: list[Any], right: list[Any]) -> bool:
+    return _contains(budget, left, right) and _contains(budget, right, left)
 
 
 OVERLOADS: Final = (
-    *(method(f"list<{kind}>.min() -> {kind}", partial(_extreme, min)) for kind in _ORDERED_TYPES),
-    *(method(f"list<{kind}>.max() -> {kind}", partial(_extreme, max)) for kind in _ORDERED_TYPES),
-    *(method(f"list<{kind}>.isSorted() -> bool", _is_sorted) for kind in _ORDERED_TYPES),
-    *(method(f"list<{kind}>.sum() -> {kind}", partial(_sum, zero)) for kind, zero in _ZEROS.items()),
+    *(method(f"list<{item_type}>.min() -> {item_type}", partial(_extreme, min)) for item_type in _ORDERED_TYPES),
+    *(method(f"list<{item_type}>.max() -> {item_type}", partial(_extreme, max)) for item_type in _ORDERED_TYPES),
+    *(method(f"list<{item_type}>.isSorted() -> bool", _is_sorted) for item_type in _ORDERED_TYPES),
+    *(method(f"list<{item_type}>.sum() -> {item_type}", partial(_sum, zero)) for item_type, zero in _ZEROS.items()),
     method("list<~T>.indexOf(~T) -> int", _index_of),
     method("list<~T>.lastIndexOf(~T) -> int", _last_index_of),
     method("dyn.includes(dyn) -> bool", _includes),
@@ -159,10 +177,10 @@ OVERLOADS: Final = (
     method("list.flatten(int)", _flatten),
     method("list.distinct()", _distinct),
     method("list.reverse()", lambda _, items: items[::-1]),
-    method("list.sort()", lambda budget, items: sort_by(budget, items, items)),
+    method("list.sort()", lambda budget, items: sort_by(budget, items, keys=items)),
     method("list.@sortByAssociatedKeys(list)", sort_by),  # the parser expands the macro `sortBy` to this call
     function("lists.range(int)", _range),
     function("sets.contains(list,list)", _contains),
     function("sets.equivalent(list,list)", _equivalent),
-    function("sets.intersects(list,list)", lambda budget, one, other: any(map(_Set(budget, one).has, other))),
+    function("sets.intersects(list,list)", _intersects),
 )

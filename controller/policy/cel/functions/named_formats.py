@@ -12,14 +12,14 @@ from datetime import date
 from typing import ClassVar, Final
 
 from controller.policy.cel.budget import StepBudget
-from controller.policy.cel.functions.overload import function, method
+from controller.policy.cel.functions.overload import Overload, function, method
 from controller.policy.cel.functions.urls import is_url
 from controller.policy.cel.values import ABSENT, Opaque, OptionalValue
 
 _Test = Callable[[StepBudget, str], bool]
-_LABEL: Final = r"[a-z0-9][a-z0-9-]*+(?<!-)"
+_DNS_LABEL: Final = r"[a-z0-9][a-z0-9-]*+(?<!-)"
 """A DNS label of any length. `*+` never backtracks, and `(?<!-)` forbids a dash at the end."""
-_NAME: Final = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}+(?<![_.-])"
+_LABEL_NAME: Final = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,62}+(?<![_.-])"
 """The name or value of a Kubernetes label: at most 63 characters, with a letter or digit at both ends."""
 _VALIDATE_STEPS: Final = 8
 
@@ -33,23 +33,23 @@ class _Format(Opaque):
     expected: str
 
 
-def _matching(pattern: str, longest: float = math.inf) -> _Test:
-    """Return a test for texts that match `pattern` as a whole, and have at most `longest` characters."""
+def _pattern_test(pattern: str, max_length: float = math.inf) -> _Test:
+    """Return a test for texts that match `pattern` as a whole, and have at most `max_length` characters."""
     compiled = re.compile(pattern)
-    return lambda _, text: len(text) <= longest and compiled.fullmatch(text) is not None
+    return lambda _, text: len(text) <= max_length and compiled.fullmatch(text) is not None
 
 
-_is_subdomain: Final = _matching(rf"{_LABEL}(?:\.{_LABEL})*", 253)
-_is_name: Final = _matching(_NAME)
-_looks_like_date: Final = _matching(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+_is_subdomain: Final = _pattern_test(rf"{_DNS_LABEL}(?:\.{_DNS_LABEL})*", max_length=253)
+_is_label_name: Final = _pattern_test(_LABEL_NAME)
+_looks_like_date: Final = _pattern_test(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 # The unescaped `.` before the fraction matches any character, as in Kubernetes.
-_is_time: Final = _matching(r"(?:[01][0-9]|2[0-3])(?::[0-5][0-9]){2}(?:.[0-9]++)?(?:z|[+-][0-9]{2}:[0-9]{2})")
-_is_base64: Final = _matching(r"[A-Za-z0-9+/]++={0,2}")
+_is_time: Final = _pattern_test(r"(?:[01][0-9]|2[0-3])(?::[0-5][0-9]){2}(?:.[0-9]++)?(?:z|[+-][0-9]{2}:[0-9]{2})")
+_is_base64: Final = _pattern_test(r"[A-Za-z0-9+/]++={0,2}")
 
 
 def _is_qualified_name(budget: StepBudget, text: str) -> bool:
     prefix, slash, name = text.rpartition("/")
-    return _is_name(budget, name) and (not slash or _is_subdomain(budget, prefix))
+    return _is_label_name(budget, name) and (not slash or _is_subdomain(budget, prefix))
 
 
 def _is_date(budget: StepBudget, text: str) -> bool:
@@ -66,11 +66,12 @@ def _is_date(budget: StepBudget, text: str) -> bool:
 
 def _is_datetime(budget: StepBudget, text: str) -> bool:
     # As in Kubernetes, anything after a second `t` is ignored.
-    day, _, time = text.lower().partition("t")
-    return _is_date(budget, day) and _is_time(budget, time.partition("t")[0])
+    day, _, after_day = text.lower().partition("t")
+    time, _, _ = after_day.partition("t")
+    return _is_date(budget, day) and _is_time(budget, time)
 
 
-def _prefix(whole: _Format) -> _Format:
+def _prefix_format(full_format: _Format) -> _Format:
     """Return the format for the beginning of a name (`generateName`), which may end with a dash.
 
     Kubernetes replaces a final dash and the character before it with a letter, and tests the result: `web-` is tested as
@@ -78,43 +79,50 @@ def _prefix(whole: _Format) -> _Format:
     """
 
     def test(budget: StepBudget, text: str) -> bool:
-        # `text[1:]` exempts a text that is only a dash, which has no character before it.
-        return text.isascii() and whole.test(budget, f"{text[:-2]}a" if text[1:].endswith("-") else text)
+        if not text.isascii():
+            return False
+        if len(text) > 1 and text.endswith("-"):
+            text = text[:-2] + "a"
+        return full_format.test(budget, text)
 
-    return _Format(test, f"the start of {whole.expected}")
+    return _Format(test, f"the start of {full_format.expected}")
 
 
 _DNS_NAMES: Final = {
-    "dns1123Label": _Format(_matching(_LABEL, 63), "a lowercase DNS label of RFC 1123"),
+    "dns1123Label": _Format(_pattern_test(_DNS_LABEL, max_length=63), "a lowercase DNS label of RFC 1123"),
     "dns1123Subdomain": _Format(_is_subdomain, "a lowercase DNS name of RFC 1123"),
-    "dns1035Label": _Format(_matching(rf"(?=[a-z]){_LABEL}", 63), "a lowercase DNS label of RFC 1035"),
+    "dns1035Label": _Format(_pattern_test(rf"(?=[a-z]){_DNS_LABEL}", max_length=63), "a lowercase DNS label of RFC 1035"),
 }
 _FORMATS: Final = {
     **_DNS_NAMES,
-    **{f"{name}Prefix": _prefix(whole) for name, whole in _DNS_NAMES.items()},
+    **{f"{name}Prefix": _prefix_format(full_format) for name, full_format in _DNS_NAMES.items()},
     "qualifiedName": _Format(_is_qualified_name, "the name of a label, with or without a prefix"),
-    "labelValue": _Format(_matching(f"(?:{_NAME})?"), "the value of a label"),
+    "labelValue": _Format(_pattern_test(f"(?:{_LABEL_NAME})?"), "the value of a label"),
     "uri": _Format(is_url, "an absolute URL or an absolute path"),
-    "uuid": _Format(_matching(r"[0-9A-Fa-f]{8}(?:-?[0-9A-Fa-f]{4}){3}-?[0-9A-Fa-f]{12}"), "a UUID"),
+    "uuid": _Format(_pattern_test(r"[0-9A-Fa-f]{8}(?:-?[0-9A-Fa-f]{4}){3}-?[0-9A-Fa-f]{12}"), "a UUID"),
     "byte": _Format(lambda budget, text: len(text) % 4 == 0 and _is_base64(budget, text), "base64"),
     "date": _Format(_is_date, "a date of RFC 3339"),
     "datetime": _Format(_is_datetime, "a time of RFC 3339"),
 }
 
 
-def _named(_: StepBudget, name: str) -> OptionalValue:
+def _find_format(_: StepBudget, name: str) -> OptionalValue:
     return OptionalValue(_FORMATS[name]) if name in _FORMATS else ABSENT
 
 
-def _validate(budget: StepBudget, named: _Format, text: str) -> OptionalValue:
+def _validate(budget: StepBudget, named_format: _Format, text: str) -> OptionalValue:
     """Return a list with a message, or no value for a valid text."""
     budget.spend(_VALIDATE_STEPS)
-    return ABSENT if named.test(budget, text) else OptionalValue([f"expected {named.expected}"])
+    return ABSENT if named_format.test(budget, text) else OptionalValue([f"expected {named_format.expected}"])
+
+
+def _format_constructor(name: str) -> Overload:
+    """Return the CEL function that gives the format with this name, such as `format.uuid()`."""
+    return function(f"format.{name}() -> kubernetes.NamedFormat", lambda _: _FORMATS[name])
 
 
 OVERLOADS: Final = (
-    # One function for each format. `name=name` binds the present name, or all lambdas would use the last one.
-    *(function(f"format.{name}() -> kubernetes.NamedFormat", lambda _, name=name: _FORMATS[name]) for name in _FORMATS),
-    function("format.named(string) -> optional_type<kubernetes.NamedFormat>", _named),
+    *(_format_constructor(name) for name in _FORMATS),
+    function("format.named(string) -> optional_type<kubernetes.NamedFormat>", _find_format),
     method("kubernetes.NamedFormat.validate(string) -> optional_type<list<string>>", _validate),
 )

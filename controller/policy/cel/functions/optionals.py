@@ -1,6 +1,6 @@
 """Functions for optional values (https://pkg.go.dev/github.com/google/cel-go/cel#OptionalTypes).
 
-An optional value is present or absent. `OVERLOADS` pairs each signature in CEL with its implementation, which takes the step
+An optional value is present or absent. `OVERLOADS` pairs a signature in CEL with its implementation, which takes the step
 budget and then the arguments. A signature without `-> type` is already declared by the CEL library.
 """
 
@@ -16,8 +16,9 @@ _ZERO_TIMES: Final = (Duration(0), Timestamp.parse("0001-01-01T00:00:00Z"))
 
 def _of_non_zero(_: StepBudget, value: Any) -> OptionalValue:
     """Return an absent value for the zero of any type: null, false, 0, an empty text, list or map, or a zero time."""
-    # Python treats all these zeros as false, except the two times.
-    return OptionalValue(value) if value and value not in _ZERO_TIMES else ABSENT
+    if not value or value in _ZERO_TIMES:
+        return ABSENT
+    return OptionalValue(value)
 
 
 def _value(_: StepBudget, optional: OptionalValue) -> Any:

@@ -1,6 +1,6 @@
 """Functions for strings (https://pkg.go.dev/github.com/google/cel-go/ext#Strings). Positions count code points.
 
-`OVERLOADS` at the end pairs each signature in CEL with its implementation, which takes the step budget and then the
+`OVERLOADS` at the end pairs a signature in CEL with its implementation, which takes the step budget and then the
 arguments. A function whose result can be larger than its arguments spends the steps before it builds the result.
 """
 
@@ -12,11 +12,21 @@ from controller.policy.cel.values import EvaluationError, undefined
 
 _SPACES: Final = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
 """What `trim` removes: Unicode's White_Space. `str.strip()` without this argument would remove U+001C to U+001F, too."""
-_ESCAPES: Final = {character: f"\\{letter}" for character, letter in zip('\\"\a\b\f\n\r\t\v', '\\"abfnrtv', strict=True)}
+_ESCAPES: Final = {
+    "\\": r"\\",
+    '"': r"\"",
+    "\a": r"\a",
+    "\b": r"\b",
+    "\f": r"\f",
+    "\n": r"\n",
+    "\r": r"\r",
+    "\t": r"\t",
+    "\v": r"\v",
+}
 """The escape that `strings.quote` writes for each character. The backslash is first, so that it is not escaped twice."""
 
 
-def _position(text: str, position: int) -> int:
+def _checked_position(text: str, position: int) -> int:
     """Return `position` if it lies within the text or at its end. Python would accept any number in a slice."""
     if not 0 <= position <= len(text):
         raise EvaluationError("an index outside the text")
@@ -24,14 +34,16 @@ def _position(text: str, position: int) -> int:
 
 
 def _substring(_: StepBudget, text: str, start: int, end: int | None = None) -> str:
-    # Cutting the end first means that a `start` after `end` is outside `head`, and so is an error.
-    head = text if end is None else text[: _position(text, end)]
-    return head[_position(head, start) :]
+    if end is None:
+        end = len(text)
+    if not 0 <= start <= end <= len(text):
+        raise EvaluationError("an index outside the text")
+    return text[start:end]
 
 
 def _index_of(budget: StepBudget, text: str, part: str, start: int = 0) -> int:
     budget.spend_on_search(text, part)
-    return text.find(part, _position(text, start))
+    return text.find(part, _checked_position(text, start))
 
 
 def _last_index_of(budget: StepBudget, text: str, part: str, last: int | None = None) -> int:
@@ -44,9 +56,11 @@ def _last_index_of(budget: StepBudget, text: str, part: str, last: int | None = 
     if part and last == len(text):
         return -1
     # A match that starts at `last` ends `len(part)` later, so only the text up to there is searched.
-    head = text if last is None else text[: _position(text, last) + len(part)]
+    head = text if last is None else text[: _checked_position(text, last) + len(part)]
     distance_from_end = head[::-1].find(part[::-1])
-    return -1 if distance_from_end < 0 else len(head) - len(part) - distance_from_end
+    if distance_from_end < 0:
+        return -1
+    return len(head) - len(part) - distance_from_end
 
 
 def _at_most(count: int, limit: int) -> int:
@@ -64,8 +78,8 @@ def _replace(budget: StepBudget, text: str, old: str, new: str, limit: int = -1)
 def _split(budget: StepBudget, text: str, separator: str, limit: int = -1) -> list[str]:
     """Return at most `limit` parts. The last part is the rest of the text. An empty separator splits into characters."""
     budget.spend_on_search(text, separator)
-    all_parts = text.count(separator) + 1 if separator else len(text)
-    count = _at_most(all_parts, limit)
+    unlimited_count = text.count(separator) + 1 if separator else len(text)
+    count = _at_most(unlimited_count, limit)
     budget.spend_on_items(count)
     if not count:
         return []
@@ -84,14 +98,15 @@ def _join(budget: StepBudget, parts: list[Any], separator: str = "") -> str:
 
 
 def _quote(budget: StepBudget, text: str) -> str:
-    budget.spend_on_text(2 + len(text) + sum(map(text.count, _ESCAPES)))
+    added_backslashes = sum(map(text.count, _ESCAPES))
+    budget.spend_on_text(len(text) + added_backslashes + len('""'))
     for character, escape in _ESCAPES.items():
         text = text.replace(character, escape)
     return f'"{text}"'
 
 
 OVERLOADS: Final = (
-    method("string.charAt(int) -> string", lambda _, text, at: text[_position(text, at) : at + 1]),
+    method("string.charAt(int) -> string", lambda _, text, at: text[_checked_position(text, at) : at + 1]),
     method("string.indexOf(string) -> int", _index_of),
     method("string.indexOf(string,int) -> int", _index_of),
     method("string.lastIndexOf(string) -> int", _last_index_of),

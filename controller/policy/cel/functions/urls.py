@@ -3,7 +3,7 @@
 The grammar is that of `net/url` in Go. `urlsplit` in Python removes line breaks and accepts backslashes, so it would find a
 trusted host in texts that Kubernetes refuses.
 
-They give expressions such as `url('https://example.com/a').getHost()`. `OVERLOADS` at the end pairs each signature in CEL
+They give expressions such as `url('https://example.com/a').getHost()`. `OVERLOADS` at the end pairs a signature in CEL
 with its implementation, which takes the step budget and then the arguments.
 """
 
@@ -14,11 +14,11 @@ from ipaddress import IPv6Address
 from typing import ClassVar, Final
 from urllib.parse import quote, unquote, unquote_to_bytes
 
-from controller.policy.cel.budget import CHARACTERS, StepBudget
+from controller.policy.cel.budget import CHARACTERS_PER_STEP, StepBudget
 from controller.policy.cel.functions.overload import function, method, succeeds
 from controller.policy.cel.values import EvaluationError, Opaque
 
-_SCHEME: Final = re.compile(r"(?:([A-Za-z][A-Za-z0-9+.-]*+):)?")
+_SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*+):")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 _BAD_ESCAPE: Final = re.compile(r"%(?![0-9A-Fa-f]{2})")
 _USER: Final = re.compile(r"[\w.~!$&'()*+,;=:%@-]*", re.ASCII)
@@ -39,7 +39,7 @@ class _Url(Opaque):
     query: str
     fragment: str
     opaque: str = ""
-    user: tuple[bytes, ...] = ()
+    user_and_password: tuple[bytes, ...] = ()
     host: str = ""
     hostname: str = ""
     port: str = ""
@@ -48,14 +48,20 @@ class _Url(Opaque):
 
     @property
     def steps(self) -> int:
-        """The steps to compare this URL with another one."""
-        parts = (self.scheme, self.query, self.fragment, self.opaque, self.host, self.path, *self.user)
-        return 4 + sum(map(len, parts)) // CHARACTERS
+        """The steps to compare this URL with another URL."""
+        parts = (self.scheme, self.query, self.fragment, self.opaque, self.host, self.path, *self.user_and_password)
+        return 4 + sum(map(len, parts)) // CHARACTERS_PER_STEP
 
 
 def _require(condition: object) -> None:
     if not condition:
         raise EvaluationError("text that is not an absolute URL or an absolute path")
+
+
+def _parse_url(budget: StepBudget, text: str) -> _Url:
+    """Parse twice, as Kubernetes does: the first pass refuses relative URLs, and the second splits off the fragment."""
+    _parse(budget, text, is_request=True)
+    return _parse(budget, text, is_request=False)
 
 
 def _parse(budget: StepBudget, text: str, *, is_request: bool) -> _Url:
@@ -69,40 +75,50 @@ def _parse(budget: StepBudget, text: str, *, is_request: bool) -> _Url:
     fragment = ""
     if not is_request:
         text, _, fragment = text.partition("#")
-    # `_SCHEME` always matches at the start, so `split` gives an empty text, the scheme or None, and the rest.
-    _, scheme, rest = _SCHEME.split(text, maxsplit=1)
-    path, question_mark, query = rest.partition("?")
-    scheme = (scheme or "").lower()
-    url_with = partial(_Url, scheme=scheme, query=question_mark + query, fragment=_escaped(fragment, "?!()*"))
+    scheme, rest = _split_scheme(text)
+    path, question_mark, parameters = rest.partition("?")
+    query = question_mark + parameters
+    fragment = _escape(fragment, also_safe="?!()*")
     # Without a leading slash, the URL is opaque, such as `pkg:npm/left-pad`, and needs a scheme. The exception is a
     # single `*`, as in the request `OPTIONS *`, which Go reads as a path.
     if text != "*" and not path.startswith("/"):
         _require(scheme)
-        return url_with(opaque=path)
+        return _Url(scheme, query, fragment, opaque=path)
     has_authority = path.startswith("//")  # the authority is `user:password@host:port`
     # Without a scheme, `//a/b` in a request and `///a` anywhere are paths, as in Go.
     if not scheme and (is_request or path.startswith("///")):
         has_authority = False
     if not has_authority:
-        return url_with(path=_escaped(path))
-    authority, slash, path = path[2:].partition("/")
+        return _Url(scheme, query, fragment, path=_escape(path))
+    authority, slash, path = path.removeprefix("//").partition("/")
     login, at_sign, host = authority.rpartition("@")
     _require(_USER.fullmatch(login) and not _BAD_ESCAPE.search(login))
-    user = tuple(map(unquote_to_bytes, login.split(":", 1))) if at_sign else ()
+    user_and_password = tuple(map(unquote_to_bytes, login.split(":", 1))) if at_sign else ()
     hostname, port = _split_host(scheme, host)
-    return url_with(
-        user=user, host=_decode(host), hostname=hostname, port=port, path=_escaped(slash + path), has_authority=True
+    return _Url(
+        scheme,
+        query,
+        fragment,
+        user_and_password=user_and_password,
+        host=_decode(host),
+        hostname=hostname,
+        port=port,
+        path=_escape(slash + path),
+        has_authority=True,
     )
 
 
-def _decode(text: str) -> str:
-    """Decode percent escapes. Different bytes stay different, even if they are not UTF-8."""
-    return unquote(text, errors="surrogateescape")
+def _split_scheme(text: str) -> tuple[str, str]:
+    """Return the scheme in lower case, and the text after its colon. The scheme is empty if the text has none."""
+    match = _SCHEME.match(text)
+    if match is None:
+        return "", text
+    return match[1].lower(), text[match.end() :]
 
 
 def _split_host(scheme: str, host: str) -> tuple[str, str]:
     """Return the name and the port of a host. An IPv6 address loses its brackets: `[::1]:80` gives `::1` and `80`."""
-    # `_HOST` has no `[`, because one is allowed only at the start.
+    # A `[` is allowed only at the start, so `_HOST` does not accept it.
     _require(_HOST.fullmatch(host.removeprefix("[")))
     name, port = _decode(host), ""
     if port_match := _PORT.search(host):
@@ -125,24 +141,25 @@ def _is_ipv6(text: str) -> bool:
     return True
 
 
-def _escaped(text: str, also_safe: str = "") -> str:
+def _decode(text: str) -> str:
+    """Decode percent escapes. Different bytes stay different, even if they are not UTF-8."""
+    return unquote(text, errors="surrogateescape")
+
+
+def _escape(text: str, also_safe: str = "") -> str:
     """Return a path or fragment as it is written if that is a valid encoding, and otherwise encode it."""
     _require(not _BAD_ESCAPE.search(text))
-    return text if _ESCAPED.fullmatch(text) else quote(unquote_to_bytes(text), safe=f"$&+,/:;=@{also_safe}")
+    if _ESCAPED.fullmatch(text):
+        return text
+    return quote(unquote_to_bytes(text), safe=f"$&+,/:;=@{also_safe}")
 
 
-def _url(budget: StepBudget, text: str) -> _Url:
-    """Parse twice, as Kubernetes does: the stricter form decides validity, and the other splits off the fragment."""
-    _parse(budget, text, is_request=True)
-    return _parse(budget, text, is_request=False)
-
-
-def _query(budget: StepBudget, url: _Url) -> dict[str, list[str]]:
+def _parse_query(budget: StepBudget, url: _Url) -> dict[str, list[str]]:
     """Return the values by name. As in Go, a pair with a semicolon or an invalid escape is left out."""
     budget.spend(2 * len(url.query))
     budget.check_items(url.query.count("&") + 1)
     values: dict[str, list[str]] = {}
-    for pair in url.query[1:].replace("+", " ").split("&"):
+    for pair in url.query.removeprefix("?").replace("+", " ").split("&"):
         if pair and ";" not in pair and not _BAD_ESCAPE.search(pair):
             name, _, value = pair.partition("=")
             values.setdefault(_decode(name), []).append(_decode(value))
@@ -152,12 +169,12 @@ def _query(budget: StepBudget, url: _Url) -> dict[str, list[str]]:
 is_url: Final = succeeds(partial(_parse, is_request=True))
 
 OVERLOADS: Final = (
-    function("url(string) -> kubernetes.URL", _url),
+    function("url(string) -> kubernetes.URL", _parse_url),
     function("isURL(string) -> bool", is_url),
     method("kubernetes.URL.getScheme() -> string", lambda _, url: url.scheme),
     method("kubernetes.URL.getHost() -> string", lambda _, url: url.host),
     method("kubernetes.URL.getHostname() -> string", lambda _, url: url.hostname),
     method("kubernetes.URL.getPort() -> string", lambda _, url: url.port),
     method("kubernetes.URL.getEscapedPath() -> string", lambda _, url: url.path),
-    method("kubernetes.URL.getQuery() -> map<string,list<string>>", _query),
+    method("kubernetes.URL.getQuery() -> map<string,list<string>>", _parse_query),
 )
