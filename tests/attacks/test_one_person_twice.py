@@ -166,4 +166,4 @@ def test_the_search_agrees_with_trying_all_sets(found: list[Candidate], threshol
         for chosen in combinations(found, size)
     )
     rule = Signature.model_validate({"threshold": threshold, "perRole": roles})
-    assert People(SignerSpec.model_validate(spec)).meet(rule, found) is expected
+    assert People(SignerSpec.model_validate(spec)).can_meet(rule, found) is expected

@@ -9,7 +9,7 @@ from controller.base.errors import Undecided
 from controller.tools.demo import payloads
 from controller.tools.demo.openpgp import ExtensionRegistry
 from controller.tools.demo.signer import Signer
-from controller.tools.signing.request import APPROVES, ReadRequest
+from controller.tools.signing.request import APPROVES, ParsedRequest
 from controller.verify.formats import notation
 from tests.support.builders.policies import trust_root
 from tests.support.drivers.signing import PEOPLE, PLACE, Release
@@ -112,7 +112,7 @@ async def test_an_openpgp_key_that_is_revoked_only_in_the_own_key_ring(release: 
 
 async def test_a_request_is_refused_if_the_api_server_may_not_have_known_the_webhook_yet(release: Release) -> None:
     await release.request("a forged name")
-    release.cluster.installed_at = ReadRequest.read(release.cluster.requests[PLACE]).created - 30
+    release.cluster.installed_at = ParsedRequest.read(release.cluster.requests[PLACE]).created - 30
     release.approve("alice", "bob")
     assert "create a new request" in await release.unsigned("Refused")
 

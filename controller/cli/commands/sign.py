@@ -19,7 +19,7 @@ from controller.cli.inputs import options
 from controller.cli.output.messages import note
 from controller.policy.api.signing import Phase, SigningRequestSpec
 from controller.report.sanitize import clean
-from controller.tools.signing.request import Object, ReadRequest, read_spec
+from controller.tools.signing.request import Object, ParsedRequest, read_spec
 
 if TYPE_CHECKING:
     from controller.kube.client import ClusterClient
@@ -78,7 +78,7 @@ async def _create_request(arguments: argparse.Namespace, spec: Object) -> int:
             raise Invalid(Code.INVALID_USAGE, "the request was not created", expected=expected, found=answer.message())
         if answer.status in {HTTPStatus.FORBIDDEN, HTTPStatus.CONFLICT, HTTPStatus.UNPROCESSABLE_ENTITY}:
             raise Invalid(Code.INVALID_USAGE, f"the request was not created: {answer.message()}")
-        request = ReadRequest.read(answer.json())
+        request = ParsedRequest.read(answer.json())
         note(f"created SigningRequest {request.namespace}/{request.name}")
         note(f"to approve (add --key for a key): {request.command}")
         if arguments.wait:
@@ -89,7 +89,7 @@ async def _create_request(arguments: argparse.Namespace, spec: Object) -> int:
     return exit_codes.PASS
 
 
-async def _wait_for_signature(client: "ClusterClient", path: str, request: ReadRequest) -> bool:
+async def _wait_for_signature(client: "ClusterClient", path: str, request: ParsedRequest) -> bool:
     """Show the progress until the phase is final. Return whether the image was signed."""
     loop = asyncio.get_running_loop()
     # Add the request's lifetime to the local clock, so that a difference from the cluster's clock does not matter.

@@ -1,7 +1,7 @@
 """Rewrite BER (ITU-T X.690 section 8) as DER, as far as lengths and octet strings differ.
 
-Signing tools that stream their output write indefinite lengths, and split octet strings. The signature and its meaning
-are both read from the result, so the two cannot disagree. The order of the elements stays.
+Signing tools that stream their output write indefinite lengths, and split octet strings. The DER reader accepts neither.
+Callers use only the rewritten bytes, both for parsing and for verifying. The order of the elements stays.
 """
 
 from typing import Final
@@ -13,40 +13,41 @@ _CONSTRUCTED: Final = 0x20
 _HIGH_TAG: Final = 0x1F
 _INDEFINITE: Final = 0x80
 _END_OF_CONTENTS: Final = b"\0\0"
+_MIN_HEADER_SIZE: Final = 2  # a byte for the tag, and a byte for the length
 _MAX_DEPTH: Final = 64  # the timestamp of a nested signature reaches about 35
 _MAX_ELEMENTS: Final = 50_000  # a certificate has about 100
 
 
-def split(data: bytes, what: str) -> tuple[bytes, bytes]:
-    """Return the first element of `data` in DER, and the bytes after it. `what` names the document in messages.
+def split(data: bytes, document_name: str) -> tuple[bytes, bytes]:
+    """Return the first element of `data` in DER, and the bytes after it. `document_name` is for messages.
 
     Raises:
         Refused: `Malformed` or `LimitExceeded`.
     """
-    element, rest = _Rewriter(what).element(memoryview(data), _MAX_DEPTH)
+    element, rest = _Rewriter(document_name).rewrite_element(memoryview(data), _MAX_DEPTH)
     return element, bytes(rest)
 
 
 class _Rewriter:
-    """Rewrites the elements of one document, and counts them."""
+    """Rewrites the elements of a document, and counts them."""
 
-    def __init__(self, what: str) -> None:
-        self._what = what
-        self._count = 0
+    def __init__(self, document_name: str) -> None:
+        self._document_name = document_name
+        self._element_count = 0
 
-    def element(self, data: memoryview, depth: int) -> tuple[bytes, memoryview]:
-        """Return the first element in DER, and the bytes after it. `depth` is the number of levels still allowed."""
-        self._count += 1
-        if self._count > _MAX_ELEMENTS or not depth:
+    def rewrite_element(self, data: memoryview, levels_left: int) -> tuple[bytes, memoryview]:
+        """Return the first element in DER, and the bytes after it."""
+        self._element_count += 1
+        if self._element_count > _MAX_ELEMENTS or levels_left == 0:
             expected = f"at most {_MAX_ELEMENTS} elements in {_MAX_DEPTH} levels"
-            raise Refused(Code.LIMIT_EXCEEDED, f"{self._what} has too many elements", expected=expected)
-        tag, length, rest = self._header(data)
+            raise Refused(Code.LIMIT_EXCEEDED, f"{self._document_name} has too many elements", expected=expected)
+        tag, length, rest = self._read_header(data)
 
         # An indefinite length: the inner elements run until two zero bytes.
         if length is None:
             parts = []
             while bytes(rest[:2]) != _END_OF_CONTENTS:
-                part, rest = self.element(rest, depth - 1)
+                part, rest = self.rewrite_element(rest, levels_left - 1)
                 parts.append(part)
             return self._join(tag, parts), rest[2:]
 
@@ -54,7 +55,7 @@ class _Rewriter:
         if not tag & _CONSTRUCTED:
             return der.encode(tag, bytes(content)), rest
         try:
-            return self._join(tag, self._elements(content, depth - 1)), rest
+            return self._join(tag, self._rewrite_all(content, levels_left - 1)), rest
         except Refused as error:
             if error.reason.code is not Code.MALFORMED:
                 raise
@@ -62,12 +63,13 @@ class _Rewriter:
             # if a reader does need it, that reader reports the fault.
             return der.encode(tag, bytes(content)), rest
 
-    def _header(self, data: memoryview) -> tuple[int, int | None, memoryview]:
+    def _read_header(self, data: memoryview) -> tuple[int, int | None, memoryview]:
         """Return the tag, the length (None if it is indefinite), and the bytes after them."""
-        # A header has at least two bytes. If the five low bits of the tag are all set, the tag continues in further bytes.
-        if not data[1:2] or data[0] & _HIGH_TAG == _HIGH_TAG:
+        # If the five low bits of the tag are all set, the tag continues in further bytes.
+        if len(data) < _MIN_HEADER_SIZE or (data[0] & _HIGH_TAG) == _HIGH_TAG:
             raise self._malformed("an element that is cut short or has a high tag number")
-        tag, length, start = data[0], data[1], 2
+        tag, length = data[0], data[1]
+        start = _MIN_HEADER_SIZE
         if length == _INDEFINITE:
             if not tag & _CONSTRUCTED:
                 raise self._malformed("a primitive element without a length")
@@ -75,24 +77,24 @@ class _Rewriter:
         # The long form: the low seven bits tell how many bytes of length follow.
         if length > _INDEFINITE:
             start += length - _INDEFINITE
-            length = int.from_bytes(data[2:start], "big")
+            length = int.from_bytes(data[_MIN_HEADER_SIZE:start], "big")
         if start + length > len(data):
             raise self._malformed("an element longer than its parent")
         return tag, length, data[start:]
 
-    def _elements(self, content: memoryview, depth: int) -> list[bytes]:
+    def _rewrite_all(self, content: memoryview, levels_left: int) -> list[bytes]:
         parts = []
         while content:
-            part, content = self.element(content, depth)
+            part, content = self.rewrite_element(content, levels_left)
             parts.append(part)
         return parts
 
     def _join(self, tag: int, parts: list[bytes]) -> bytes:
-        """Encode the parts as one element. An octet string in segments becomes a single one, as DER needs."""
+        """Encode the parts as an element. The segments of an octet string are concatenated, as DER requires."""
         if tag != der.OCTET_STRING | _CONSTRUCTED:
             return der.encode(tag, *parts)
-        segments = [der.read(part, self._what, der.OCTET_STRING).content for part in parts]
+        segments = [der.read(part, self._document_name, der.OCTET_STRING).content for part in parts]
         return der.encode(der.OCTET_STRING, *segments)
 
     def _malformed(self, found: str) -> Refused:
-        return Refused(Code.MALFORMED, f"{self._what} is not ASN.1", found=found)
+        return Refused(Code.MALFORMED, f"{self._document_name} is not ASN.1", found=found)

@@ -5,32 +5,57 @@ import binascii
 import json
 import re
 from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 from controller.base.errors import Code, Refused
 from controller.base.parsing.text_files import as_utf8
 from controller.base.settings import Limits
 from controller.tools.artifacts import cms, json_signatures, openpgp, ssh
-from controller.tools.artifacts.signed import MAX_SIGNATURES, Piece, over
+from controller.tools.artifacts.signed import MAX_SIGNATURES, Piece, wrap_signature
 
 _CMS_ARMOR: Final = re.compile(rb"-----BEGIN (CMS|PKCS7|SIGNED MESSAGE)-----(?P<body>[A-Za-z0-9+/=\s]+)-----END \1-----")
 _CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0e-\x1f]")
 _HEXADECIMAL: Final = re.compile(rb"(?:.*\)= )?[0-9a-fA-F]{128,}")
-_FORMATS: Final = (
+_SUPPORTED_FORMATS: Final = (
     "a signature in raw bytes or base64, a bundle, a DSSE envelope, or a detached OpenPGP, SSH or CMS signature"
 )
-_OTHER_FORMS: Final = {
-    openpgp.CLEAR_SIGNED: ("a clear-signed text", "for a list of checksums, this file as both checksums and signature"),
-    b"-----BEGIN PGP MESSAGE": ("an OpenPGP message with its own content", "a signature by gpg --detach-sign"),
-    b"-----BEGIN CERTIFICATE": ("a certificate", "a signature; a keyless one in a bundle, which has its log entry"),
-    b"MIME-Version:": ("an S/MIME message", "CMS as DER or PEM: openssl cms -cmsout -outform DER converts it"),
-    b"untrusted comment:": ("a signature of minisign or signify", _FORMATS),
-}
-"""Files that are mistaken for a supported signature, by their beginning: what they are, and what is needed instead."""
+
+
+class _UnsupportedForm(NamedTuple):
+    """A kind of file that users mistake for a supported signature. `found` and `expected` go into the error message."""
+
+    prefix: bytes
+    found: str
+    expected: str
+
+
+_UNSUPPORTED_FORMS: Final = (
+    _UnsupportedForm(
+        prefix=openpgp.CLEAR_SIGNED,
+        found="a clear-signed text",
+        expected="for a list of checksums, this file as both checksums and signature",
+    ),
+    _UnsupportedForm(
+        prefix=b"-----BEGIN PGP MESSAGE",
+        found="an OpenPGP message with its own content",
+        expected="a signature by gpg --detach-sign",
+    ),
+    _UnsupportedForm(
+        prefix=b"-----BEGIN CERTIFICATE",
+        found="a certificate",
+        expected="a signature; a keyless one in a bundle, which has its log entry",
+    ),
+    _UnsupportedForm(
+        prefix=b"MIME-Version:",
+        found="an S/MIME message",
+        expected="CMS as DER or PEM: openssl cms -cmsout -outform DER converts it",
+    ),
+    _UnsupportedForm(prefix=b"untrusted comment:", found="a signature of minisign or signify", expected=_SUPPORTED_FORMATS),
+)
 
 
 def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
-    """Read the signatures over `content` from a file in any of the formats. Each `Piece` is one unverified signature.
+    """Read the signatures over `content` from a file in any of the formats. A `Piece` is an unverified signature.
 
     Raises:
         Refused: `WrongFormat` for a text in another format; the errors of the readers.
@@ -43,7 +68,7 @@ def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
     if not text:
         if is_binary_openpgp(signature):
             return openpgp.detached(content, signature)
-        return [over(content, decoded, by_file_tool=True)]
+        return [wrap_signature(content, decoded, by_file_tool=True)]
 
     if text.startswith(b"{"):
         documents = split_bundles(text).values()
@@ -51,14 +76,14 @@ def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
             raise Refused(Code.LIMIT_EXCEEDED, "too many signatures", expected=f"at most {MAX_SIGNATURES}")
         return [json_signatures.read(content, document, limits) for document in documents]
     if text.startswith(ssh.BEGIN):
-        return [ssh.read(content, text, "file")]
+        return [ssh.read(content, text, namespace="file")]
     if text.startswith(openpgp.BEGIN):
         return openpgp.detached(content, text)
-    raise _unsupported(text)
+    raise _unsupported_form_error(text)
 
 
 def is_plain(signature: bytes) -> bool:
-    """Whether a file may be a signature alone, in raw bytes or in base64."""
+    """Whether a file may be a bare signature (raw bytes or base64), and so is neither CMS nor a text format."""
     decoded = _decode(signature)
     return not cms.is_signed_data(decoded) and not _as_text(decoded)
 
@@ -73,18 +98,19 @@ def is_binary_openpgp(signature: bytes) -> bool:
 
 
 def split_bundles(raw: bytes) -> dict[int, bytes]:
-    """Return the bundles of a JSON Lines file by their line, or else the whole file under 0."""
+    """Return the bundles of a JSON Lines file by line number, from 1. For a single document, return `{0: raw}`."""
     lines = {number: line for number, line in enumerate(raw.splitlines(), start=1) if line.strip()}
     if len(lines) > 1:
         # It is JSON Lines if the first line is a document by itself. In an indented document, that line is only `{`.
         with suppress(ValueError, RecursionError):
-            json.loads(lines[min(lines)])
+            first_line = lines[min(lines)]
+            json.loads(first_line)
             return lines
     return {0: raw}
 
 
 def _decode(signature: bytes) -> bytes:
-    """Remove base64, or the PEM armor of CMS. Other files are returned as they are."""
+    """Remove base64, or the PEM armor of CMS. A file with neither is returned unchanged."""
     text = as_utf8(signature).strip()
     # Hexadecimal digits are valid base64 too, and would be decoded to nonsense. Keep them, so that the error can name them.
     if _HEXADECIMAL.fullmatch(text):
@@ -108,14 +134,19 @@ def _as_text(data: bytes) -> bytes:
         return b""
     # A raw signature may by chance begin like a UTF-16 byte order mark, and `as_utf8` then turns it into valid text. Such
     # text hardly ever starts with eight ASCII characters.
-    return text if decoded[:8].isascii() and not _CONTROL_CHARACTER.search(decoded) else b""
+    if not decoded[:8].isascii():
+        return b""
+    if _CONTROL_CHARACTER.search(decoded):
+        return b""
+    return text
 
 
-def _unsupported(text: bytes) -> Refused:
-    found, expected = f"a text that begins with {text[:40].decode(errors='replace')!r}", _FORMATS
+def _unsupported_form_error(text: bytes) -> Refused:
+    found = f"a text that begins with {text[:40].decode(errors='replace')!r}"
+    expected = _SUPPORTED_FORMATS
     if _HEXADECIMAL.fullmatch(text):
         found = "hexadecimal digits"
-    for beginning, description in _OTHER_FORMS.items():
-        if text.startswith(beginning):
-            found, expected = description
+    for form in _UNSUPPORTED_FORMS:
+        if text.startswith(form.prefix):
+            found, expected = form.found, form.expected
     return Refused(Code.WRONG_FORMAT, "the signature has a form that Sigward does not read", expected=expected, found=found)

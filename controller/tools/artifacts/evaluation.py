@@ -28,7 +28,7 @@ FetchStatus = Callable[[Iterable[StatusRequest]], Awaitable[StatusResponses]]
 
 
 class Passed(Struct, frozen=True):
-    """The names of the verified signers. `warning` is a failed check that the level of their authority does not enforce."""
+    """The names of the verified signers. `warning` is a check that failed, but that the policy does not enforce."""
 
     signers: str
     warning: Reason | None = None
@@ -42,7 +42,7 @@ async def evaluate(
     *,
     needs_second_opinion: bool = False,
 ) -> Passed:
-    """Require that every requirement of every policy passes, whatever its mode and its `match`.
+    """Check that all requirements of all policies pass. The mode and the `match` of a policy are ignored.
 
     With `needs_second_opinion`, keyless evidence counts only if sigstore-python accepts it, too.
 
@@ -58,27 +58,25 @@ async def evaluate(
         if not policy.revoked.digests.isdisjoint(signed.digests):
             raise Refused(Code.REVOKED, f"policy {policy.id} revokes this artifact", found=str(signed.digests[0]))
 
-    # Equal authorities of several policies have the same fingerprint, and verify each piece only once.
-    verifiers = {verifier.fingerprint: verifier for policy in policies for verifier in policy.verifiers}
-    pieces = []
-    for piece in signed.pieces:
-        verified = {
-            key: await _verify(verifier, piece, signed, now, fetch, needs_second_opinion=needs_second_opinion)
-            for key, verifier in verifiers.items()
-        }
-        pieces.append(VerifiedPiece(piece.evidence, verified))
-    findings = Findings(signed.digests[0], pieces=tuple(pieces), aliases=signed.digests[1:], now=now)
+    verified_pieces = await _verify_pieces(signed, policies, now, fetch, needs_second_opinion=needs_second_opinion)
+    sha256, *further_digests = signed.digests
+    findings = Findings(sha256, pieces=verified_pieces, aliases=tuple(further_digests), now=now)
     revoked = frozenset(signer for policy in policies for signer in policy.revoked.signers)
     results: list[RequirementResult] = []
     for policy in policies:
         results += [evaluate_requirement(policy, requirement, findings, revoked) for requirement in policy.requirements]
 
-    if failed := [result for result in results if result.outcome is not Outcome.PASS]:
-        certain = [result for result in failed if result.outcome is not Outcome.UNDECIDED]
-        raise _error((certain or failed)[0], signed)  # a certain failure outweighs an unknown result
+    not_passed = [result for result in results if result.outcome is not Outcome.PASS]
+    failed = [result for result in not_passed if result.outcome is not Outcome.UNDECIDED]
+    if failed:  # a certain failure outweighs an unknown result
+        raise _requirement_error(failed[0], signed)
+    if not_passed:
+        raise _requirement_error(not_passed[0], signed)
+
     signers = dict.fromkeys(check.signer for result in results for check in result.checks if check.reason is None)
-    # A requirement that passed has a reason only if a check failed that is not enforced. The first becomes the warning.
-    return Passed(", ".join(signers), next((result.reason for result in results if result.reason), None))
+    # All requirements passed. A result can still have a reason: that of a failed check that is not enforced.
+    warnings = [result.reason for result in results if result.reason]
+    return Passed(signers=", ".join(signers), warning=warnings[0] if warnings else None)
 
 
 def _check_usable(policies: Sequence[CompiledPolicy]) -> None:
@@ -89,13 +87,13 @@ def _check_usable(policies: Sequence[CompiledPolicy]) -> None:
             found = ", ".join(sorted(policy.request_variables))
             raise Invalid(Code.INVALID_POLICY, f"policy {policy.id} uses variables that only images have", found=found)
         for requirement in policy.requirements:
-            if field := _field_for_images(requirement.rule):
+            if field := _image_only_field(requirement.rule):
                 raise Invalid(Code.INVALID_POLICY, f"policy {policy.id}: {field} works only for images")
     if not any(policy.requirements for policy in policies):
         raise Invalid(Code.INVALID_POLICY, "the policies require nothing", expected="a policy with authorities")
 
 
-def _field_for_images(rule: Rule) -> str:
+def _image_only_field(rule: Rule) -> str:
     """Return the field of a requirement that cannot apply to a file; empty if there is none."""
     match rule:
         case CompiledAllowUnsigned():
@@ -108,7 +106,24 @@ def _field_for_images(rule: Rule) -> str:
             return ""
 
 
-async def _verify(
+async def _verify_pieces(
+    signed: SignedArtifact, policies: Sequence[CompiledPolicy], now: float, fetch: FetchStatus, *, needs_second_opinion: bool
+) -> tuple[VerifiedPiece, ...]:
+    """Verify every piece with every authority."""
+    # Equal authorities of several policies have the same fingerprint, and verify a piece only once.
+    verifiers = {verifier.fingerprint: verifier for policy in policies for verifier in policy.verifiers}
+    verified_pieces = []
+    for piece in signed.pieces:
+        results = {}
+        for fingerprint, verifier in verifiers.items():
+            results[fingerprint] = await _verify_piece(
+                verifier, piece, signed, now, fetch, needs_second_opinion=needs_second_opinion
+            )
+        verified_pieces.append(VerifiedPiece(piece.evidence, results))
+    return tuple(verified_pieces)
+
+
+async def _verify_piece(
     verifier: EvidenceVerifier,
     piece: Piece,
     signed: SignedArtifact,
@@ -117,7 +132,8 @@ async def _verify(
     *,
     needs_second_opinion: bool,
 ) -> VerificationResult:
-    """Verify a piece with one authority, and return its facts or the error. `fetch` gets OCSP responses and CRLs for it."""
+    """Verify a piece with an authority, and return its facts or the error. `fetch` gets OCSP responses and CRLs for it."""
+    # For OpenPGP, `verify` expects the signed claim about an image, and `verify_document` a signed file.
     verify = verifier.verify_document if isinstance(verifier, OpenPgpAuthority) else verifier.verify
     step: Callable[[], Facts] = partial(verify, piece.evidence, piece.subject, now)
     # A verifier does no I/O. If it needs OCSP responses or CRLs, it raises `NeedsStatus`; we fetch them and resume it.
@@ -126,14 +142,14 @@ async def _verify(
             facts = await asyncio.to_thread(step)
             if needs_second_opinion:
                 facts = await asyncio.to_thread(second_opinion.add, piece.evidence, facts, required=True)
-            return _about_artifact(facts, piece, signed)
+            return _facts_about_artifact(facts, piece, signed)
         except NeedsStatus as needs:
             step = partial(needs.resume, await fetch(needs.requests))
         except (Refused, Undecided) as error:
             return error
 
 
-def _about_artifact(facts: Facts, piece: Piece, signed: SignedArtifact) -> VerificationResult:
+def _facts_about_artifact(facts: Facts, piece: Piece, signed: SignedArtifact) -> VerificationResult:
     """Turn facts about `piece.subject` into facts about the artifact.
 
     The subject may be other bytes, such as a list of checksums. The reader of the format has then checked that they contain
@@ -145,17 +161,18 @@ def _about_artifact(facts: Facts, piece: Piece, signed: SignedArtifact) -> Verif
     return tuple(replace(fact, digest=signed.digests[0]) for fact in facts)
 
 
-def _error(result: RequirementResult, signed: SignedArtifact) -> Refused | Undecided:
+def _requirement_error(result: RequirementResult, signed: SignedArtifact) -> Refused | Undecided:
     """Return the error for a requirement that did not pass, with the readers' hints, and "artifact" instead of "image"."""
     reason = result.reason or Reason(Code.INTERNAL, "not met")
-    an_image = re.compile(r"\b(an|another|the|this) image\b")
-    message, found = an_image.sub(r"\1 artifact", reason.message), an_image.sub(r"\1 artifact", reason.found)
-    causes = [cause.message for piece in signed.pieces for cause in piece.causes if cause.code is reason.code]
+    image_phrase = re.compile(r"\b(an|another|the|this) image\b")
+    message = image_phrase.sub(r"\1 artifact", reason.message)
+    found = image_phrase.sub(r"\1 artifact", reason.found)
+    hints = [hint.message for piece in signed.pieces for hint in piece.hints if hint.code is reason.code]
+    # The advice of a reason is written for images, and is dropped. The exception is the advice to pass `--root NAME` for a
+    # certificate of another Sigstore instance, which helps for files too.
     advice = (reason.cause or reason).advice
-    # Advice that mentions the flag `--root` names the Sigstore instance of the certificate, and helps for files too. All
-    # other advice is about images, and is dropped.
     if "--root " in advice:
-        causes.append(advice)
-    message = "; ".join(dict.fromkeys([message, *causes]))
-    kind = Undecided if result.outcome is Outcome.UNDECIDED else Refused
-    return kind(reason.code, f"{result.name}: {message}", expected=reason.expected, found=found)
+        hints.append(advice)
+    message = "; ".join(dict.fromkeys([message, *hints]))
+    error_type = Undecided if result.outcome is Outcome.UNDECIDED else Refused
+    return error_type(reason.code, f"{result.name}: {message}", expected=reason.expected, found=found)

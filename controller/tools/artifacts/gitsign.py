@@ -1,6 +1,7 @@
 """The log entry that gitsign stores in a signature with `gitsign.rekorMode=offline`.
 
-It is a `TransparencyLogEntry` (sigstore_rekor.proto) in protobuf's binary form, without the body:
+It is a `TransparencyLogEntry` (sigstore_rekor.proto) in protobuf's binary form. gitsign leaves out the field
+`canonicalized_body`, so this module rebuilds it from the signature:
 https://github.com/sigstore/gitsign/blob/main/docs/verification.md
 """
 
@@ -31,63 +32,69 @@ def log_entry(raw: bytes, message: bytes, signature: bytes, certificate: Certifi
         },
     }
     body = {"apiVersion": "0.0.1", "kind": "hashedrekord", "spec": spec}
-    entry = _Message(raw)
-    # The fields: 1 log_index, 2 log_id, 4 integrated_time, 5 inclusion_promise, 6 inclusion_proof. log_id and
-    # inclusion_promise are messages whose field 1 has the bytes.
+    entry = _ProtobufMessage(raw)
+    # The arguments such as 2 and 5 are the field numbers in sigstore_rekor.proto.
+    log_id = _ProtobufMessage(entry.bytes_field(2))
+    inclusion_promise = _ProtobufMessage(entry.bytes_field(5))
+    raw_proof = entry.bytes_field(6)
     return LogEntry(
         kind_and_version=None,
-        log_id=_Message(entry.string(2)).string(1),
-        index=entry.numbers.get(1, 0),
-        integrated_time=entry.numbers.get(4),
+        log_id=log_id.bytes_field(1),
+        index=entry.integers.get(1, 0),
+        integrated_time=entry.integers.get(4),
         body=json.dumps(body, sort_keys=True, separators=(",", ":")).encode(),
-        signed_entry_timestamp=_Message(entry.string(5)).string(1),
-        proof=_proof(_Message(entry.string(6))) if entry.string(6) else None,
+        signed_entry_timestamp=inclusion_promise.bytes_field(1),
+        proof=_read_proof(raw_proof) if raw_proof else None,
     )
 
 
-def _proof(proof: "_Message") -> InclusionProof:
-    """Read an InclusionProof: 1 log_index, 2 root_hash, 3 tree_size, 4 hashes, 5 checkpoint."""
+def _read_proof(raw: bytes) -> InclusionProof:
+    proof = _ProtobufMessage(raw)
+    checkpoint = _ProtobufMessage(proof.bytes_field(5))
     return InclusionProof(
-        index=proof.numbers.get(1, 0),
-        root_hash=proof.string(2),
-        size=proof.numbers.get(3, 0),
-        hashes=tuple(proof.strings.get(4, ())),
-        checkpoint=_Message(proof.string(5)).string(1).decode(errors="replace"),
+        index=proof.integers.get(1, 0),
+        root_hash=proof.bytes_field(2),
+        size=proof.integers.get(3, 0),
+        hashes=tuple(proof.byte_strings.get(4, ())),
+        checkpoint=checkpoint.bytes_field(1).decode(errors="replace"),
     )
 
 
-class _Message:
-    """The fields of a message by their numbers: https://protobuf.dev/programming-guides/encoding/."""
+class _ProtobufMessage:
+    """The fields of a message by field number: https://protobuf.dev/programming-guides/encoding/."""
 
     def __init__(self, raw: bytes) -> None:
-        self.numbers: dict[int, int] = {}
-        self.strings: dict[int, list[bytes]] = {}
+        self.integers: dict[int, int] = {}
+        self.byte_strings: dict[int, list[bytes]] = {}
         stream = io.BytesIO(raw)
         while stream.tell() < len(raw):
             # A field starts with a number whose three low bits are the wire type, and whose other bits are the field's
             # number.
-            field, wire_type = divmod(_varint(stream), 8)
-            value = _varint(stream)
+            field, wire_type = divmod(_read_varint(stream), 8)
+            value = _read_varint(stream)
             match wire_type:
                 case 0:  # a number
-                    self.numbers[field] = value
+                    self.integers[field] = value
                 case 2 if value <= len(raw) - stream.tell():  # bytes or a message, of the length `value`
-                    self.strings.setdefault(field, []).append(stream.read(value))
+                    self.byte_strings.setdefault(field, []).append(stream.read(value))
                 case _:
                     raise Refused(Code.MALFORMED, "the log entry of gitsign has an invalid field")
 
-    def string(self, field: int) -> bytes:
-        """Return the bytes of a field; empty if it is absent. Of several values, the last one counts."""
-        return self.strings.get(field, [b""])[-1]
+    def bytes_field(self, field: int) -> bytes:
+        """Return the bytes of a field; empty if it is absent. Of a repeated field, return the last value."""
+        values = self.byte_strings.get(field)
+        return values[-1] if values else b""
 
 
-def _varint(stream: io.BytesIO) -> int:
-    """Read a number of up to 63 bits. Each byte has 7 of them, and its highest bit says that another byte follows."""
+def _read_varint(stream: io.BytesIO) -> int:
+    """Read a number of up to 63 bits. A byte holds 7 bits, and its highest bit says that a further byte follows."""
     value = 0
     for shift in range(0, 63, 7):
-        # One byte, or none at the end of the data, which leads to the error below.
-        for octet in stream.read(1):
-            value |= (octet & 0x7F) << shift
-            if not octet & 0x80:
-                return value
+        next_byte = stream.read(1)
+        if not next_byte:
+            break
+        octet = ord(next_byte)
+        value |= (octet & 0x7F) << shift
+        if not octet & 0x80:
+            return value
     raise Refused(Code.MALFORMED, "the log entry of gitsign has an invalid number")

@@ -14,22 +14,22 @@ from controller.base.model.evidence import Envelope, Evidence, Format, Material
 from controller.base.parsing.strict_json import decode64, object_member, optional_string_member, read_object, string_member
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.tools.artifacts.signed import ORIGIN, Piece, digests_of, over
+from controller.tools.artifacts.signed import ORIGIN, Piece, digests_of, wrap_signature
 from controller.verify.formats import bundle, dsse, statement, with_artifact
 
-_COSIGN: Final = "cosign bundle"
+_COSIGN_BUNDLE: Final = "cosign bundle"
 _CERTIFICATE: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
 
 
 def read(content: bytes, raw: bytes, limits: Limits) -> Piece:
-    """Read one JSON document with a signature over `content`, or with an attestation."""
+    """Read a JSON document with a signature over `content`, or with an attestation."""
     document = read_object(raw, "the signature", limit=limits.attestation_bytes)
     if "mediaType" in document:
-        return _about(content, parse_bundle(raw, limits), limits)
+        return _to_piece(content, parse_bundle(raw, limits), limits)
     if "base64Signature" in document:
-        return _cosign_bundle(content, document, limits)
+        return _read_cosign_bundle(content, document, limits)
     if "payloadType" in document:
-        return _bare_envelope(content, document, limits)
+        return _read_bare_envelope(content, document, limits)
     raise Refused(
         Code.WRONG_FORMAT,
         "the signature is JSON in a form that Sigward does not read",
@@ -40,61 +40,63 @@ def read(content: bytes, raw: bytes, limits: Limits) -> Piece:
 
 def parse_bundle(raw: bytes, limits: Limits) -> Evidence:
     """Parse a Sigstore bundle from a file."""
-    return bundle.parse(Attachment(ORIGIN, "", "", {}, raw), limits)
+    return bundle.parse(Attachment(ORIGIN, media_type="", artifact_type="", annotations={}, payload=raw), limits)
 
 
-def _cosign_bundle(content: bytes, document: Mapping[str, Any], limits: Limits) -> Piece:
+def _read_cosign_bundle(content: bytes, document: Mapping[str, Any], limits: Limits) -> Piece:
     """Read the file of `cosign sign-blob --bundle` or `cosign attest-blob --bundle`.
 
     It is a `LocalSignedPayload` (cosign 2, pkg/cosign/fetch.go). `cert` is PEM, usually in base64. It may be a public key,
     which is ignored. For an attestation, `base64Signature` is the whole envelope.
     """
-    signature = decode64(string_member(document, "base64Signature", _COSIGN), f"{_COSIGN}.base64Signature")
+    signature = decode64(string_member(document, "base64Signature", _COSIGN_BUNDLE), f"{_COSIGN_BUNDLE}.base64Signature")
     if not signature:
-        raise Refused(Code.WRONG_FORMAT, f"{_COSIGN}.base64Signature is empty")
-    material = _certificates(optional_string_member(document, "cert", _COSIGN), f"{_COSIGN}.cert")
-    if log_entry := object_member(document, "rekorBundle", _COSIGN):
+        raise Refused(Code.WRONG_FORMAT, f"{_COSIGN_BUNDLE}.base64Signature is empty")
+    material = _read_certificates(optional_string_member(document, "cert", _COSIGN_BUNDLE), f"{_COSIGN_BUNDLE}.cert")
+    if log_entry := object_member(document, "rekorBundle", _COSIGN_BUNDLE):
         material = replace(material, log_annotation=json.dumps(log_entry).encode())
     if signature.startswith(b"{") and b'"payloadType"' in signature:
-        return _attestation(content, dsse.parse(signature, limits), material, limits)
-    return over(content, signature, material)
+        return _attestation_piece(content, dsse.parse(signature, limits), material, limits)
+    return wrap_signature(content, signature, material)
 
 
-def _bare_envelope(content: bytes, document: dict[str, Any], limits: Limits) -> Piece:
-    """Read a line of an `.intoto.jsonl`. A keyless signer puts its certificate beside the signature, as `cert`."""
+def _read_bare_envelope(content: bytes, document: dict[str, Any], limits: Limits) -> Piece:
+    """Read a line of an `.intoto.jsonl`. A keyless signer puts its certificate into `signatures[0].cert`."""
     envelope = dsse.from_document(document, limits)
-    what = "DSSE envelope.signatures[0]"
-    material = _certificates(optional_string_member(document["signatures"][0], "cert", what), f"{what}.cert")
+    field = "DSSE envelope.signatures[0]"
+    material = _read_certificates(optional_string_member(document["signatures"][0], "cert", field), f"{field}.cert")
     text = "the envelope has no log entry, and Sigward does not search the log: ask the publisher for a Sigstore bundle"
     # This hint is shown only if the verification later fails with one of these two codes.
-    causes = (Reason(Code.LOG_REQUIRED, text), Reason(Code.TIME_NOT_PROVEN, text))
-    return replace(_attestation(content, envelope, material, limits), causes=causes)
+    hints = (Reason(Code.LOG_REQUIRED, text), Reason(Code.TIME_NOT_PROVEN, text))
+    return replace(_attestation_piece(content, envelope, material, limits), hints=hints)
 
 
-def _certificates(text: str, what: str) -> Material:
+def _read_certificates(text: str, field: str) -> Material:
     """Return the certificates in PEM, or in the base64 of PEM. The first is the signer's."""
-    pem = text.encode(errors="replace") if "-----BEGIN" in text else decode64(text, what)
+    pem = text.encode(errors="replace") if "-----BEGIN" in text else decode64(text, field)
     blocks = _CERTIFICATE.findall(pem)
-    return Material(certificate=blocks[0], chain=tuple(blocks[1:])) if blocks else Material()
+    if not blocks:
+        return Material()
+    return Material(certificate=blocks[0], chain=tuple(blocks[1:]))
 
 
-def _attestation(content: bytes, envelope: Envelope, material: Material, limits: Limits) -> Piece:
+def _attestation_piece(content: bytes, envelope: Envelope, material: Material, limits: Limits) -> Piece:
     claimed_type = dsse.claimed_predicate_type(envelope)
     evidence = Evidence.create(Format.COSIGN_ATTESTATION, ORIGIN, envelope, material, claimed_type=claimed_type)
-    return _about(content, evidence, limits)
+    return _to_piece(content, evidence, limits)
 
 
-def _about(content: bytes, evidence: Evidence, limits: Limits) -> Piece:
+def _to_piece(content: bytes, evidence: Evidence, limits: Limits) -> Piece:
     """Return the evidence with the digest of `content` that it must be verified for.
 
     A statement may name the file by SHA-256 or SHA-512. If it names neither, SHA-256 is used, and the verification fails.
     """
-    digests = digests_of(content)
+    sha256, sha512 = digests_of(content)
     # A plain signature is over the file itself, so the verifier needs its bytes.
     if not isinstance(evidence.content, Envelope):
-        return Piece(with_artifact(evidence, content), digests[0])
+        return Piece(with_artifact(evidence, content), sha256)
     subjects = statement.parse(evidence.content.payload, limits).subjects
-    for digest in digests:
+    for digest in (sha256, sha512):
         if any(subject.is_about(digest) for subject in subjects):
             return Piece(evidence, digest)
-    return Piece(evidence, digests[0])
+    return Piece(evidence, sha256)

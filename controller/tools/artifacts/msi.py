@@ -2,9 +2,9 @@
 
 Microsoft does not specify this hash. The interop suite compares it with that of osslsigncode.
 
-A compound file is a small file system: *storages* are its folders, and *streams* its files. They lie in sectors, which an
-allocation table (FAT) links, and DIFAT sectors list the sectors of this table. The signature is one of the streams. The
-hash covers the contents of all other streams, and optionally their metadata.
+A compound file is a small file system: *storages* are its folders, and *streams* its files. Their data lies in sectors.
+An allocation table (FAT) chains the sectors of a stream, and DIFAT sectors list the sectors of this table. The signature
+is a stream. The hash covers the contents of the remaining streams, and optionally their metadata.
 """
 
 import hashlib
@@ -15,12 +15,12 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from controller.base.errors import Code, Invalid, Refused
-from controller.tools.artifacts.signed import unsigned
+from controller.tools.artifacts.signed import no_signature_error
 
 MAGIC: Final = bytes.fromhex("d0cf11e0a1b11ae1")
-_SIGNATURE: Final = "\x05DigitalSignature"
-_EXTENDED: Final = "\x05MsiDigitalSignatureEx"  # if it exists, names, sizes and times are signed, too
-_STREAM: Final = 2  # the type of a directory entry
+_SIGNATURE_STREAM: Final = "\x05DigitalSignature"
+_METADATA_HASH_STREAM: Final = "\x05MsiDigitalSignatureEx"  # if it exists, names, sizes and times are signed, too
+_STREAM_TYPE: Final = 2  # the type of a directory entry
 # The least part of a file that one DIFAT sector describes: 127 FAT sectors, each for 128 sectors of 512 bytes.
 _BYTES_PER_DIFAT_SECTOR: Final = 127 * 128 * 512
 _ZIP_END: Final = b"PK\x05\x06"
@@ -39,55 +39,71 @@ def read(content: bytes) -> tuple[bytes, Callable[[str], bytes]]:
         raise Refused(Code.MALFORMED, "the allocation table of the installer is too long for the file")
     try:
         with olefile.OleFileIO(io.BytesIO(content), raise_defects=olefile.DEFECT_INCORRECT) as file:
-            if not file.exists(_SIGNATURE):
-                raise unsigned("the installer")
-            # The hash does not cover data after the last used sector. A ZIP archive there would run as a signed JAR
-            # (CVE-2020-1464). Such data starts at `last_sector + 2`, because the header lies before sector 0.
-            last_sector = max(index for index, following in enumerate(file.fat) if following != olefile.FREESECT)
-            if len(content) % file.sectorsize or _ZIP_END in content[(last_sector + 2) * file.sectorsize :]:
-                raise Refused(Code.MALFORMED, "unsigned data follows the installer")
-            # Streams that share sectors could make a small file take a lot of memory.
-            if sum(entry.size for entry in file.direntries if entry and entry.entry_type == _STREAM) > len(content):
-                raise Refused(Code.MALFORMED, "the streams of the installer are longer than the file")
-            signature = file.openstream(_SIGNATURE).read()
-            extended = file.openstream(_EXTENDED).read() if file.exists(_EXTENDED) else None
-            streams = b"".join(_streams(file, file.root, []))
-            metadata = b"".join(_metadata(file.root, is_root=True))
+            if not file.exists(_SIGNATURE_STREAM):
+                raise no_signature_error("the installer")
+            _check_layout(file, content)
+            signature = file.openstream(_SIGNATURE_STREAM).read()
+            stored_metadata_hash = None
+            if file.exists(_METADATA_HASH_STREAM):
+                stored_metadata_hash = file.openstream(_METADATA_HASH_STREAM).read()
+            streams = b"".join(_hashed_content(file, file.root, path=[]))
+            metadata = b"".join(_hashed_metadata(file.root, is_root=True))
     except (OSError, ValueError, IndexError, struct.error, RecursionError) as error:
         raise Refused(Code.MALFORMED, "the installer cannot be read", found=str(error)[:100]) from None
 
-    def hash_file(name: str) -> bytes:
-        # The extended stream, if there is one, holds the hash of the metadata, and is itself hashed before the streams.
-        if extended not in {None, hashlib.new(name, metadata).digest()}:
+    def hash_file(algorithm: str) -> bytes:
+        if stored_metadata_hash is None:
+            return hashlib.new(algorithm, streams).digest()
+        if stored_metadata_hash != hashlib.new(algorithm, metadata).digest():
             raise Refused(Code.WRONG_DIGEST, "names, sizes or times in the installer changed after signing")
-        return hashlib.new(name, (extended or b"") + streams).digest()
+        return hashlib.new(algorithm, stored_metadata_hash + streams).digest()
 
     return signature, hash_file
 
 
-def _children(storage: Any, *, is_root: bool) -> list[Any]:
+def _check_layout(file: Any, content: bytes) -> None:
+    """Refuse an installer with appended data, or with overlapping streams."""
+    import olefile  # noqa: PLC0415 - an extra
+
+    # The hash does not cover data after the last used sector. A ZIP archive there would run as a signed JAR (CVE-2020-1464).
+    last_sector = max(index for index, next_sector in enumerate(file.fat) if next_sector != olefile.FREESECT)
+    sector_count = last_sector + 1
+    end_of_sectors = (1 + sector_count) * file.sectorsize  # the header has the size of a sector, and lies before sector 0
+    has_partial_sector = len(content) % file.sectorsize != 0
+    if has_partial_sector or _ZIP_END in content[end_of_sectors:]:
+        raise Refused(Code.MALFORMED, "unsigned data follows the installer")
+    # Streams that share sectors could make a small file take a lot of memory.
+    if sum(entry.size for entry in file.direntries if entry and entry.entry_type == _STREAM_TYPE) > len(content):
+        raise Refused(Code.MALFORMED, "the streams of the installer are longer than the file")
+
+
+def _hashed_children(storage: Any, *, is_root: bool) -> list[Any]:
     """Return the entries of a storage in the order in which they are hashed, without the two streams of the signature."""
-    signed = (entry for entry in storage.kids if not (is_root and entry.name in {_SIGNATURE, _EXTENDED}))
-    return sorted(signed, key=lambda entry: entry.name_utf16)
+    skipped_names = {_SIGNATURE_STREAM, _METADATA_HASH_STREAM} if is_root else set()
+    children = [entry for entry in storage.kids if entry.name not in skipped_names]
+    return sorted(children, key=lambda entry: entry.name_utf16)
 
 
-def _streams(file: Any, storage: Any, path: list[str]) -> Iterator[bytes]:
+def _hashed_content(file: Any, storage: Any, path: list[str]) -> Iterator[bytes]:
     """Yield the hashed content of a storage: its streams and inner storages, and then its class ID."""
-    for entry in _children(storage, is_root=not path):
-        if entry.entry_type == _STREAM:
+    for entry in _hashed_children(storage, is_root=not path):
+        if entry.entry_type == _STREAM_TYPE:
             yield file.openstream([*path, entry.name]).read()
         else:
-            yield from _streams(file, entry, [*path, entry.name])
+            yield from _hashed_content(file, entry, [*path, entry.name])
     yield _class_id(storage)
 
 
-def _metadata(entry: Any, *, is_root: bool = False) -> Iterator[bytes]:
+def _hashed_metadata(entry: Any, *, is_root: bool = False) -> Iterator[bytes]:
     """Yield the hashed metadata of an entry and all entries below it: name, size or class ID, flags, and times."""
-    fields = struct.pack("<I", entry.size) if entry.entry_type == _STREAM else _class_id(entry)
+    fields = struct.pack("<I", entry.size) if entry.entry_type == _STREAM_TYPE else _class_id(entry)
     fields += struct.pack("<I", entry.dwUserFlags)
-    yield fields if is_root else entry.name_utf16 + fields + struct.pack("<QQ", entry.createTime, entry.modifyTime)
-    for child in _children(entry, is_root=is_root):
-        yield from _metadata(child)
+    if is_root:  # the name and the times of the root are not hashed
+        yield fields
+    else:
+        yield entry.name_utf16 + fields + struct.pack("<QQ", entry.createTime, entry.modifyTime)
+    for child in _hashed_children(entry, is_root=is_root):
+        yield from _hashed_metadata(child)
 
 
 def _class_id(entry: Any) -> bytes:

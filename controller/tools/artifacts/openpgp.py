@@ -1,6 +1,6 @@
 """Detached OpenPGP signatures (RFC 9580 section 10.4) and clear-signed texts (section 7).
 
-The verifier of images knows only OpenPGP messages that contain their content. So each signature is joined with the content
+The verifier of images knows only OpenPGP messages that contain their content. So a signature is joined with the content
 into such a message, and returned as a `Piece`: unverified evidence for the authorities of a policy.
 """
 
@@ -18,7 +18,7 @@ BEGIN: Final = b"-----BEGIN PGP SIGNATURE-----"
 CLEAR_SIGNED: Final = b"-----BEGIN PGP SIGNED MESSAGE-----"
 _ARMOR: Final = re.compile(rb"\n(?:\w+: [^\n]*\n)*\n([A-Za-z0-9+/\n]+={0,2})\n(?:=\S{4}\n)?-----END PGP SIGNATURE-----\s*")
 """An armored signature after its first line: headers, an empty line, base64 (the group), an optional checksum, the end."""
-_HEAD: Final = re.compile(CLEAR_SIGNED + rb"\n(?:Hash: [\w, -]+\n)*\n")
+_CLEAR_SIGNED_HEADER: Final = re.compile(CLEAR_SIGNED + rb"\n(?:Hash: [\w, -]+\n)*\n")
 """The start of a clear-signed text: the first line, any `Hash:` headers, and an empty line."""
 
 
@@ -26,7 +26,8 @@ def detached(content: bytes, signatures: bytes) -> list[Piece]:
     """Read signatures over `content`, binary or armored."""
     if signatures.lstrip().startswith(BEGIN):
         # There may be several armored blocks. Decode each, and join their packets.
-        signatures = b"".join(map(_decode, signatures.replace(b"\r\n", b"\n").split(BEGIN)[1:]))
+        _leading_space, *blocks = signatures.replace(b"\r\n", b"\n").split(BEGIN)
+        signatures = b"".join(_decode_armor(block) for block in blocks)
     return [
         Piece(Evidence.create(Format.SIMPLE_SIGNING, ORIGIN, OpenPgpMessage(message), Material()), Digest.of(content))
         for message in simple_signing.attach(signatures, content)
@@ -34,18 +35,24 @@ def detached(content: bytes, signatures: bytes) -> list[Piece]:
 
 
 def clear_signed(document: bytes) -> tuple[bytes, list[Piece]]:
-    """Return the signed text and its signatures. Text before or after them is refused: other programs would read it."""
+    """Return the signed text and its signatures. Unsigned text around them is refused, as it could mislead a reader."""
     document = document.replace(b"\r\n", b"\n")
-    head = _HEAD.match(document)
-    dash_escaped_text, begin, rest = document[head.end() if head else 0 :].partition(b"\n" + BEGIN)
-    if not head or not begin or b"\r" in dash_escaped_text:
-        raise Refused(Code.MALFORMED, "not a clear-signed OpenPGP text", expected="a text as gpg --clearsign writes it")
+    header = _CLEAR_SIGNED_HEADER.match(document)
+    if not header:
+        raise _not_clear_signed_error()
+    dash_escaped_text, signature_begin, signature_rest = document[header.end() :].partition(b"\n" + BEGIN)
+    if not signature_begin or b"\r" in dash_escaped_text:
+        raise _not_clear_signed_error()
     # The signed form of the text: without dash escapes and trailing white space, and with CRLF between the lines.
     text = b"\r\n".join(line.removeprefix(b"- ").rstrip(b" \t") for line in dash_escaped_text.split(b"\n"))
-    return text, detached(text, BEGIN + rest)
+    return text, detached(text, BEGIN + signature_rest)
 
 
-def _decode(block: bytes) -> bytes:
+def _not_clear_signed_error() -> Refused:
+    return Refused(Code.MALFORMED, "not a clear-signed OpenPGP text", expected="a text as gpg --clearsign writes it")
+
+
+def _decode_armor(block: bytes) -> bytes:
     armor = _ARMOR.fullmatch(block)
     if not armor:
         raise Refused(Code.MALFORMED, "the OpenPGP signature is damaged, or other text follows it")

@@ -1,6 +1,6 @@
 """An artifact (a file, a package or a Git object) with its unverified signatures.
 
-The reader of each format, such as `ssh` or `cms`, returns a `Piece` for each signature. `evaluation` then verifies the
+The reader of each format, such as `ssh` or `cms`, returns a `Piece` per signature. `evaluation` then verifies the
 pieces with the same authorities that verify images.
 """
 
@@ -18,20 +18,21 @@ MAX_SIGNATURES: Final = 64
 
 
 class Piece(Struct, frozen=True):
-    """Evidence about `subject`: the digest of the artifact, or of bytes in which a reader found the artifact's hash.
+    """An unverified signature or attestation of an artifact.
 
     Attributes:
         evidence: The unverified signature.
-        subject: The digest for which it must be verified.
+        subject: The digest for which the evidence must be verified. It is the digest of the artifact, or of signed bytes
+            that contain the artifact's hash, such as a list of checksums.
         is_ssh: Whether it is an SSH signature. The reader has then checked its namespace (its purpose, such as `git`).
-        causes: Hints from the reader, such as "a timestamp does not count". A hint is added to the message if the
-            verification fails with the hint's code.
+        hints: Remarks of the reader, such as "a timestamp does not count". If the verification fails with the code of a
+            hint, the text of the hint is added to the error message.
     """
 
     evidence: Evidence
     subject: Digest
     is_ssh: bool = False
-    causes: tuple[Reason, ...] = ()
+    hints: tuple[Reason, ...] = ()
 
 
 class SignedArtifact(Struct, frozen=True):
@@ -46,17 +47,20 @@ def digests_of(content: bytes) -> tuple[Digest, ...]:
     return Digest.of(content), Digest.of(content, "sha512")
 
 
-def over(message: bytes, signature: bytes, material: Material | None = None, *, by_file_tool: bool = False) -> Piece:
+def wrap_signature(
+    message: bytes, signature: bytes, material: Material | None = None, *, by_file_tool: bool = False
+) -> Piece:
     """Wrap a raw signature over `message` as evidence for the authorities of keys, identities and certificates.
 
     `by_file_tool` marks a signature by a general tool such as openssl. The verifier then accepts more hashes for ECDSA, and
     timestamps in BER.
     """
-    # The empty algorithm and digest are hints that only a Sigstore bundle has.
-    content = MessageSignature("", b"", signature, message, by_file_tool)
-    return Piece(Evidence.create(Format.COSIGN_SIGNATURE, ORIGIN, content, material or Material()), Digest.of(message))
+    # Only a Sigstore bundle states an algorithm and a digest.
+    content = MessageSignature(algorithm="", digest=b"", signature=signature, artifact=message, by_file_tool=by_file_tool)
+    evidence = Evidence.create(Format.COSIGN_SIGNATURE, ORIGIN, content, material or Material())
+    return Piece(evidence, subject=Digest.of(message))
 
 
-def unsigned(what: str) -> Refused:
+def no_signature_error(artifact_name: str) -> Refused:
     """Return the error for a missing signature."""
-    return Refused(Code.NO_EVIDENCE, f"{what} has no signature")
+    return Refused(Code.NO_EVIDENCE, f"{artifact_name} has no signature")

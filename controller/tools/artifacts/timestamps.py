@@ -1,7 +1,7 @@
 """Normalizes the RFC 3161 timestamp in a CMS signature, so that Sigward's strict reader of timestamps accepts it.
 
 A timestamp token is itself a CMS SignedData. Timestamp authorities fill its unsigned fields (version, list of hashes, name
-of the signature algorithm) in several ways. `cms` calls `usable_token`, which rewrites them in one form.
+of the signature algorithm) in several ways. `cms` calls `usable_token`, which rewrites them in a standard form.
 """
 
 from typing import Final
@@ -15,7 +15,7 @@ from controller.verify.formats import timestamp
 _VERSION_3: Final = der.encode(der.INTEGER, b"\3")
 _RSA_PSS: Final = "1.2.840.113549.1.1.10"
 _EC_PUBLIC_KEY: Final = "1.2.840.10045.2.1"
-_ECDSA_WITH: Final = {
+_ECDSA_OID_BY_HASH: Final = {
     "sha256": bytes.fromhex("2a8648ce3d040302"),
     "sha384": bytes.fromhex("2a8648ce3d040303"),
     "sha512": bytes.fromhex("2a8648ce3d040304"),
@@ -32,12 +32,14 @@ def usable_token(token: Element, limits: Limits) -> bytes:
     outer = token.inside()
     content_type = outer.take(der.OBJECT_IDENTIFIER)
     fields = outer.take(der.explicit(0)).inside().take(der.SEQUENCE).inside()
-    fields.take(der.INTEGER)  # the version is higher if there are attribute certificates, and 1 in PKCS #7
-    fields.take(der.SET)  # a list of hashes, which may be empty or name unused ones
+    fields.take(der.INTEGER)  # the version, which varies; it is replaced by 3
+    fields.take(der.SET)  # the list of hash algorithms, which may be wrong; it is replaced by the signer's
     content = fields.take(der.SEQUENCE)
     certificates = fields.take_optional(der.explicit(0))
     fields.take_optional(der.explicit(1))  # CRLs
-    signer, digest_algorithm = _signer(der.read(fields.take(der.SET).content, token.what))
+    signer_infos = fields.take(der.SET)
+    only_signer_info = der.read(signer_infos.content, token.what)
+    signer, digest_algorithm = _normalize_signer_info(only_signer_info)
 
     signed_data = der.encode(
         der.SEQUENCE,
@@ -52,27 +54,31 @@ def usable_token(token: Element, limits: Limits) -> bytes:
     return rewritten
 
 
-def _signer(info: Element) -> tuple[bytes, bytes]:
+def _normalize_signer_info(info: Element) -> tuple[bytes, bytes]:
     """Return the SignerInfo and its digest algorithm, both in DER.
 
     Some authorities write the type of the key (`ecPublicKey`) where the signature algorithm belongs. It is replaced by ECDSA
     with the signer's hash.
     """
     fields = info.inside()
-    version, name, digest_algorithm = fields.take(der.INTEGER), fields.next(), fields.take(der.SEQUENCE)
-    attributes, algorithm, signature = fields.take(der.explicit(0)), fields.take(der.SEQUENCE), fields.next()
+    version = fields.take(der.INTEGER)
+    signer_id = fields.next()
+    digest_algorithm = fields.take(der.SEQUENCE)
+    attributes = fields.take(der.explicit(0))
+    algorithm = fields.take(der.SEQUENCE)
+    signature = fields.next()
 
-    hash_name = timestamp.HASHES.get(_oid(digest_algorithm))
+    hash_name = timestamp.HASHES.get(_algorithm_oid(digest_algorithm))
     if hash_name is None:
         raise Refused(Code.TIMESTAMP_INVALID, "timestamp uses a weak or unknown hash, such as SHA-1")
-    if _oid(algorithm) == _RSA_PSS:
+    if _algorithm_oid(algorithm) == _RSA_PSS:
         raise Refused(Code.TIMESTAMP_INVALID, "timestamp is signed with RSASSA-PSS, which is not supported")
     signature_algorithm = algorithm.raw
-    if _oid(algorithm) == _EC_PUBLIC_KEY:
-        signature_algorithm = der.encode(der.SEQUENCE, der.encode(der.OBJECT_IDENTIFIER, _ECDSA_WITH[hash_name]))
-    parts = (version.raw, name.raw, digest_algorithm.raw, attributes.raw, signature_algorithm, signature.raw)
+    if _algorithm_oid(algorithm) == _EC_PUBLIC_KEY:
+        signature_algorithm = der.encode(der.SEQUENCE, der.encode(der.OBJECT_IDENTIFIER, _ECDSA_OID_BY_HASH[hash_name]))
+    parts = (version.raw, signer_id.raw, digest_algorithm.raw, attributes.raw, signature_algorithm, signature.raw)
     return der.encode(der.SEQUENCE, *parts), digest_algorithm.raw
 
 
-def _oid(algorithm: Element) -> str:
+def _algorithm_oid(algorithm: Element) -> str:
     return algorithm.inside().take(der.OBJECT_IDENTIFIER).oid()

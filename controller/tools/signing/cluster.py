@@ -37,7 +37,8 @@ REQUESTS: Final = ApiResource(GROUP, VERSION, "signingrequests", "SigningRequest
 async def list_all(client: ClusterClient, resource: ApiResource, limits: Limits) -> AsyncIterator[Object]:
     """Yield the objects of all namespaces."""
     # `read_page` lowers the page size if an answer is too large, and returns the size for the next page.
-    query, size = dict[str, str](), limits.cluster_page
+    size = limits.cluster_page
+    query: dict[str, str] = {}
     while True:
         answer, size = await read_page(client, resource.path(), query, size, limits, longest=limits.cluster_page_bytes)
         page = answer.shallow_json()
@@ -53,8 +54,9 @@ class ApiCluster:
 
     Args:
         client: Sends the requests.
-        place: Sigward's namespace, and the name of the webhook configurations of the signing service.
-        limits: Limits.
+        namespace: Sigward's namespace.
+        webhook_name: The name of the webhook configurations of the signing service.
+        limits: The page sizes of listings, and the limits for compiling policies.
         roots: Refreshes the trusted roots that Signers name.
         kms_keys: Refreshes the keys that Signers name in key management services.
         may_write: Whether this process holds the Lease.
@@ -63,31 +65,32 @@ class ApiCluster:
     def __init__(
         self,
         client: ClusterClient,
-        place: tuple[str, str],
+        namespace: str,
+        webhook_name: str,
         limits: Limits,
         roots: RefreshedRoots,
         kms_keys: RefreshedKmsKeys,
         may_write: Callable[[], bool],
     ) -> None:
         self._client, self._limits, self._roots, self._may_write = client, limits, roots, may_write
-        self._namespace, self._webhooks = place
+        self._namespace, self._webhook_name = namespace, webhook_name
         self._kms_keys = kms_keys
         # What the Signers compiled so far refer to: KMS keys, built-in trusted roots, and roots from a TUF mirror. `compile`
         # sees one Signer at a time, but `set_refreshed` needs the whole list, so these only grow.
         self._kms_names: set[KmsKeyName] = set()
-        self._built_in: set[str] = set()
-        self._mirrored: dict[str, RootSource] = {}
+        self._built_in_roots: set[str] = set()
+        self._mirrored_roots: dict[str, RootSource] = {}
 
     async def request(self, namespace: str, name: str) -> Object | None:
         """Read a SigningRequest."""
-        return await self._get(REQUESTS, namespace, name)
+        return await self._get(REQUESTS, name, namespace=namespace)
 
     async def write_status(self, value: Object, status: Object) -> Object:
         """Store the status of a request."""
         return await self._write_status(REQUESTS, value, status)
 
     async def write_signer_status(self, value: Object, status: Object) -> None:
-        """Replace the status of a Signer. Its generation, and so its version, stays the same."""
+        """Replace the status of a Signer. This does not raise `metadata.generation`, so waiting requests stay valid."""
         await self._write_status(SIGNERS, value, status)
 
     async def _write_status(self, resource: ApiResource, value: Object, status: Object) -> Object:
@@ -98,45 +101,63 @@ class ApiCluster:
 
     async def signer(self, name: str) -> ValidSigner:
         """Read a Signer."""
-        value = await self._get(SIGNERS, "", name)
+        value = await self._get(SIGNERS, name)
         if value is None or value["metadata"].get("deletionTimestamp"):
             raise Invalid(Code.NOT_FOUND, "there is no such Signer", field="spec.signer", found=name)
         return await self.read_signer(value)
 
     async def read_signer(self, value: Object) -> ValidSigner:
         """Compile a Signer with the objects that it names."""
-        root_names = set()
-        for authority in read_spec(SignerSpec, value).authorities:
-            root_name = authority.keyless.trust_root if authority.keyless else authority.trust_root
-            if root_name and root_name not in BUILT_IN:
-                root_names.add(root_name)
-        dependencies = []  # the TrustRoots, then the Secrets and ConfigMaps that they or the Signer name
-        for root_name in sorted(root_names):
-            if root := await self._get(resources.TRUST_ROOTS, "", root_name):
-                dependencies.append(Document(resources.trimmed(resources.TRUST_ROOTS, root)))  # noqa: PERF401 - a loop reads better
-        for ref, keys in find_references([as_policy(value), *dependencies], self._limits).cluster.items():
-            resource = resources.SECRETS if ref.kind == SECRET else resources.CONFIG_MAPS
-            if referenced := await self._get(resource, ref.namespace, ref.name):
-                dependencies.append(document_of(ref, keep_referenced_texts(referenced, keys, secret=ref.kind == SECRET)))
+        trust_roots = await self._read_trust_roots(read_spec(SignerSpec, value))
+        key_sources = await self._read_secrets_and_config_maps([as_policy(value), *trust_roots])
         # The cluster's policies are needed only for their revocations.
         policies = [policy async for policy in self.all(resources.CLUSTER_TRUST_POLICIES)]
-        return compile_signer(value, dependencies, policies, self.compile)
+        return compile_signer(value, [*trust_roots, *key_sources], policies, self.compile)
+
+    async def _read_trust_roots(self, spec: SignerSpec) -> list[Document]:
+        """Read the TrustRoots that the authorities name. Missing objects are left out."""
+        names = set()
+        for authority in spec.authorities:
+            name = authority.keyless.trust_root if authority.keyless else authority.trust_root
+            if name and name not in BUILT_IN:
+                names.add(name)
+        documents = []
+        for name in sorted(names):
+            root = await self._get(resources.TRUST_ROOTS, name)
+            if root:
+                documents.append(Document(resources.trimmed(resources.TRUST_ROOTS, root)))
+        return documents
+
+    async def _read_secrets_and_config_maps(self, referring_documents: list[Document]) -> list[Document]:
+        """Read the Secrets and ConfigMaps that the documents name, with only the named keys."""
+        documents = []
+        for reference, data_keys in find_references(referring_documents, self._limits).cluster.items():
+            is_secret = reference.kind == SECRET
+            resource = resources.SECRETS if is_secret else resources.CONFIG_MAPS
+            if value := await self._get(resource, reference.name, namespace=reference.namespace):
+                documents.append(document_of(reference, keep_referenced_texts(value, data_keys, secret=is_secret)))
+        return documents
 
     async def recording_since(self) -> float:
-        """Return since when the webhook records who creates a request: the time of creation of its configuration."""
-        return created_at((await self._client.get(resources.MUTATING_WEBHOOKS.path(name=self._webhooks))).json())
+        """Return since when the webhook records requesters: the creation time of its configuration."""
+        return created_at((await self._client.get(resources.MUTATING_WEBHOOKS.path(name=self._webhook_name))).json())
 
     def compile(self, documents: Sequence[Document]) -> Snapshot:
         """Compile the policy of a Signer, and add its trusted roots and KMS keys to those that are refreshed."""
         roots = self._roots
         documents = [*documents, *kms_documents(self._kms_keys.answers())]
-        # The 1 is the generation of the snapshot. Each snapshot is used once here, so none needs to be told from another.
         snapshot = compile_policies(
-            documents, 1, self._limits, roots.find, lambda name, tuf: roots.find_mirrored(name, tuf.url, tuf.root)
+            documents,
+            number=1,  # a serial number of the snapshot, which the signing service does not use
+            limits=self._limits,
+            built_in=roots.find,
+            mirrored=lambda name, tuf: roots.find_mirrored(name, tuf.url, tuf.root),
         )
-        self._built_in.update(snapshot.built_in_roots)
-        self._mirrored |= {name: RootSource(name, tuf.url, tuf.root) for name, tuf in snapshot.tuf_repositories.items()}
-        roots.set_refreshed(self._built_in, self._mirrored.values())
+        self._built_in_roots.update(snapshot.built_in_roots)
+        self._mirrored_roots |= {
+            name: RootSource(name, tuf.url, tuf.root) for name, tuf in snapshot.tuf_repositories.items()
+        }
+        roots.set_refreshed(self._built_in_roots, self._mirrored_roots.values())
         self._kms_names.update(snapshot.kms_keys)
         self._kms_keys.set_refreshed(self._kms_names)
         return snapshot
@@ -144,7 +165,7 @@ class ApiCluster:
     async def secret(self, name: str, key: str) -> bytes:
         """Return the value under `key` of a Secret in Sigward's namespace."""
         try:
-            data = (await self._get(resources.SECRETS, self._namespace, name) or {}).get("data") or {}
+            secret = await self._get(resources.SECRETS, name, namespace=self._namespace) or {}
         except Undecided as error:
             if error.reason.code is not Code.UNAUTHORIZED:
                 raise
@@ -152,6 +173,7 @@ class ApiCluster:
             raise Undecided(
                 Code.UNAUTHORIZED, f"Secret {self._namespace}/{name} may not be read", expected=expected
             ) from None
+        data = secret.get("data") or {}
         if key not in data:
             raise Undecided(Code.KEY_UNAVAILABLE, f"there is no Secret {self._namespace}/{name} with the key {key}")
         return kubernetes_bytes(data[key]) or b""
@@ -160,6 +182,6 @@ class ApiCluster:
         """Yield the objects of all namespaces."""
         return list_all(self._client, resource, self._limits)
 
-    async def _get(self, resource: ApiResource, namespace: str, name: str) -> Object | None:
+    async def _get(self, resource: ApiResource, name: str, *, namespace: str = "") -> Object | None:
         answer = await self._client.get(resource.path(namespace, name))
         return None if answer.status == NOT_FOUND else answer.shallow_json()

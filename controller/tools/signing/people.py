@@ -1,18 +1,18 @@
 """The people behind the authorities of a Signer. A requester cannot approve, and a person counts once in a quorum.
 
-An authority is a key or identity that the Signer trusts. `spec.approvers` lists the Kubernetes users who can sign as each
-authority: one user, or a whole team. Example: the authority `alice` has the user alice, and `security` has alice and bob.
-If alice creates a request, neither may approve it. If carol does, approvals by both count as one, because alice may have
+An authority is a key or identity that the Signer trusts. `spec.approvers` lists the Kubernetes users that can sign as an
+authority: a single user, or a whole team. Example: the authority `alice` has the user alice, and `security` has alice and
+bob. If alice creates a request, neither may approve it. If carol does, approvals by both count once, because alice may have
 made both.
 
 The same person is spelled differently by the API server (`oidc:Alice@example.com`) and in a certificate
-(`alice@example.com`). In doubt, two names are taken for one person, because this can only withhold a signature.
+(`alice@example.com`). In doubt, two names are taken for the same person, because this can only withhold a signature.
 """
 
 import re
 from collections.abc import Iterator, Sequence
 from itertools import combinations
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -22,14 +22,14 @@ from controller.tools.signing.request import fulcio_identity
 
 _PREFIX: Final = re.compile(r".*[:#|\\]")
 """API servers and identity providers put a prefix such as `oidc:`, `ISSUER#` or `DOMAIN\\` before user names."""
-_OTHER_PREFIX_ENDS: Final = "-_/|\\"
+_AMBIGUOUS_SEPARATORS: Final = "-_/|\\"
 """Characters that may end a prefix, as in `oidc-alice`, but may also be part of a name, as in `mary-ann`."""
-_SERVICE_ACCOUNT: Final = "https://kubernetes.io/namespaces/"
-_SEARCH_STEPS: Final = 20_000
-"""Bounds the search of `People.meet`, which is exponential in the worst case."""
+_SERVICE_ACCOUNT_URL_PREFIX: Final = "https://kubernetes.io/namespaces/"
+_MAX_SEARCH_STEPS: Final = 20_000
+"""Bounds the search of `People.can_meet`, which is exponential in the worst case."""
 
 
-def person(user: str) -> str:
+def normalize_user(user: str) -> str:
     """Return a user name without prefix and case: `oidc:Alice` -> `alice`. A ServiceAccount becomes its URL in Fulcio."""
     name = fulcio_identity(user).casefold()
     if "://" in name and "#" not in name:  # the name itself is a URL, and not `ISSUER#name`
@@ -44,8 +44,24 @@ class Candidate(Struct, frozen=True):
     people: frozenset[str]
 
     def excludes(self, other: "Candidate") -> bool:
-        """Whether only one of the two can count."""
+        """Whether the two candidates cannot both count, because they share the authority or a possible author."""
         return self.authority == other.authority or not self.people.isdisjoint(other.people)
+
+
+class SharedUser(NamedTuple):
+    """A user that can sign as two authorities."""
+
+    first_authority: str
+    second_authority: str
+    user: str
+
+
+class _SearchState(Struct, frozen=True):
+    """A state of `People.can_meet`: the candidates that may still count, and the approvals that are still needed."""
+
+    candidates: list[Candidate]
+    needed: int
+    needed_by_role: dict[str, int]
 
 
 class People:
@@ -57,110 +73,129 @@ class People:
         self._users: dict[str, frozenset[str]] = dict.fromkeys(self._roles, frozenset())  # by the name of the authority
         for approver in spec.approvers:
             if approver.name in self._users:
-                self._users[approver.name] |= {person(user) for user in approver.users}
+                self._users[approver.name] |= {normalize_user(user) for user in approver.users}
 
     def users(self, authority: str) -> frozenset[str]:
-        """Return the users of an authority, as `person` spells them."""
+        """Return the users of an authority, as `normalize_user` spells them."""
         return self._users[authority]
 
-    def personal(self) -> Iterator[str]:
-        """Yield the names of the authorities for which it is known who owns their keys or identities.
+    def personal_authorities(self) -> Iterator[str]:
+        """Yield the names of the authorities with a known owner for every key or identity.
 
         Such an authority names its signers exactly, and has a single user or a single signer. In a team's authority with
-        several users and several keys, it is unknown who owns which key.
+        several users and several keys, the owner of a key is unknown.
         """
         for authority in self._spec.authorities:
             identities = authority.keyless.identities if authority.keyless else ()
-            subjects: Sequence[str] = ()
+            if any(identity.subject.exact is None for identity in identities):
+                continue  # a pattern fits many people
+            x509_subjects: Sequence[str] = ()
             if authority.x509:
-                # Without `identities`, every certificate of the CA is accepted. The empty subject stands for this, and fails
-                # the test for `CN=` below.
-                subjects = authority.x509.identities or ("",)
-            has_pattern = any(identity.subject.exact is None for identity in identities)
-            # A subject without a common name, such as `O=Example`, fits many people, like a pattern.
-            if has_pattern or any("CN=" not in subject for subject in subjects):
-                continue
-            signers = authority.keys or identities or subjects
+                if not authority.x509.identities:
+                    continue  # every certificate of the CA is accepted
+                x509_subjects = authority.x509.identities
+            if any("CN=" not in subject for subject in x509_subjects):
+                continue  # a subject without a common name, such as `O=Example`, fits many people
+            signers = authority.keys or identities or x509_subjects
             if len(self._users[authority.name]) == 1 or len(signers) == 1:
                 yield authority.name
 
-    def is_requester(self, requester: str, name: str) -> bool:
-        """Whether a user name or the identity of a signer is the requester's."""
-        requester_name, other_name = person(requester), name.casefold()
-        if not other_name:
+    def may_be_same_person(self, user: str, name: str) -> bool:
+        """Whether a Kubernetes user may be the person behind `name`, which is a listed user or the identity of a signer."""
+        short_user, name = normalize_user(user), name.casefold()
+        if not name:
             return False
-        # `person` cuts at the last `:` or `#`, which is too much for a name that contains one itself. So `name` is also
-        # compared with the end of the uncut user name.
-        with_prefix = fulcio_identity(requester).casefold()
-        if other_name in {requester_name, with_prefix} or with_prefix.endswith((f":{other_name}", f"#{other_name}")):
+        full_user = fulcio_identity(user).casefold()
+        if name in {short_user, full_user}:
+            return True
+        # A name may itself contain `:` or `#`. The user `oidc:team:ann` is shortened to `ann`, but is also `team:ann`.
+        if full_user.endswith((f":{name}", f"#{name}")):
             return True
         # The name of a ServiceAccount is a URL. Its last segment must not be taken for a person with the same name.
-        if requester_name.startswith(_SERVICE_ACCOUNT):
+        if short_user.startswith(_SERVICE_ACCOUNT_URL_PREFIX):
             return False
-        if not requester_name.endswith(tuple(end + other_name for end in _OTHER_PREFIX_ENDS)):
-            return False
-        # `oidc-ann` is `ann` with a prefix, but `mary-ann` is another person. The names cannot tell. They are two people
-        # only if the Signer lists the requester, and some authority lists the other name without the requester.
-        user_lists = self._users.values()
-        requester_is_listed = any(requester_name in users for users in user_lists)
-        other_is_listed_apart = any(other_name in users and requester_name not in users for users in user_lists)
-        return not (requester_is_listed and other_is_listed_apart)
+        # `oidc-ann` is `ann` with a prefix, but `mary-ann` is another person. Only `spec.approvers` can tell them apart.
+        if any(short_user.endswith(separator + name) for separator in _AMBIGUOUS_SEPARATORS):
+            return not self._are_listed_apart(short_user, name)
+        return False
 
-    def users_with(self, identity: str) -> frozenset[str]:
+    def _are_listed_apart(self, user: str, name: str) -> bool:
+        """Whether the Signer lists `user`, and has an authority that lists `name` without `user`."""
+        user_lists = self._users.values()
+        is_user_listed = any(user in users for users in user_lists)
+        is_name_listed_without_user = any(name in users and user not in users for users in user_lists)
+        return is_user_listed and is_name_listed_without_user
+
+    def users_matching(self, identity: str) -> frozenset[str]:
         """Return the listed users that an identity may belong to."""
-        return frozenset(user for users in self._users.values() for user in users if self.is_requester(user, identity))
+        return frozenset(user for users in self._users.values() for user in users if self.may_be_same_person(user, identity))
 
     def authorities_of(self, requester: str) -> frozenset[str]:
         """Return the authorities that cannot approve the requests of a user."""
         return frozenset(
-            name for name, users in self._users.items() if any(self.is_requester(requester, user) for user in users)
+            name for name, users in self._users.items() if any(self.may_be_same_person(requester, user) for user in users)
         )
 
     def candidates(self, rule: Signature) -> list[Candidate]:
         """Return the authorities that count for a requirement."""
         return [Candidate(name, self._users[name]) for name in rule.of or self._users]
 
-    def shared_users(self) -> Iterator[tuple[str, str, str]]:
+    def shared_users(self) -> Iterator[SharedUser]:
         """Return the pairs of authorities in a quorum that have a user in common, with this user."""
         for requirement in self._spec.require:
             rule = requirement.signature
-            if not rule or max(rule.threshold, sum(rule.per_role.values())) <= 1:
+            if not rule:
+                continue
+            needed_approvals = max(rule.threshold, sum(rule.per_role.values()))
+            if needed_approvals <= 1:
                 continue
             for first, second in combinations(self.candidates(rule), 2):
                 if common := first.people & second.people:
-                    yield first.authority, second.authority, min(common)
+                    yield SharedUser(first.authority, second.authority, user=min(common))
 
-    def meet(self, rule: Signature, candidates: Sequence[Candidate]) -> bool | None:
-        """Whether candidates without a common authority or user meet the threshold and the roles; None after too many steps.
+    def can_meet(self, rule: Signature, candidates: Sequence[Candidate]) -> bool | None:
+        """Whether some compatible candidates meet the threshold and the roles of a rule; None if the search is too long.
 
-        One candidate may exclude several others that do not exclude each other: an approval by the team of alice and bob
-        excludes both hers and his. The simple matching of `policy/quorum.py` cannot express this.
+        Candidates are compatible if they share neither an authority nor a user. Counting greedily can fail: an approval by
+        the team of alice and bob excludes both alice's and bob's, although these two would count together.
 
-        So this is a backtracking search. Each step picks a candidate, and tries first to count it, then to do without it.
+        So this is a backtracking search. A step picks a candidate, and tries first to count it, then to do without it.
         """
-        # A state: the candidates that may still count, the number of approvals still needed, and that number for each role.
-        pending = [(list(dict.fromkeys(candidates)), rule.threshold, dict(rule.per_role))]
-        for _step in range(_SEARCH_STEPS):
-            if not pending:
+        distinct_candidates = list(dict.fromkeys(candidates))
+        stack = [_SearchState(distinct_candidates, rule.threshold, dict(rule.per_role))]
+        for _step in range(_MAX_SEARCH_STEPS):
+            if not stack:
                 return False
-            remaining, needed, needed_by_role = pending.pop()
-            open_roles = [role for role, number in needed_by_role.items() if number > 0]
-            if needed <= 0 and not open_roles:
+            state = stack.pop()
+            open_roles = [role for role, number in state.needed_by_role.items() if number > 0]
+            if state.needed <= 0 and not open_roles:
                 return True
-            authorities = {candidate.authority for candidate in remaining}
-            roles = [self._roles[name] for name in authorities]
-            if len(authorities) < needed or any(roles.count(role) < needed_by_role[role] for role in open_roles):
-                continue  # even all remaining authorities would be too few
-            chosen = remaining[0]
+            if self._has_too_few_authorities(state, open_roles):
+                continue
             if open_roles:
-                chosen = next(candidate for candidate in remaining if self._roles[candidate.authority] in open_roles)
-            chosen_role = self._roles[chosen.authority]
-            fewer_by_role = dict(needed_by_role)
-            if chosen_role in fewer_by_role:
-                fewer_by_role[chosen_role] -= 1
-            others = [candidate for candidate in remaining if candidate is not chosen]
-            compatible = [candidate for candidate in remaining if not candidate.excludes(chosen)]
-            # `pending` is a stack, so the second state, in which `chosen` counts, is tried first.
-            pending.append((others, needed, needed_by_role))
-            pending.append((compatible, needed - 1, fewer_by_role))
+                chosen = next(candidate for candidate in state.candidates if self._roles[candidate.authority] in open_roles)
+            else:
+                chosen = state.candidates[0]
+            stack.append(self._skip_candidate(state, chosen))
+            stack.append(self._count_candidate(state, chosen))  # on top of the stack, and so tried first
         return None
+
+    def _has_too_few_authorities(self, state: _SearchState, open_roles: Sequence[str]) -> bool:
+        """Whether even all remaining authorities together would miss the threshold or a role."""
+        authorities = {candidate.authority for candidate in state.candidates}
+        roles = [self._roles[name] for name in authorities]
+        if len(authorities) < state.needed:
+            return True
+        return any(roles.count(role) < state.needed_by_role[role] for role in open_roles)
+
+    def _skip_candidate(self, state: _SearchState, chosen: Candidate) -> _SearchState:
+        remaining = [candidate for candidate in state.candidates if candidate is not chosen]
+        return _SearchState(remaining, state.needed, state.needed_by_role)
+
+    def _count_candidate(self, state: _SearchState, chosen: Candidate) -> _SearchState:
+        compatible = [candidate for candidate in state.candidates if not candidate.excludes(chosen)]
+        needed_by_role = dict(state.needed_by_role)
+        role = self._roles[chosen.authority]
+        if role in needed_by_role:
+            needed_by_role[role] -= 1
+        return _SearchState(compatible, state.needed - 1, needed_by_role)

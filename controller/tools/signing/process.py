@@ -43,7 +43,7 @@ from controller.tools.signing.workflow import Workflow
 from controller.webhook.service import ExchangeableContext, HealthServer, ServingCertificate, server_context
 
 _COMPONENT: Final = "sigward-signing"
-_NORMAL: Final = frozenset(
+_NORMAL_REASONS: Final = frozenset(
     {"SigningRequested", "SigningApproved", "SigningStarted", "Signed", "SigningCancelled", "SigningRequestDeleted"}
 )
 """The reasons whose Events have the type Normal. All others are of the type Warning."""
@@ -68,7 +68,7 @@ class SigningOptions:
 
 
 class _Service:
-    """All parts of one replica. `start` runs in every replica, and `_lead` only while it holds the Lease."""
+    """All parts of a replica. `start` runs in every replica, and `_lead` only while it holds the Lease."""
 
     def __init__(self, client: ClusterClient, settings: Settings, options: SigningOptions, audit: AuditLog) -> None:
         namespace, name, limits = options.namespace or client.namespace, options.name, settings.limits
@@ -78,37 +78,52 @@ class _Service:
         certificates = settings.certificates.model_copy(update={"source": CertificateSource.OWN})
         self._settings = settings.model_copy(update={"certificates": certificates})
         self._client, self._options, self._audit = client, options, audit
-        # In order: the namespace, the Service, the Secret of the serving certificate, the Secret of its CA, and the webhook
-        # configurations.
-        self._places = Places(namespace, name, f"{name}-tls", f"{name}-ca", name)
-        self._telemetry = telemetry = Telemetry()
+        self._object_names = Places(namespace, service=name, tls_secret=f"{name}-tls", ca_secret=f"{name}-ca", webhooks=name)
+
+        telemetry = Telemetry()
         telemetry.add_operator_metrics()
-        self._election = LeaderElection(client, namespace, name, f"{host_name()}_{uuid.uuid4()}", limits, telemetry)
+        self._telemetry = telemetry
+
+        # Only the holder of the Lease writes to the cluster.
+        replica_id = f"{host_name()}_{uuid.uuid4()}"
+        self._election = LeaderElection(client, namespace, name, replica_id, limits, telemetry)
         self._writer = Writer(client, telemetry, self._election.held, _COMPONENT)
         self._events = EventRecorder(self._writer, _COMPONENT, host_name(), limits, telemetry)
         receiver = settings.notifications
         self._notifier = Notifier(receiver, limits, telemetry, proxy=settings.proxy) if receiver else None
+
+        # The workflow, and its access to trusted roots, Signers and keys.
         self._roots = RefreshedRoots(settings.roots, limits, telemetry, time.time, settings.proxy)
         self._kms_keys = RefreshedKmsKeys(settings, telemetry)
-        self._cluster = ApiCluster(client, (namespace, name), limits, self._roots, self._kms_keys, self._election.held)
+        self._cluster = ApiCluster(client, namespace, name, limits, self._roots, self._kms_keys, self._election.held)
         self._access = KeyAccess(self._cluster.secret, options.tokens, options.pkcs11_module, Proxies(settings.proxy))
         self._workflow = Workflow(self._cluster, self._access, settings, self._announce)
 
     async def start(self, stack: AsyncExitStack) -> None:
         """Start all parts. `stack` stops them."""
-        options, places, settings = self._options, self._places, self._settings
         stack.push_async_callback(self._roots.close)
         stack.push_async_callback(self._kms_keys.close)
+        await self._start_servers(stack)
+        # The stack unwinds in reverse: the election is cancelled first, and then the Lease is released.
+        stack.push_async_callback(self._election.release)
+        election = run_with_restarts("the Lease", partial(self._election.run, self._lead))
+        stack.push_async_callback(cancel, asyncio.create_task(election))
+
+    async def _start_servers(self, stack: AsyncExitStack) -> None:
+        """Serve the webhook with the certificate from its Secret, and serve the health checks and metrics."""
+        options, names, settings = self._options, self._object_names, self._settings
         tls = ExchangeableContext(server_context(settings.client_ca_file))
 
         # Called whenever the Secret has a new certificate, which then serves all new connections.
-        def use(chain: bytes, key: bytes, origin: str) -> None:
+        def use_certificate(chain: bytes, key: bytes, origin: str) -> None:
             tls.current = ServingCertificate.of(chain, key, settings.client_ca_file, origin).context
 
-        secret = CertificateSecret(self._client, places.namespace, places.tls_secret, settings.limits, self._telemetry, use)
+        secret = CertificateSecret(
+            self._client, names.namespace, names.tls_secret, settings.limits, self._telemetry, use_certificate
+        )
         secret.start()
         stack.push_async_callback(secret.close)
-        service_account = f"system:serviceaccount:{places.namespace}:{options.name}"
+        service_account = f"system:serviceaccount:{names.namespace}:{options.name}"
         runner = web.AppRunner(
             webhook.application(self._workflow, self._cluster, service_account, settings.limits), access_log=None
         )
@@ -121,21 +136,24 @@ class _Service:
             await health.start(options.metrics_host, options.metrics_port)
         except OSError as error:
             raise Invalid(Code.INVALID_SETTINGS, f"cannot listen: {error.strerror or error}") from None
-        # The stack unwinds in reverse: the election is cancelled first, and then the Lease is released.
-        stack.push_async_callback(self._election.release)
-        election = run_with_restarts("the Lease", partial(self._election.run, self._lead))
-        stack.push_async_callback(cancel, asyncio.create_task(election))
 
     async def _lead(self) -> None:
         """Run the leader's tasks until cancelled: advance requests, check Signers, renew the certificate, send Events."""
         interval, limits = self._options.interval, self._settings.limits
         triggers = Triggers(self._workflow, self._cluster, self._announce, interval, limits)
-        warn = partial(_LOG.warning, "Secret %s/%s: %s: %s")
-        issuer = CertificateIssuer(self._client, self._writer, self._places, self._settings, self._telemetry, warn)
-        # Runs kopf with the handlers of `triggers`. The callback for changed policies has no use here.
-        observer = Observer(self._client, lambda: None, self._settings.limits, triggers.register)
-        tasks = {"certificates": issuer.run, "events": self._events.run, "kopf": observer.run, "requests": triggers.run}
-        tasks["signers"] = SignerStatuses(self._cluster, self._access, interval, limits).run
+        issuer = CertificateIssuer(
+            self._client, self._writer, self._object_names, self._settings, self._telemetry, _log_expiry_warning
+        )
+        # `Observer` runs kopf. It gets the handlers of `triggers` instead of its handlers for policies, so nothing calls
+        # `changed`.
+        observer = Observer(self._client, changed=lambda: None, limits=limits, register=triggers.register)
+        tasks = {
+            "certificates": issuer.run,
+            "events": self._events.run,
+            "kopf": observer.run,
+            "requests": triggers.run,
+            "signers": SignerStatuses(self._cluster, self._access, interval, limits).run,
+        }
         if self._notifier:
             tasks["notifications"] = self._notifier.run
         try:
@@ -161,9 +179,15 @@ class _Service:
         self._audit.write({"event": reason, **fields})
         if self._settings.events:
             regarding = Regarding(REQUESTS.api_version, REQUESTS.kind, name, namespace, uid)
-            self._events.record(NewEvent(regarding, reason, text, "Signing", normal=reason in _NORMAL, origin=namespace))
+            self._events.record(
+                NewEvent(regarding, reason, text, "Signing", normal=reason in _NORMAL_REASONS, origin=namespace)
+            )
         if self._notifier:
             self._notifier.notify(reason, fields)
+
+
+def _log_expiry_warning(namespace: str, secret_name: str, reason: str, text: str) -> None:
+    _LOG.warning("Secret %s/%s: %s: %s", namespace, secret_name, reason, text)
 
 
 async def run(settings: Settings, options: SigningOptions, audit: AuditLog) -> None:
@@ -174,5 +198,10 @@ async def run(settings: Settings, options: SigningOptions, audit: AuditLog) -> N
     """
     client = await ClusterClient.connect(settings.limits, options.kubeconfig, settings.proxy, options.context)
     async with client, AsyncExitStack() as stack:
-        # `live` calls the first function, waits for a signal, and then calls the second.
-        await live(partial(_Service(client, settings, options, audit).start, stack), lambda _: stack.aclose())
+        service = _Service(client, settings, options, audit)
+
+        async def stop(_keep_serving: bool) -> None:  # noqa: FBT001 - `live` passes it by position
+            await stack.aclose()
+
+        # `live` calls `start`, waits for a signal, and then calls `stop`.
+        await live(start=partial(service.start, stack), stop=stop)

@@ -1,7 +1,7 @@
 """Writes signatures to a registry (OCI distribution specification, "Push").
 
-`results` uses both ways to attach content to an image: a layer in a tag such as `sha256-HEX.sig` (cosign 2,
-`Pusher.append`), and a manifest whose `subject` is the image (cosign 3, `Pusher.refer`).
+There are two ways to attach content to an image: a layer in a tag such as `sha256-HEX.sig` (cosign 2,
+`Pusher.append`), and a manifest with the image as its `subject` (cosign 3, `Pusher.refer`).
 """
 
 import json
@@ -23,11 +23,12 @@ from controller.registry.http.endpoints import Answer, Call, read_url, undecided
 from controller.registry.manifests import fallback_tag
 from controller.registry.transport import RegistryTransport
 
-_CONFIG: Final = "application/vnd.oci.image.config.v1+json"
-_EMPTY: Final = "application/vnd.oci.empty.v1+json"
+_CONFIG_MEDIA_TYPE: Final = "application/vnd.oci.image.config.v1+json"
+_EMPTY_MEDIA_TYPE: Final = "application/vnd.oci.empty.v1+json"
+_BINARY_MEDIA_TYPE: Final = "application/octet-stream"
 _DENIALS: Final = frozenset({HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN})
-_NO_RIGHTS: Final = "registrySecretName or the cloud identity must allow pushing"
-_CHALLENGES: Final = 2
+_PERMISSION_HINT: Final = "registrySecretName or the cloud identity must allow pushing"
+_MAX_CHALLENGES: Final = 2
 """Some registries name the scope for pushing only in their second challenge."""
 
 
@@ -40,8 +41,8 @@ def _descriptor(media_type: str, content: bytes) -> dict[str, Any]:
     return {"mediaType": media_type, "size": len(content), "digest": str(Digest.of(content))}
 
 
-async def registry_secrets(spec: SignerSpec, read: Callable[[str, str], Awaitable[bytes]]) -> list[PullSecret]:
-    """Return the Secret with which a Signer pushes, if any. `read` is `KeyAccess.secret`.
+async def registry_secrets(spec: SignerSpec, read_secret: Callable[[str, str], Awaitable[bytes]]) -> list[PullSecret]:
+    """Return the Secret with which a Signer pushes, if any. `read_secret` takes the names of a Secret and its key.
 
     Raises:
         Undecided: The Secret cannot be used. An administrator can repair it while a request waits.
@@ -49,7 +50,7 @@ async def registry_secrets(spec: SignerSpec, read: Callable[[str, str], Awaitabl
     if not (name := spec.registry_secret_name):
         return []
     try:
-        return [PullSecret(name, DockerConfig.parse(await read(name, ".dockerconfigjson")))]
+        return [PullSecret(name, DockerConfig.parse(await read_secret(name, ".dockerconfigjson")))]
     except Invalid:
         raise Undecided(Code.UNAUTHORIZED, f"Secret {name} has no valid .dockerconfigjson") from None
 
@@ -62,78 +63,101 @@ class Pusher:
         self._transport, self._credentials, self._repository = transport, credentials, repository
         # The last endpoint is the registry itself; mirrors come before it.
         self._endpoint = transport.endpoints.of(repository.registry)[-1]
-        self._base = self._endpoint.url / "v2" / repository.path
-        self._authorization = ""
+        self._repository_url = self._endpoint.url / "v2" / repository.path
+        # Empty until the registry has challenged a push. The token with which `source` pulls is not reused, because some
+        # registries answer a push with a pull token by 403, and not by a challenge.
+        self._last_push_authorization = ""
 
     async def check_access(self) -> None:
         """Upload a harmless blob (`{}`), so that a missing permission to push shows before the signing key is used."""
-        await self._blob(_EMPTY, b"{}")
+        await self._upload_blob(_EMPTY_MEDIA_TYPE, b"{}")
 
     async def append(self, tag: str, media_type: str, content: bytes, annotations: Mapping[str, str]) -> None:
         """Add a layer to a tag of cosign (cosign, SIGNATURE_SPEC.md, "Storage")."""
-        layer = {**await self._blob(media_type, content), "annotations": annotations}
-        layers = [*await self._listed(tag, "layers"), layer]
+        blob = await self._upload_blob(media_type, content)
+        layers = await self._read_descriptors(tag, "layers")
+        layers.append({**blob, "annotations": annotations})
         # The tag holds an image manifest, which needs a configuration. Like cosign, write one that only lists the layers.
         rootfs = {"type": "layers", "diff_ids": [entry["digest"] for entry in layers]}
-        config = await self._blob(_CONFIG, encode({"architecture": "", "os": "", "config": {}, "rootfs": rootfs}))
+        config = await self._upload_blob(
+            _CONFIG_MEDIA_TYPE, encode({"architecture": "", "os": "", "config": {}, "rootfs": rootfs})
+        )
         manifest = {"schemaVersion": 2, "mediaType": OCI_MANIFEST, "config": config, "layers": layers}
-        await self._send("PUT", self._base / "manifests" / tag, OCI_MANIFEST, encode(manifest))
+        await self._send("PUT", self._repository_url / "manifests" / tag, OCI_MANIFEST, encode(manifest))
 
     async def refer(self, digest: Digest, media_type: str, content: bytes, annotations: Mapping[str, str]) -> None:
         """Add a referrer (distribution specification, "Pushing Manifests with Subject")."""
         image = await self.source.resolve(Reference(self._repository, digest=digest))
-        described = {"artifactType": media_type, "annotations": annotations}
-        parts = {
-            "config": {**await self._blob(_EMPTY, b"{}"), "artifactType": media_type},
-            "layers": [await self._blob(media_type, content)],
-            # `_descriptor` always hashes with SHA-256. The subject must have the digest as it was requested.
-            "subject": {**_descriptor(image.media_type, image.raw), "digest": str(digest)},
-        }
-        manifest = encode({"schemaVersion": 2, "mediaType": OCI_MANIFEST, **parts, **described})
-        answer = await self._send("PUT", self._base / "manifests" / str(Digest.of(manifest)), OCI_MANIFEST, manifest)
+        artifact_fields = {"artifactType": media_type, "annotations": annotations}
+        empty_config = await self._upload_blob(_EMPTY_MEDIA_TYPE, b"{}")
+        layer = await self._upload_blob(media_type, content)
+        manifest = encode(
+            {
+                "schemaVersion": 2,
+                "mediaType": OCI_MANIFEST,
+                "config": {**empty_config, "artifactType": media_type},
+                "layers": [layer],
+                # `_descriptor` always hashes with SHA-256, but `digest` may be a SHA-512.
+                "subject": {**_descriptor(image.media_type, image.raw), "digest": str(digest)},
+                **artifact_fields,
+            }
+        )
+        answer = await self._send(
+            "PUT", self._repository_url / "manifests" / str(Digest.of(manifest)), OCI_MANIFEST, manifest
+        )
         # Without this header the registry has no referrers API, and the client must list the referrer in an index under a
         # tag.
         if "OCI-Subject" not in answer.headers:
             tag = fallback_tag(digest)
-            entries = [*await self._listed(tag, "manifests"), {**_descriptor(OCI_MANIFEST, manifest), **described}]
+            entries = await self._read_descriptors(tag, "manifests")
+            entries.append({**_descriptor(OCI_MANIFEST, manifest), **artifact_fields})
             index = {"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": entries}
-            await self._send("PUT", self._base / "manifests" / tag, OCI_INDEX, encode(index))
+            await self._send("PUT", self._repository_url / "manifests" / tag, OCI_INDEX, encode(index))
 
-    async def _listed(self, tag: str, member: str) -> list[dict[str, Any]]:
+    async def _read_descriptors(self, tag: str, member: str) -> list[dict[str, Any]]:
         """Return the `layers` or `manifests` that a tag has at present; empty if the tag does not exist."""
         manifest = await self.source.manifest(self._repository, tag)
-        return list(json.loads(manifest.raw).get(member) or ()) if manifest else []
+        if not manifest:
+            return []
+        return list(json.loads(manifest.raw).get(member) or ())
 
-    async def _blob(self, media_type: str, content: bytes) -> dict[str, Any]:
+    async def _upload_blob(self, media_type: str, content: bytes) -> dict[str, Any]:
         """Upload a blob, and return its descriptor."""
-        descriptor, binary = _descriptor(media_type, content), "application/octet-stream"
-        answer = await self._send("POST", self._base / "blobs/uploads/", binary, b"")
+        descriptor = _descriptor(media_type, content)
+        answer = await self._send("POST", self._repository_url / "blobs/uploads/", _BINARY_MEDIA_TYPE, b"")
         target = read_url(answer.headers.get("Location", ""), answer.url)
-        if target is None or target.scheme not in {"https", self._base.scheme}:
+        if target is None or target.scheme not in {"https", self._repository_url.scheme}:
             raise Undecided(Code.REGISTRY_ERROR, f"{self._endpoint.name} names no https address for an upload")
-        await self._send("PUT", target.extend_query(digest=descriptor["digest"]), binary, content)
+        await self._send("PUT", target.extend_query(digest=descriptor["digest"]), _BINARY_MEDIA_TYPE, content)
         return descriptor
 
     async def _send(self, method: str, url: URL, media_type: str, body: bytes) -> Answer:
         """Send a request, answer the registry's challenges (HTTP 401), and return the successful answer."""
         transport, endpoint, repository = self._transport, self._endpoint, self._repository
-        # Add the login of the cloud identity, if there is one. Only the first login is used for pushing; None means
-        # anonymous.
-        logins, _ = transport.with_cloud_login(endpoint, await logins_of(self._credentials, repository), "")
-        login, limit = logins.tried[0], transport.limits.manifest_bytes
+        secret_logins = await logins_of(self._credentials, repository)
+        logins, _note = transport.with_cloud_login(endpoint, secret_logins, "")
+        login = logins.tried[0]  # pushing tries only the first login; None means anonymous
+        limit = transport.limits.manifest_bytes
         call = Call(endpoint, url, f"push to {repository}", limit, "limits.manifestBytes", upload=(method, media_type, body))
-        is_registry = url.origin() == self._base.origin()  # no other host receives the credentials
-        # Start with the login's fixed token, or with the token of the previous push; the first push has none. The token with
-        # which `source` pulls is not tried: some registries answer it with 403, and not with a challenge.
-        authorization = f"Bearer {login.registry_token}" if login and login.registry_token else self._authorization
-        answer = await transport.fetch(replace(call, authorization=authorization if is_registry else ""))
-        for _attempt in range(_CHALLENGES):
+
+        # An upload URL may point to a different host, such as a storage service. It must not receive the credentials.
+        is_registry = url.origin() == self._repository_url.origin()
+        if not is_registry:
+            authorization = ""
+        elif login and login.registry_token:
+            authorization = f"Bearer {login.registry_token}"
+        else:
+            authorization = self._last_push_authorization
+        answer = await transport.fetch(replace(call, authorization=authorization))
+        for _attempt in range(_MAX_CHALLENGES):
             if answer.status != HTTPStatus.UNAUTHORIZED or not is_registry:
                 break
-            authorization = self._authorization = await transport.authenticator.answer(
+            authorization = await transport.authenticator.answer(
                 endpoint, repository, login, answer, authorization, pushes=True
             )
+            self._last_push_authorization = authorization
             answer = await transport.fetch(replace(call, authorization=authorization))
         if not HTTPStatus.OK <= answer.status < HTTPStatus.MULTIPLE_CHOICES:
-            raise undecided(answer, call.what, hint=_NO_RIGHTS if answer.status in _DENIALS and is_registry else "")
+            is_denied = is_registry and answer.status in _DENIALS
+            raise undecided(answer, call.what, hint=_PERMISSION_HINT if is_denied else "")
         return answer

@@ -13,33 +13,35 @@ from controller.base.model.verified import Incomplete
 from controller.base.settings import Limits
 from controller.policy.api.status import READY
 from controller.tools.signing.cluster import SIGNERS, ApiCluster
+from controller.tools.signing.feasibility import unreachable_requirement
 from controller.tools.signing.keys import open_key
 from controller.tools.signing.keys.base import KeyAccess
-from controller.tools.signing.prospects import unreachable
 from controller.tools.signing.push import registry_secrets
 from controller.tools.signing.request import Object
 from controller.tools.signing.signer import ValidSigner
 from controller.verify.authorities.unavailable import DisabledAuthority
 
-_LISTING: Final = 5.0
+_LISTING_INTERVAL: Final = 5.0
 """Seconds between two searches for new and changed Signers."""
-_RECHECK: Final = 600.0
+_RECHECK_INTERVAL: Final = 600.0
 """Seconds after which a ready Signer is checked again. Each check is a login at Vault or the HSM."""
+_AT_ONCE: Final = 0.0
+"""A monotonic time that is always in the past."""
 _CAN_SIGN: Final = "CanSign"
-_MESSAGE_LENGTH: Final = 2000
+_MAX_MESSAGE_LENGTH: Final = 2000
 _LOG: Final = logging.getLogger("sigward.signing")
 
 
 class Readiness(Struct, frozen=True):
-    """The reason (one word) and the message of the condition."""
+    """The reason (in CamelCase) and the message of the condition Ready."""
 
     reason: str
     message: str
 
 
 async def check(signer: ValidSigner, access: KeyAccess) -> Readiness:
-    """Check all that a request needs besides its registry. Nothing is signed."""
-    if name := unreachable(signer.spec):
+    """Check the approvers, the authorities, the registry Secret and the key of a Signer. Nothing is signed."""
+    if name := unreachable_requirement(signer.spec):
         return Readiness("TooFewPeople", f"requirement {name} needs more people than spec.approvers names")
     for verifier in (authority.verifier for authority in signer.policy.authorities):
         # `Incomplete` lacks a key or root that could not be loaded. The keys of a `DisabledAuthority` are all disabled in
@@ -66,7 +68,7 @@ class SignerStatuses:
         self._cluster, self._access, self._interval, self._limits = cluster, access, interval, limits
         # When each Signer is checked next (monotonic seconds). The key is UID and generation, so an edited Signer counts as
         # new.
-        self._due: dict[tuple[str, int], float] = {}
+        self._next_check_at: dict[tuple[str, int], float] = {}
 
     async def run(self) -> None:
         """Keep the statuses up to date, until cancelled."""
@@ -76,30 +78,30 @@ class SignerStatuses:
             except SigwardError as error:
                 _LOG.warning("the status of Signers is not written: %s", error)
                 await asyncio.sleep(self._interval)
-            await asyncio.sleep(min(self._interval, _LISTING))
+            await asyncio.sleep(min(self._interval, _LISTING_INTERVAL))
 
     async def _update_all(self) -> None:
-        """Check each Signer that is due, and write its condition. A new or changed Signer is due at once."""
+        """Check the Signers that are due, and write their conditions. A new or changed Signer is due at once."""
         listed = [signer async for signer in self._cluster.all(SIGNERS)]
         signers = {(signer["metadata"]["uid"], signer["metadata"]["generation"]): signer for signer in listed}
-        # Forget deleted Signers and old generations. The time 0.0 is always in the past, and so means "at once".
-        self._due = {key: self._due.get(key, 0.0) for key in signers}
+        # Forget deleted Signers and old generations.
+        self._next_check_at = {key: self._next_check_at.get(key, _AT_ONCE) for key in signers}
         for key, value in signers.items():
-            if time.monotonic() < self._due[key]:
+            if time.monotonic() < self._next_check_at[key]:
                 continue
             # Plan the early retry first. It is postponed below if the Signer turns out to be ready.
-            self._due[key] = time.monotonic() + self._interval
+            self._next_check_at[key] = time.monotonic() + self._interval
             try:
                 readiness = await self._check(value)
-                await self._write(value, readiness)
+                await self._write_condition(value, readiness)
             except SigwardError as error:
                 if error.reason.code is Code.CONFLICT:  # it was changed during the check
-                    self._due[key] = 0.0
+                    self._next_check_at[key] = _AT_ONCE
                 else:
                     _LOG.warning("the status of Signer %s is not written: %s", value["metadata"]["name"], error)
                 continue
             if readiness.reason == _CAN_SIGN:
-                self._due[key] = time.monotonic() + _RECHECK
+                self._next_check_at[key] = time.monotonic() + _RECHECK_INTERVAL
 
     async def _check(self, value: Object) -> Readiness:
         try:
@@ -113,19 +115,28 @@ class SignerStatuses:
         except TimeoutError:
             return Readiness("KeyUnavailable", "the signing key did not answer in time")
 
-    async def _write(self, value: Object, found: Readiness) -> None:
+    async def _write_condition(self, value: Object, readiness: Readiness) -> None:
         """Write the condition Ready if it has changed. Its time of transition changes only between True and False."""
-        conditions = (value.get("status") or {}).get("conditions") or ()
-        before: Object = next((existing for existing in conditions if existing.get("type") == READY), {})
-        status = str(found.reason == _CAN_SIGN)
-        since = before.get("lastTransitionTime") if before.get("status") == status else None
+        stored = _stored_ready_condition(value)
+        status = "True" if readiness.reason == _CAN_SIGN else "False"
+        since = stored.get("lastTransitionTime") if stored.get("status") == status else None
         condition = {
             "type": READY,
             "status": status,
             "observedGeneration": value["metadata"]["generation"],
             "lastTransitionTime": since or format_time(time.time()),
-            "reason": found.reason,
-            "message": found.message[:_MESSAGE_LENGTH],
+            "reason": readiness.reason,
+            "message": readiness.message[:_MAX_MESSAGE_LENGTH],
         }
-        if condition != before:
+        if condition != stored:
             await self._cluster.write_signer_status(value, {"conditions": [condition]})
+
+
+def _stored_ready_condition(signer: Object) -> Object:
+    """Return the condition Ready from the status of a Signer; empty if there is none."""
+    status = signer.get("status") or {}
+    conditions: list[Object] = status.get("conditions") or []
+    for condition in conditions:
+        if condition.get("type") == READY:
+            return condition
+    return {}

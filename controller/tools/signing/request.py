@@ -1,4 +1,4 @@
-"""A SigningRequest as the service reads it: only values that nobody can change after its creation."""
+"""A SigningRequest as the service reads it: only the values that are immutable after its creation."""
 
 from collections.abc import Mapping
 from datetime import datetime
@@ -16,11 +16,12 @@ APPROVES: Final = "sigward.dev/request"
 """The signed annotation with the UID of the request that a signature approves."""
 RESULT_OF: Final = "sigward.dev/signed-request"
 """The signed annotation with the UID of the request that led to a signature of the service."""
-_EXPIRES_AFTER: Final = 48 * 3600.0
-_MEMBERS: Final = frozenset({"apiVersion", "kind", "metadata", "spec", "status"})
+_DEFAULT_EXPIRY_SECONDS: Final = 48 * 3600.0
+_TOP_LEVEL_FIELDS: Final = frozenset({"apiVersion", "kind", "metadata", "spec", "status"})
 _Spec = TypeVar("_Spec", bound=BaseModel)
 
 Object = Mapping[str, Any]
+"""A decoded JSON object, such as a Kubernetes resource."""
 
 
 def read_spec(model: type[_Spec], value: Object) -> _Spec:
@@ -29,7 +30,7 @@ def read_spec(model: type[_Spec], value: Object) -> _Spec:
     Raises:
         Invalid: The message names all invalid fields.
     """
-    if unknown := sorted(value.keys() - _MEMBERS):
+    if unknown := sorted(value.keys() - _TOP_LEVEL_FIELDS):
         raise InvalidFields([Problem(name, "is not a field", expected="a field inside spec") for name in unknown])
     try:
         return model.model_validate(value.get("spec"))
@@ -49,11 +50,12 @@ def is_waiting(value: Object) -> bool:
     return phase in {None, Phase.WAITING} and not value["metadata"].get("deletionTimestamp")
 
 
-class ReadRequest(Struct, frozen=True):
+class ParsedRequest(Struct, frozen=True):
     """The values that were read from a SigningRequest. Times are POSIX seconds.
 
-    `policy_version` is the hash of the Signer when the request was created. `expires_with_approvals` is set if `expires` was
-    shortened to the end of the Signer's approvalLifetime, after which the needed approvals cannot count.
+    `signer` names the Signer: the resource with the signing key and the required approvals. `policy_version` is the hash of
+    the Signer when the request was created. `expires_with_approvals` is set if `expires` was shortened to the end of the
+    Signer's approvalLifetime, after which the needed approvals cannot count.
     """
 
     namespace: str
@@ -90,7 +92,7 @@ class ReadRequest(Struct, frozen=True):
             repository=Reference.parse(spec.image).repository,
             digest=Digest.parse(spec.recorded.digest),
             created=created,
-            expires=created + (spec.expires_after or _EXPIRES_AFTER),
+            expires=created + (spec.expires_after or _DEFAULT_EXPIRY_SECONDS),
         )
 
     @property

@@ -1,7 +1,8 @@
-"""The result of a request in the registry: a signature and a verification summary, each for cosign 2 and cosign 3.
+"""The result of a request in the registry: a signature and a verification summary, both for cosign 2 and cosign 3.
 
-So a result has four parts, each identified by its format and its claim (signature or attestation). cosign 2 reads layers of
-a tag, and cosign 3 reads Sigstore bundles. The summary is a SLSA attestation that records who requested and who approved.
+So a result has four parts. A part is identified by its format and its claim (signature or attestation). cosign 2 reads
+layers of a tag, and cosign 3 reads Sigstore bundles. The summary is a SLSA attestation with the requester and the approvers.
+
 The service may stop between two pushes, so `workflow` first calls `find_published`, and then lets `publish` add the missing
 parts.
 """
@@ -20,15 +21,15 @@ from controller.base.model.media_types import DSSE, SIMPLE_SIGNING
 from controller.base.model.validity import format_time
 from controller.base.model.verified import Facts
 from controller.base.structs import replace
-from controller.tools.signing.approval_rule import Filtered
+from controller.tools.signing.approval_rule import FilteredVerifier
 from controller.tools.signing.approvals import RequestEvaluator
 from controller.tools.signing.keys.base import BUNDLE, ServiceKey, SignedPayload
 from controller.tools.signing.push import Pusher, encode
-from controller.tools.signing.request import RESULT_OF, Object, ReadRequest
+from controller.tools.signing.request import RESULT_OF, Object, ParsedRequest
 from controller.tools.signing.signer import Compile, cluster_policy
 
 SUMMARY: Final = "https://slsa.dev/verification_summary/v1"
-_DETAILS: Final = "https://sigward.dev/signing-request/v1"
+_REQUEST_FIELD: Final = "https://sigward.dev/signing-request/v1"
 """The field that we add to a summary for the request and its approvals. SLSA wants a URI as the name of such a field."""
 _SUMMARY_BUNDLE: Final = (Format.BUNDLE, Claim.ATTESTATION)
 _SUMMARY_LAYER: Final = (Format.COSIGN_ATTESTATION, Claim.ATTESTATION)
@@ -36,42 +37,43 @@ _SIGNATURE_BUNDLE: Final = (Format.BUNDLE, Claim.SIGNATURE)
 _SIGNATURE_LAYER: Final = (Format.COSIGN_SIGNATURE, Claim.SIGNATURE)
 
 
-class Published(Struct):
-    """The parts of a result that the registry lacks, and the log index of the summary."""
+class PublishedParts(Struct):
+    """The state of a result in the registry: the parts that are still missing, and the log index of the summary."""
 
     missing: set[tuple[Format, Claim]]
     log_index: int | None = None
 
     @property
     def has_signature(self) -> bool:
-        """Whether the registry has the signature in at least one form."""
+        """Whether the registry has the signature as a bundle or as a layer."""
         both_are_missing = self.missing >= {_SIGNATURE_BUNDLE, _SIGNATURE_LAYER}
         return not both_are_missing
 
 
 async def find_published(
-    request: ReadRequest, key: ServiceKey, evaluator: RequestEvaluator, compile_all: Compile
-) -> Published:
+    request: ParsedRequest, key: ServiceKey, evaluator: RequestEvaluator, compile_documents: Compile
+) -> PublishedParts:
     """Look for the result of this request. A part counts only if it verifies with the signing key.
 
-    The search is an ordinary evaluation of a temporary policy that trusts only this key. Its verdict is not used: `note`
-    sees each verified fact, and removes its part from the missing ones.
+    The search is an ordinary evaluation of a temporary policy that trusts only this key. Its verdict is not used.
+    Instead, `record_facts` sees every verified fact, and removes its part from `missing`.
 
     Raises:
         Undecided: The registry did not answer.
     """
-    published = Published({_SUMMARY_BUNDLE, _SUMMARY_LAYER, _SIGNATURE_BUNDLE, _SIGNATURE_LAYER})
+    published = PublishedParts({_SUMMARY_BUNDLE, _SUMMARY_LAYER, _SIGNATURE_BUNDLE, _SIGNATURE_LAYER})
 
-    def note(evidence: Evidence, facts: Facts) -> Facts:
+    def record_facts(evidence: Evidence, facts: Facts) -> Facts:
         for fact in facts:
             is_summary = fact.predicate_type == SUMMARY
             # A summary names its request in the predicate, and a signature in an annotation.
-            uid = fact.predicate.get(_DETAILS, {}).get("uid") if is_summary else fact.annotations.get(RESULT_OF)
-            if uid == request.uid:
-                published.missing.discard((fact.format, fact.claim))
-                for entry in evidence.material.log_entries:
-                    if is_summary and isinstance(entry, LogEntry):
-                        published.log_index = entry.index
+            uid = fact.predicate.get(_REQUEST_FIELD, {}).get("uid") if is_summary else fact.annotations.get(RESULT_OF)
+            if uid != request.uid:
+                continue
+            published.missing.discard((fact.format, fact.claim))
+            for entry in evidence.material.log_entries:
+                if is_summary and isinstance(entry, LogEntry):
+                    published.log_index = entry.index
         return facts
 
     # The requirements only make the evaluation fetch and verify both kinds of evidence.
@@ -80,18 +82,22 @@ async def find_published(
         {"name": "summary", "attestation": {"predicateType": SUMMARY}},
     ]
     spec = {"match": {"images": ["*/**"]}, "authorities": [{"name": "signer", **key.authority}], "require": require}
-    snapshot = compile_all([cluster_policy("result", spec), *key.roots])
+    snapshot = compile_documents([cluster_policy("result", spec), *key.roots])
     (policy,) = snapshot.policies
     if policy.invalid_reason:
         raise Undecided(Code.KEY_UNAVAILABLE, "the signing key cannot be verified", found=str(policy.invalid_reason))
-    authorities = tuple(replace(authority, verifier=Filtered(authority.verifier, note)) for authority in policy.authorities)
-    report = await evaluator.report(request, replace(snapshot, policies=(replace(policy, authorities=authorities),)))
+    authorities = tuple(
+        replace(authority, verifier=FilteredVerifier(authority.verifier, filter_facts=record_facts))
+        for authority in policy.authorities
+    )
+    recording_policy = replace(policy, authorities=authorities)
+    report = await evaluator.report(request, replace(snapshot, policies=(recording_policy,)))
     if reason := report.undecided_reason:
         raise Undecided(reason.code, reason.message, found=reason.found)
     return published
 
 
-def summary(request: ReadRequest, approvals: Sequence[Object], now: float) -> Object:
+def summary_predicate(request: ParsedRequest, approvals: Sequence[Object], now: float) -> Object:
     """Return the predicate of the summary (https://slsa.dev/spec/v1.1/verification_summary)."""
     version = request.policy_version.removeprefix("sha256:")
     details = {"namespace": request.namespace, "name": request.name, "uid": request.uid, "requester": request.requester}
@@ -103,44 +109,48 @@ def summary(request: ReadRequest, approvals: Sequence[Object], now: float) -> Ob
         "verificationResult": "PASSED",
         "verifiedLevels": ["SLSA_BUILD_LEVEL_UNEVALUATED"],
         "slsaVersion": "1.1",
-        _DETAILS: {**details, "approvals": approvals},
+        _REQUEST_FIELD: {**details, "approvals": approvals},
     }
 
 
-async def publish(request: ReadRequest, predicate: Object, key: ServiceKey, pusher: Pusher, published: Published) -> None:
+async def publish(
+    request: ParsedRequest, predicate: Object, key: ServiceKey, pusher: Pusher, published: PublishedParts
+) -> None:
     """Sign and push the missing parts. The summary comes first, so that no signature exists without its record."""
-    digest, missing = request.digest, published.missing
-    tag, annotations = f"{digest.algorithm}-{digest.hex}", {RESULT_OF: request.uid}
+    digest = request.digest
+    tag = f"{digest.algorithm}-{digest.hex}"
+    annotations = {RESULT_OF: request.uid}
     subject = {"name": str(request.repository), "digest": {digest.algorithm: digest.hex}}
 
-    async def refer(signed: SignedPayload, predicate_type: str) -> None:
-        hints = {
+    async def push_bundle(signed: SignedPayload, predicate_type: str) -> None:
+        referrer_annotations = {
             "dev.sigstore.bundle.content": "dsse-envelope",
             "dev.sigstore.bundle.predicateType": predicate_type,
             "org.opencontainers.image.created": predicate["timeVerified"],
         }
-        await pusher.refer(digest, BUNDLE, signed.bundle(), hints)
+        await pusher.refer(digest, BUNDLE, signed.bundle(), referrer_annotations)
 
-    if missing & {_SUMMARY_BUNDLE, _SUMMARY_LAYER}:
+    if _SUMMARY_BUNDLE in published.missing or _SUMMARY_LAYER in published.missing:
         signed = await key.sign_statement(_statement(subject, SUMMARY, predicate))
-        if _SUMMARY_BUNDLE in missing:
-            await refer(signed, SUMMARY)
+        if _SUMMARY_BUNDLE in published.missing:
+            await push_bundle(signed, SUMMARY)
             published.log_index = int(signed.log_entry.get("logIndex", 0)) if signed.log_entry else None
-        if _SUMMARY_LAYER in missing:
-            await pusher.append(f"{tag}.att", DSSE, signed.content, {**_annotations(signed), "predicateType": SUMMARY})
-    if _SIGNATURE_BUNDLE in missing:
-        statement = _statement({**subject, "annotations": annotations}, COSIGN_SIGN_PREDICATE, {})
-        await refer(await key.sign_statement(statement), COSIGN_SIGN_PREDICATE)
-        # If the next push fails, the caller reads `published.has_signature` to report that the image is signed already.
-        missing.remove(_SIGNATURE_BUNDLE)
-    if _SIGNATURE_LAYER in missing:
+        if _SUMMARY_LAYER in published.missing:
+            await pusher.append(f"{tag}.att", DSSE, signed.content, {**_layer_annotations(signed), "predicateType": SUMMARY})
+    if _SIGNATURE_BUNDLE in published.missing:
+        statement = _statement({**subject, "annotations": annotations}, COSIGN_SIGN_PREDICATE, predicate={})
+        await push_bundle(await key.sign_statement(statement), COSIGN_SIGN_PREDICATE)
+        # From here on the image is signed. If the next push fails, the caller reads `published.has_signature`, and reports
+        # that the registry has a signature all the same.
+        published.missing.remove(_SIGNATURE_BUNDLE)
+    if _SIGNATURE_LAYER in published.missing:
         critical = {
             "identity": {"docker-reference": str(request.repository)},
             "image": {"docker-manifest-digest": str(digest)},
             "type": "cosign container image signature",
         }
         signed = await key.sign_payload(encode({"critical": critical, "optional": annotations}))
-        await pusher.append(f"{tag}.sig", SIMPLE_SIGNING, signed.content, _annotations(signed))
+        await pusher.append(f"{tag}.sig", SIMPLE_SIGNING, signed.content, _layer_annotations(signed))
 
 
 def _statement(subject: Object, predicate_type: str, predicate: Object) -> bytes:
@@ -148,7 +158,7 @@ def _statement(subject: Object, predicate_type: str, predicate: Object) -> bytes
     return encode({"_type": kind, "subject": [subject], "predicateType": predicate_type, "predicate": predicate})
 
 
-def _annotations(signed: SignedPayload) -> dict[str, str]:
+def _layer_annotations(signed: SignedPayload) -> dict[str, str]:
     """Return the annotations of a layer (cosign, SIGNATURE_SPEC.md, "Properties")."""
     annotations = {"dev.cosignproject.cosign/signature": signed.signature}
     if certificate := signed.material.get("certificate"):

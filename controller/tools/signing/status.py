@@ -1,16 +1,16 @@
 """The status of a SigningRequest, and the announcement of its changes (audit line, Event and notification).
 
-`workflow` creates a `StatusChanges` for each attempt. Its `save` compares the old status with the new one and announces
+`workflow` creates a `StatusChanges` per attempt. Its `save` compares the old status with the new status and announces
 only the differences, so that repeated attempts announce nothing twice.
 
 A request stays in the phase Waiting, over many attempts, until it gets a final phase: Signed, Refused or Expired. These
 fields of the status change on the way:
 
     command      The cosign command that approvers run. The first attempt sets it, and a final phase removes it.
-    approvals    The signatures that count. Each evaluation replaces this field and the next two.
-    ignored      The signatures that do not count, each with the reason.
+    approvals    The signatures that count. An evaluation replaces `approvals`, `ignored` and `missing`.
+    ignored      The signatures that do not count, with the reasons.
     missing      Texts about the requirements that do not pass yet.
-    message      While waiting: the error of the latest attempt, if it had one. In a final phase: the outcome.
+    message      While waiting: the error of the latest attempt, if any. In a final phase: the outcome.
     remindedAt   Set once, when the request is about to expire.
     claimedAt    Set just before the key is used. From then on, the registry may hold parts of the signature.
 """
@@ -23,15 +23,15 @@ from controller.policy.api.files import Document
 from controller.policy.api.signing import Phase
 from controller.policy.compile.compiled import Snapshot
 from controller.tools.signing.approvals import ApprovalProgress
-from controller.tools.signing.request import Object, ReadRequest
+from controller.tools.signing.request import Object, ParsedRequest
 from controller.tools.signing.signer import ValidSigner
 
-_REMINDER: Final = 0.75
+_REMINDER_FRACTION: Final = 0.75
 """The part of a request's time after which a reminder is sent."""
-_IGNORED: Final = 256
+_MAX_IGNORED: Final = 256
 """How many ignored approvals the status keeps, so that each is announced once."""
 _LIFETIME_ENDED: Final = "approvals by keys count only for approvalLifetime after the request; create a new request"
-_FINAL: Final = {Phase.REFUSED: "SigningRefused", Phase.EXPIRED: "SigningExpired"}
+_FAILURE_REASONS: Final = {Phase.REFUSED: "SigningRefused", Phase.EXPIRED: "SigningExpired"}
 
 Announce = Callable[[Object, str, str], None]
 """Receives a request after a change of its status, a reason (one word) and a text for people."""
@@ -57,7 +57,7 @@ class SigningObjects(Protocol):
 
 
 class StatusChanges:
-    """Collects the changes that one attempt makes to a request's status, until `save` writes them.
+    """Collects the changes that an attempt makes to a request's status, until `save` writes them.
 
     Fields are named as in the YAML of the SigningRequest, such as `expiresAt`. `value` is the whole SigningRequest.
     """
@@ -77,39 +77,42 @@ class StatusChanges:
         """Set fields. None removes a field."""
         self._fields.update(fields)
 
-    def describe(self, request: ReadRequest) -> None:
+    def set_request_fields(self, request: ParsedRequest) -> None:
         """Set the fields that follow from the request itself, such as the digest and the command for approvers."""
         self.set(digest=str(request.digest), requester=request.requester, policyVersion=request.policy_version)
         # A stored `expiresAt` is kept: an earlier attempt may have shortened it to the end of the Signer's approvalLifetime.
         self.set(expiresAt=self.get("expiresAt") or format_time(request.expires), command=request.command)
 
-    def show(self, progress: ApprovalProgress) -> None:
+    def set_progress(self, progress: ApprovalProgress) -> None:
         """Set the fields `approvals`, `ignored` and `missing`.
 
-        The time of an approval is the one that a log entry or a timestamp proves. Without such a proof, it is the time
-        at which the service first saw the approval.
+        The time of an approval comes from its log entry or timestamp. Without such a proof, it is the time at which
+        the service first saw the approval.
         """
         first_seen = {
             (approval["authority"], approval["signer"]): approval["time"] for approval in self.get("approvals") or ()
         }
         now = format_time(self._clock())
         approvals = []
-        for (authority, signer), proven in progress.approvals.items():
-            time = format_time(proven) if proven else first_seen.get((authority, signer), now)
+        for (authority, signer), proven_time in progress.approvals.items():
+            time = format_time(proven_time) if proven_time else first_seen.get((authority, signer), now)
             approvals.append({"authority": authority, "signer": signer, "time": time})
-        ignored = [{"authority": name, "signer": signer, "reason": why} for name, signer, why in progress.ignored]
-        self.set(approvals=approvals, ignored=ignored[:_IGNORED] or None, missing=progress.missing)
+        ignored = [
+            {"authority": entry.authority, "signer": entry.signer, "reason": entry.reason} for entry in progress.ignored
+        ]
+        self.set(approvals=approvals, ignored=ignored[:_MAX_IGNORED] or None, missing=progress.missing)
 
-    def check_expiry(self, request: ReadRequest) -> None:
+    def check_expiry(self, request: ParsedRequest) -> None:
         """Let a waiting request expire if its time is over, or set `remindedAt` if most of it is over."""
         if self.get("phase") != Phase.WAITING:
             return
         now = self._clock()
+        reminder_time = request.created + (request.expires - request.created) * _REMINDER_FRACTION
         if now >= request.expires:
             # `expires_with_approvals` means that approvalLifetime ended the request before its own time was over.
-            cause = _LIFETIME_ENDED if request.expires_with_approvals else self._obstacles()
+            cause = _LIFETIME_ENDED if request.expires_with_approvals else self._describe_obstacles()
             self.finish(Phase.EXPIRED, f"the request expired: {cause}")
-        elif now >= request.created + (request.expires - request.created) * _REMINDER and not self.get("remindedAt"):
+        elif now >= reminder_time and not self.get("remindedAt"):
             self.set(remindedAt=format_time(now))
 
     def finish(self, phase: Phase, message: str) -> None:
@@ -123,7 +126,7 @@ class StatusChanges:
 
         `save` fails if the request was deleted in the meantime, and the audit trail must show the use of the key even then.
         """
-        self._announce({**self._value, "status": self._present()}, reason, text)
+        self._announce({**self._value, "status": self._stored_form()}, reason, text)
 
     async def save(self, *, always: bool = False) -> None:
         """Write the status if it has changed, and announce the changes.
@@ -134,58 +137,64 @@ class StatusChanges:
             Undecided: Another writer was faster, or the request was deleted.
         """
         before = self._value.get("status") or {}
-        after = self._present()
+        after = self._stored_form()
         if always or after != before:
             self._value = await self._cluster.write_status(self._value, after)
-            for reason, text in self._changes(before, after):
+            for reason, text in self._announcements(before, after):
                 self._announce(self._value, reason, text)
 
-    def _present(self) -> Object:
+    def _stored_form(self) -> Object:
         """Return the status as it is stored: without the fields that are None."""
         return {name: value for name, value in self._fields.items() if value is not None}
 
-    def _obstacles(self) -> str:
-        """Return what keeps the request from being signed, as one text."""
+    def _describe_obstacles(self) -> str:
+        """Return the unmet requirements and the latest error as a single text."""
         texts = [*(self.get("missing") or ()), self.get("message")]
         return "; ".join(filter(None, texts)) or "it was not signed in time"
 
-    def _changes(self, before: Object, after: Object) -> Iterator[tuple[str, str]]:
-        """Yield the reason and the text of an announcement for each difference between two statuses."""
+    def _announcements(self, before: Object, after: Object) -> Iterator[tuple[str, str]]:
+        """Yield the reason and the text of an announcement for every difference between two statuses."""
         changed = {name for name, value in after.items() if value != before.get(name)}
         # `command` gets its value in the first attempt, so this announces a new request.
         if "command" in changed:
             yield "SigningRequested", f"{after['requester']} asks for approvals: {after['command']}"
-        yield from _approval_changes(before, after)
+        yield from _approval_announcements(before, after)
         if "claimedAt" in changed:
             yield "SigningStarted", f"all requirements of Signer version {after['policyVersion']} passed"
         if "remindedAt" in changed:
-            yield "SigningExpiresSoon", f"expires at {after['expiresAt']}: {self._obstacles()}"
-        if after["phase"] in _FINAL:
-            yield _FINAL[after["phase"]], after["message"]
+            yield "SigningExpiresSoon", f"expires at {after['expiresAt']}: {self._describe_obstacles()}"
+        if after["phase"] in _FAILURE_REASONS:
+            yield _FAILURE_REASONS[after["phase"]], after["message"]
         # A new message of a waiting request is the error of this attempt. The phase Signed has a message too, but the
         # workflow announces that phase itself, through `announce`.
         elif "message" in changed and after["phase"] == Phase.WAITING:
             yield "SigningDelayed", after["message"]
 
 
-def _approval_changes(before: Object, after: Object) -> Iterator[tuple[str, str]]:
-    """Yield the reason and the text of an announcement for each approval that is new, lost or newly ignored."""
+def _approval_announcements(before: Object, after: Object) -> Iterator[tuple[str, str]]:
+    """Yield the reason and the text of an announcement for every approval that is new, lost or newly ignored."""
+    old_approvals, new_approvals = before.get("approvals", ()), after.get("approvals", ())
+    old_ignored, new_ignored = before.get("ignored", ()), after.get("ignored", ())
 
-    def by(entry: Object) -> str:
-        return f"{entry['authority']} ({entry['signer']})"
+    for approval in new_approvals:
+        if approval not in old_approvals:
+            yield "SigningApproved", f"approved by {_author(approval)}"
 
-    old, new = before.get("approvals", ()), after.get("approvals", ())
-    yield from (("SigningApproved", f"approved by {by(approval)}") for approval in new if approval not in old)
-    ignored = after.get("ignored", ())
-    reasons = {by(signature): signature["reason"] for signature in ignored}
-    lost = sorted({*map(by, old)} - {*map(by, new)})
-    for name in lost:
-        why = reasons.get(name, "it was deleted from the registry, or its verification fails")
-        yield "SigningApprovalLost", f"the approval by {name} does not count any more: {why}"
-    for signature in ignored:
-        # The announcement of a lost approval above has given the reason already.
-        needs_announcement = signature not in before.get("ignored", ()) and by(signature) not in lost
-        if needs_announcement:
-            # `authority` is empty for a signature that no authority verifies.
-            what = f"the approval by {by(signature)}: " if signature["authority"] else ""
-            yield "SigningApprovalIgnored", f"ignored {what}{signature['reason']}"
+    reasons_by_author = {_author(signature): signature["reason"] for signature in new_ignored}
+    lost_authors = {_author(approval) for approval in old_approvals} - {_author(approval) for approval in new_approvals}
+    for author in sorted(lost_authors):
+        why = reasons_by_author.get(author, "it was deleted from the registry, or its verification fails")
+        yield "SigningApprovalLost", f"the approval by {author} does not count any more: {why}"
+
+    for signature in new_ignored:
+        if signature in old_ignored or _author(signature) in lost_authors:
+            continue  # announced earlier, or just above
+        if signature["authority"]:
+            yield "SigningApprovalIgnored", f"ignored the approval by {_author(signature)}: {signature['reason']}"
+        else:  # no authority verifies the signature, so its author is unknown
+            yield "SigningApprovalIgnored", f"ignored {signature['reason']}"
+
+
+def _author(entry: Object) -> str:
+    """Return the authority and the signer of an entry of `approvals` or `ignored`."""
+    return f"{entry['authority']} ({entry['signer']})"

@@ -12,63 +12,63 @@ from controller.base.errors import Code, Invalid, SigwardError, Undecided
 from controller.base.settings import Limits
 from controller.policy.api.signing import SignerSpec
 from controller.tools.signing.cluster import ApiCluster
+from controller.tools.signing.feasibility import unreachable_requirement
 from controller.tools.signing.keys.base import to_base64
 from controller.tools.signing.people import People
-from controller.tools.signing.prospects import unreachable
 from controller.tools.signing.push import encode
 from controller.tools.signing.request import Object
-from controller.tools.signing.turns import Turns
+from controller.tools.signing.request_limiter import RequestLimiter
 from controller.tools.signing.workflow import Workflow
 
-_SECONDS: Final = 20.0
+_TIMEOUT_SECONDS: Final = 20.0
 """The time for one answer. It is below the webhook's `timeoutSeconds` in the chart, so that users see our message."""
-_WARNINGS: Final = 8
-"""The most warnings in one answer."""
+_MAX_WARNINGS: Final = 8
 
 
-def application(workflow: Workflow, cluster: ApiCluster, own_user: str, limits: Limits) -> web.Application:
-    """Return the routes. Only `own_user`, the ServiceAccount of the service, may write the status of a request.
+def application(workflow: Workflow, cluster: ApiCluster, service_account: str, limits: Limits) -> web.Application:
+    """Return the routes. Only `service_account`, the user name of this service, may write the status of a request.
 
-    Each handler receives the `request` of an AdmissionReview. It raises an error to deny, or returns further fields for a
+    A handler receives the `request` of an AdmissionReview. It raises an error to deny, or returns further fields for a
     response that allows.
     """
     # Limits how many reviews are worked on at once, in total and for each namespace.
-    turns = Turns(limits)
+    limiter = RequestLimiter(limits)
 
-    async def record(review: Object) -> Object:
-        async with turns.of(review["namespace"]):
+    async def record_requester(review: Object) -> Object:
+        async with limiter.slot(review["namespace"]):
             recorded = await workflow.record(review["object"], review["namespace"], review["userInfo"]["username"])
         patch = [{"op": "add", "path": "/spec/recorded", "value": recorded}]
         return {"patchType": "JSONPatch", "patch": to_base64(encode(patch))}
 
-    async def status(review: Object) -> Object:
-        if review["userInfo"]["username"] != own_user:
+    async def protect_status(review: Object) -> Object:
+        if review["userInfo"]["username"] != service_account:
             raise Invalid(Code.UNAUTHORIZED, "only the signing service writes the status of a SigningRequest")
         return {}
 
-    async def signers(review: Object) -> Object:
-        async with turns.of(""):  # Signers have no namespace
+    async def validate_signer(review: Object) -> Object:
+        async with limiter.slot(""):  # Signers have no namespace
             signer = await cluster.read_signer(review["object"])
         return {"warnings": _warnings(signer.spec)}
 
     app = web.Application(client_max_size=limits.review_bytes)
-    for path, decide in {"/record": record, "/status": status, "/signers": signers}.items():
-        app.router.add_post(path, partial(_answer, decide))
+    app.router.add_post("/record", partial(_answer, record_requester))
+    app.router.add_post("/status", partial(_answer, protect_status))
+    app.router.add_post("/signers", partial(_answer, validate_signer))
     return app
 
 
 def _warnings(spec: SignerSpec) -> list[str]:
-    """Return the warnings that kubectl prints for a valid Signer whose authorities share users."""
+    """Return the warnings that kubectl prints if the authorities of a valid Signer share users."""
     shared = dict.fromkeys(People(spec).shared_users())
     texts = [
         f"{first} and {second} count as one approval, because {user} is a user of both" for first, second, user in shared
     ]
-    if name := unreachable(spec):
+    if name := unreachable_requirement(spec):
         texts.insert(0, f"requirement {name} needs more people than are named here, so every request is refused")
-    return [f"spec.approvers: {text}" for text in texts[:_WARNINGS]]
+    return [f"spec.approvers: {text}" for text in texts[:_MAX_WARNINGS]]
 
 
-async def _answer(decide: Callable[[Object], Awaitable[Object]], request: web.Request) -> web.Response:
+async def _answer(handler: Callable[[Object], Awaitable[Object]], request: web.Request) -> web.Response:
     """Answer an AdmissionReview. After an unexpected error (HTTP 500), `failurePolicy: Fail` denies the request."""
     try:
         review = (await request.json())["request"]
@@ -76,8 +76,8 @@ async def _answer(decide: Callable[[Object], Awaitable[Object]], request: web.Re
     except (ValueError, LookupError, TypeError):
         return web.Response(status=HTTPStatus.BAD_REQUEST, text="expected an AdmissionReview with request.uid\n")
     try:
-        async with asyncio.timeout(_SECONDS):
-            response = {"allowed": True, **await decide(review)}
+        async with asyncio.timeout(_TIMEOUT_SECONDS):
+            response = {"allowed": True, **await handler(review)}
     except (SigwardError, TimeoutError) as error:
         code = HTTPStatus.SERVICE_UNAVAILABLE if isinstance(error, Undecided | TimeoutError) else HTTPStatus.FORBIDDEN
         response = {"allowed": False, "status": {"code": code, "message": str(error) or "no answer in time; try again"}}

@@ -27,20 +27,20 @@ from controller.policy.api.signing import Phase, SigningRequestSpec
 from controller.registry.auth.credentials import Anonymous
 from controller.registry.auth.pull_secret_logins import PullSecrets
 from controller.registry.transport import RegistryTransport
-from controller.tools.signing import prospects, results
+from controller.tools.signing import feasibility, results
 from controller.tools.signing.approvals import RequestEvaluator, evaluate
 from controller.tools.signing.keys import open_key
 from controller.tools.signing.keys.base import KeyAccess, ServiceKey
 from controller.tools.signing.push import Pusher, registry_secrets
-from controller.tools.signing.request import Object, ReadRequest, is_waiting, read_spec
+from controller.tools.signing.request import Object, ParsedRequest, is_waiting, read_spec
 from controller.tools.signing.signer import ValidSigner
 from controller.tools.signing.status import Announce, SigningObjects, StatusChanges
 
 _TIMED_STEPS: Final = 4
 """Steps 2, 3, 5 and 6 each have `limits.signingStepTimeout`."""
-_PAUSE: Final = 300.0
-"""Seconds for which a request rests after signing has failed."""
-_REMEMBERED: Final = 1024
+_RETRY_DELAY: Final = 300.0
+"""Seconds until the next attempt after signing has failed."""
+_MAX_SIGNED_UIDS: Final = 1024
 
 
 class Workflow:
@@ -58,9 +58,8 @@ class Workflow:
         # Only the registry in the image's name is asked: a mirror may still have an approval that was withdrawn.
         registries = {name: registry.model_copy(update={"mirrors": ()}) for name, registry in settings.registries.items()}
         self._settings = settings.model_copy(update={"registries": registries, "remap": Settings().remap})
-        # One lock for each image that an attempt is working on.
-        self._images: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
-        self._signed: LRUCache[str, bool] = LRUCache(_REMEMBERED)  # UIDs of requests with an audit line `Signed`
+        self._image_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._signed_uids: LRUCache[str, bool] = LRUCache(_MAX_SIGNED_UIDS)  # UIDs of requests with an audit line `Signed`
 
     async def record(self, value: Object, namespace: str, user: str) -> Object:
         """Step 1: return `spec.recorded` for a new request.
@@ -71,11 +70,13 @@ class Workflow:
         spec = read_spec(SigningRequestSpec, value)
         reference, signer = Reference.parse(spec.image), await self._cluster.signer(spec.signer)
         signer.check_covers(namespace, reference.repository)
-        # `_signer` later refuses a request that was not created after `since`, so tell the user to try again. The clock is
-        # rounded down as `creationTimestamp` will be.
-        if int(self._clock()) <= (since := await self._recorded_after()):
+        # A request from just after the installation would be refused later, because it may have bypassed the webhook. So ask
+        # the user to try again. The clock is rounded down as `creationTimestamp` will be.
+        now = int(self._clock())
+        since = await self._webhook_effective_at()
+        if now <= since:
             raise Undecided(Code.BUSY, f"the signing service was just installed; try again at {format_time(since + 1)}")
-        async with self._registry(signer, reference.repository) as pusher:
+        async with self._connect_registry(signer, reference.repository) as pusher:
             manifest = await pusher.source.resolve(reference)
         return {"requester": user, "digest": str(manifest.digest), "policyVersion": signer.version}
 
@@ -86,39 +87,42 @@ class Workflow:
             Undecided: The request cannot be read or written.
         """
         value = await self._cluster.request(namespace, name)
-        if value is None or not is_waiting(value) or self._pauses(value.get("status") or {}):
+        if value is None or not is_waiting(value) or self._must_delay_retry(value.get("status") or {}):
             return
         status = StatusChanges(value, self._cluster, self._announce, self._clock)
         try:
-            request = ReadRequest.read(value)
-            status.describe(request)
+            request = ParsedRequest.read(value)
+            status.set_request_fields(request)
             await self._attempt(request, status)
         except Invalid as error:
             status.finish(Phase.REFUSED, str(error))
         await status.save()
 
-    def _pauses(self, status: Object) -> bool:
-        """Whether the request must rest because signing has failed within the last `_PAUSE` seconds.
+    def _must_delay_retry(self, status: Object) -> bool:
+        """Whether signing has failed within the last `_RETRY_DELAY` seconds, and the request has not expired.
 
-        Each such attempt uses the key and may add entries to a public log, so it is not repeated at the usual rate.
+        An attempt to sign uses the key and may add entries to a public log, so it is not repeated at the usual rate.
         """
         now = self._clock()
-        # `claimedAt` is when signing last began, and a waiting request has a `message` only after an error. The times are
-        # RFC 3339 texts in UTC, which compare like the times themselves.
-        has_failed = "message" in status and status.get("claimedAt", "") > format_time(now - _PAUSE, "milliseconds")
-        # A request whose time is over does not rest, so that it gets its final phase.
-        return has_failed and format_time(now) < status.get("expiresAt", "")
+        if "message" not in status:  # a waiting request has a message only after an error
+            return False
+        # `claimedAt` is when signing last began. The times are RFC 3339 texts in UTC, which sort like the times themselves.
+        began_recently: bool = status.get("claimedAt", "") > format_time(now - _RETRY_DELAY, "milliseconds")
+        if not began_recently:
+            return False
+        is_expired: bool = format_time(now) >= status.get("expiresAt", "")
+        return not is_expired
 
-    async def _attempt(self, request: ReadRequest, status: StatusChanges) -> None:
+    async def _attempt(self, request: ParsedRequest, status: StatusChanges) -> None:
         """Run steps 2 to 6 once. A temporary error becomes the message of the status, and the request keeps waiting."""
         seconds = _TIMED_STEPS * self._settings.limits.signing_step_timeout
         try:
             # Two requests for an image would overwrite each other's update of its tags.
-            async with asyncio.timeout(seconds), self._images.setdefault(request.image, asyncio.Lock()):
-                signer = await self._signer(request)
-                request = prospects.limited(request, signer)
+            async with asyncio.timeout(seconds), self._image_locks.setdefault(request.image, asyncio.Lock()):
+                signer = await self._read_signer(request)
+                request = feasibility.check_and_limit_expiry(request, signer)
                 status.set(expiresAt=format_time(request.expires))
-                async with self._registry(signer, request.repository) as pusher:
+                async with self._connect_registry(signer, request.repository) as pusher:
                     await self._sign_if_approved(request, signer, pusher, status)
         except (Refused, Undecided) as error:
             status.set(message=str(error))
@@ -127,61 +131,69 @@ class Workflow:
         status.check_expiry(request)
 
     async def _sign_if_approved(
-        self, request: ReadRequest, signer: ValidSigner, pusher: Pusher, status: StatusChanges
+        self, request: ParsedRequest, signer: ValidSigner, pusher: Pusher, status: StatusChanges
     ) -> None:
-        """Steps 2 to 6. An early return leaves the request waiting."""
+        """Steps 2 to 6. The request keeps waiting unless `_finish_signed` is reached."""
         evaluator = RequestEvaluator(self._settings, pusher.source, self._clock)
 
-        # 2. Evaluate, unless an earlier attempt has claimed the request. That attempt may have pushed the whole result, and
-        # the request is then signed even if an approval has expired since.
-        if not status.get("claimedAt") and not await self._passes(request, signer, evaluator, status):
+        # 2. Evaluate. If an earlier attempt has claimed the request, it may have pushed the whole result. The request is
+        # then signed even if an approval has expired since, so the evaluation waits until step 3 finds a part missing.
+        was_claimed = bool(status.get("claimedAt"))
+        if not was_claimed and not await self._check_requirements(request, signer, evaluator, status):
             return
 
         # 3. Look for parts that exist already.
         key = await open_key(signer.spec.key, self._access)
         published = await results.find_published(request, key, evaluator, self._cluster.compile)
-        if published.missing:
-            # Step 2 was skipped for a claimed request. A part is still to be signed, so make up for it here.
-            if status.get("claimedAt") and not await self._passes(request, signer, evaluator, status):
-                return
-            await pusher.check_access()
+        if not published.missing:
+            self._finish_signed(request, key, published, status)
+            return
+        if was_claimed and not await self._check_requirements(request, signer, evaluator, status):
+            return
+        await pusher.check_access()
 
-            # 4. Claim. The update fails if another process has changed the request since it was read.
-            status.set(claimedAt=format_time(self._clock(), "milliseconds"), key=key.name)
-            await status.save()
+        # 4. Claim. The update fails if another process has changed the request since it was read.
+        status.set(claimedAt=format_time(self._clock(), "milliseconds"), key=key.name)
+        await status.save()
 
-            # 5. Evaluate again.
-            signer = await self._signer(request)
-            if not await self._passes(request, signer, evaluator, status):
-                return
-            # The evaluation takes time, so read the Signer once more to see whether a revocation has arrived meanwhile.
-            if (await self._signer(request)).revocations.fingerprint != signer.revocations.fingerprint:
-                return  # the revocations changed during the evaluation; the next attempt applies them
-            await status.save(always=True)  # fails if the request was deleted, or the Lease is lost
+        # 5. Evaluate again.
+        signer = await self._read_signer(request)
+        if not await self._check_requirements(request, signer, evaluator, status):
+            return
+        signer_after_evaluation = await self._read_signer(request)
+        if signer_after_evaluation.revocations.fingerprint != signer.revocations.fingerprint:
+            return  # the revocations changed during the evaluation; the next attempt applies them
+        await status.save(always=True)  # fails if the request was deleted, or the Lease is lost
 
-            # 6. Sign and push.
-            await self._publish(request, key, pusher, published, status)
+        # 6. Sign and push.
+        await self._publish(request, key, pusher, published, status)
+        self._finish_signed(request, key, published, status)
+
+    def _finish_signed(
+        self, request: ParsedRequest, key: ServiceKey, published: results.PublishedParts, status: StatusChanges
+    ) -> None:
         status.set(key=key.name, logIndex=published.log_index, missing=[])
         status.finish(Phase.SIGNED, f"signed with {key.name}")
         # If the final status cannot be saved, the next attempt gets here again. It must not announce the signature twice.
-        if request.uid not in self._signed:
-            self._signed[request.uid] = True
+        if request.uid not in self._signed_uids:
+            self._signed_uids[request.uid] = True
             status.announce("Signed", status.get("message"))
 
     async def _publish(
-        self, request: ReadRequest, key: ServiceKey, pusher: Pusher, parts: results.Published, status: StatusChanges
+        self, request: ParsedRequest, key: ServiceKey, pusher: Pusher, parts: results.PublishedParts, status: StatusChanges
     ) -> None:
         try:
             async with asyncio.timeout(self._settings.limits.signing_step_timeout):
-                predicate = results.summary(request, status.get("approvals"), self._clock())
+                predicate = results.summary_predicate(request, status.get("approvals"), self._clock())
                 await results.publish(request, predicate, key, pusher, parts)
-        except BaseException:  # also a cancellation; and a push without an answer may have arrived
-            found = "has a signature" if parts.has_signature else "may have parts of the result"
-            status.announce("SigningInterrupted", f"signing with {key.name} did not finish; the registry {found}")
+        except BaseException:  # also a cancellation
+            # A push may have reached the registry although its answer did not arrive.
+            registry_state = "has a signature" if parts.has_signature else "may have parts of the result"
+            status.announce("SigningInterrupted", f"signing with {key.name} did not finish; the registry {registry_state}")
             raise
 
-    async def _passes(
-        self, request: ReadRequest, signer: ValidSigner, evaluator: RequestEvaluator, status: StatusChanges
+    async def _check_requirements(
+        self, request: ParsedRequest, signer: ValidSigner, evaluator: RequestEvaluator, status: StatusChanges
     ) -> bool:
         """Evaluate the request, put the progress into the status, and return whether the image may be signed now.
 
@@ -195,10 +207,10 @@ class Workflow:
                 raise Invalid(Code.REVOKED, policy.reason.message, found=policy.reason.found)
         if reason := progress.report.undecided_reason:
             raise Undecided(reason.code, reason.message, found=reason.found)
-        status.show(progress)
+        status.set_progress(progress)
         return progress.passed and self._clock() < request.expires
 
-    async def _recorded_after(self) -> float:
+    async def _webhook_effective_at(self) -> float:
         """Return the time after which every new request has passed the webhook.
 
         A request that bypassed the webhook could name any requester. This is possible for a short time after the webhook's
@@ -207,9 +219,9 @@ class Workflow:
         """
         return await self._cluster.recording_since() + self._settings.limits.signing_webhook_delay
 
-    async def _signer(self, request: ReadRequest) -> ValidSigner:
+    async def _read_signer(self, request: ParsedRequest) -> ValidSigner:
         """Read the Signer anew. Raise `Invalid` if it can never sign for this request."""
-        if request.created <= await self._recorded_after():
+        if request.created <= await self._webhook_effective_at():
             message = "the request may be older than the webhook that records requesters; create a new request"
             raise Invalid(Code.INVALID_POLICY, message)
         signer = await self._cluster.signer(request.signer)
@@ -221,13 +233,13 @@ class Workflow:
         return signer
 
     @asynccontextmanager
-    async def _registry(self, signer: ValidSigner, repository: Repository) -> AsyncIterator[Pusher]:
+    async def _connect_registry(self, signer: ValidSigner, repository: Repository) -> AsyncIterator[Pusher]:
         """Open a connection to the registry of an image, with the Signer's credentials."""
         secrets = await registry_secrets(signer.spec, self._access.secret)
         # A host with a private address may be called only if the Signer's `match.images` names it literally.
         # Otherwise a requester could use a wildcard there to direct the service at internal hosts.
         named_hosts = {pattern.text.partition("/")[0] for pattern in signer.policy.scope.images or ()}
-        async with RegistryTransport(self._settings, private_allowed=named_hosts.__contains__) as transport:
-            # Log in with the Signer's Secret, trying one login. `Anonymous` takes the place of the controller's own
-            # credentials.
-            yield Pusher(transport, PullSecrets(secrets, Anonymous(), 1), repository)
+        async with RegistryTransport(self._settings, private_allowed=lambda host: host in named_hosts) as transport:
+            # Log in with the Signer's Secret. The fallback is `Anonymous`, and not the controller's registry credentials.
+            max_logins = 1
+            yield Pusher(transport, PullSecrets(secrets, Anonymous(), max_logins), repository)

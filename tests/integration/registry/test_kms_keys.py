@@ -153,7 +153,7 @@ async def test_the_signing_service_gets_the_keys_of_a_signer(scene: CloudScene, 
     settings, telemetry, documents = scene.settings(), Telemetry(), [Document(trusting(AWS))]
     keys, roots = RefreshedKmsKeys(settings, telemetry), RefreshedRoots(settings.roots, settings.limits, telemetry)
     async with await ClusterClient.connect(settings.limits, api.kubeconfig(scene.folder, "sigward")) as client:
-        cluster = ApiCluster(client, ("sigward", "signing"), settings.limits, roots, keys, lambda: True)
+        cluster = ApiCluster(client, "sigward", "signing", settings.limits, roots, keys, lambda: True)
         assert isinstance(cluster.compile(documents).policies[0].authorities[0].verifier, Incomplete)
         await until(lambda: not keys.missing())
         verifier = cluster.compile(documents).policies[0].authorities[0].verifier

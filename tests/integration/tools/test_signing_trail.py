@@ -13,7 +13,7 @@ from controller.tools.demo.signing_keys import SigningKey
 from controller.tools.signing.deletions import Deletions
 from controller.tools.signing.keys.base import KeyAccess
 from controller.tools.signing.readiness import check
-from controller.tools.signing.request import APPROVES, ReadRequest
+from controller.tools.signing.request import APPROVES, ParsedRequest
 from tests.support.drivers.signing import HOUR, PARTS, PEOPLE, PLACE, Release, revoke, withdraw
 from tests.support.servers import faults
 from tests.support.servers.registry import FaultyRegistry
@@ -111,17 +111,17 @@ async def test_a_deletion_has_one_line(release: Release, status: Any, reason: st
     await release.request()
     lines: list[tuple[str, str]] = []
     deletions, value = Deletions(lambda _, *line: lines.append(line)), {**release.cluster.requests[PLACE], "status": status}
-    deletions.see(value)
+    deletions.observe(value)
     assert not lines
     if seen_by == "listing":
-        deletions.gone(deletions.known)
+        deletions.announce_deleted(deletions.known_uids)
     elif seen_by == "watch":
-        deletions.see(value, deleted=True)
+        deletions.observe(value, deleted=True)
     else:
-        deletions.see({**value, "metadata": {**value["metadata"], "deletionTimestamp": "2030-01-01T00:00:00Z"}})
+        deletions.observe({**value, "metadata": {**value["metadata"], "deletionTimestamp": "2030-01-01T00:00:00Z"}})
     assert [(each, text in output) for each, output in lines] == [(reason, True)]
-    deletions.see(value)
-    deletions.gone([release.uid])
+    deletions.observe(value)
+    deletions.announce_deleted([release.uid])
     assert len(lines) == 1
 
 
@@ -146,7 +146,7 @@ async def test_a_request_that_needs_keys_ends_with_their_lifetime(release: Relea
         del authority["keys"]
     release.spec["approvalLifetime"] = "2h"
     await release.request()
-    created = ReadRequest.read(release.cluster.requests[PLACE]).created
+    created = ParsedRequest.read(release.cluster.requests[PLACE]).created
     assert (await release.advance())["expiresAt"] == format_time(created + hours * HOUR)
     release.later = 3 * HOUR
     release.approve("carol")

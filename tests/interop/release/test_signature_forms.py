@@ -114,4 +114,4 @@ def test_the_signed_attributes_of_a_signature_are_no_signed_file() -> None:
     assert signature.attributes is not None
     never_signed = der.encode(der.SET, signature.attributes.content)
     with pytest.raises(Refused, match="signed attributes"):
-        replace(signature, attributes=None).piece(never_signed, cms.DATA, Limits())
+        replace(signature, attributes=None).to_piece(never_signed, cms.DATA, Limits())

@@ -41,10 +41,10 @@ class PackageIndex:
 
     async def _fetch_python_provenance(self, filename: str) -> list[dict[str, Any]]:
         """Find the file on its project's page, and fetch the provenance that the page links to, if there is any."""
-        project_name, *_ = packages.distribution(filename)  # `requests` for `requests-2.32.0.tar.gz`
+        project_name, *_ = packages.parse_distribution_name(filename)  # `requests` for `requests-2.32.0.tar.gz`
         page = self._url / f"{project_name}/"
         project = await self._get_json(page, "application/vnd.pypi.simple.v1+json")
-        files = packages.objects(project, "files", self._name, self._limit)
+        files = packages.object_array(project, "files", self._name, self._limit)
         file = next((listed for listed in files if listed.get("filename") == filename), None)
         if file is None:
             raise Refused(Code.NOT_FOUND, f"{self._name} does not have {filename}")

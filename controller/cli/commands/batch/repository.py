@@ -13,7 +13,7 @@ from typing import Final
 from controller.base.errors import Code, Invalid, Refused, Undecided
 from controller.base.settings import Limits
 from controller.tools.artifacts import git
-from controller.tools.artifacts.signed import SignedArtifact, digests_of, unsigned
+from controller.tools.artifacts.signed import SignedArtifact, digests_of, no_signature_error
 
 _HASHES: Final = {40: "sha1", 64: "sha256"}
 """The hash algorithm of a repository, by the number of hex digits in an object ID."""
@@ -36,7 +36,7 @@ def read(path: Path, tag: str, commit: str, limits: Limits, timeout: float) -> S
     object_id, kind, size = header
     # A lightweight tag points directly at a commit. It has no object of its own that could hold a signature.
     if tag and kind != b"tag":
-        raise unsigned("a lightweight tag")
+        raise no_signature_error("a lightweight tag")
     if int(size) > limits.signature_bytes:
         raise Refused(Code.LIMIT_EXCEEDED, "the git object is too long", expected=f"at most {limits.signature_bytes} bytes")
     # With `--batch`, git answers with the header line, the content of the object, and a newline.

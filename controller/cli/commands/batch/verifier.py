@@ -110,9 +110,9 @@ class FileVerifier:
             pieces = []
             for document in (*index_documents, *local_documents):
                 if entry.type == "python":
-                    pieces += packages.python(document, path.name, sha256, self._limits)
+                    pieces += packages.read_python_attestations(document, path.name, sha256, self._limits)
                 else:
-                    pieces += packages.npm(document, entry.package, sha512, self._limits)
+                    pieces += packages.read_npm_evidence(document, entry.package, sha512, self._limits)
         return SignedArtifact((sha256, sha512), tuple(pieces))
 
     def _read_chart_signatures(self, entry: File, chart_name: str, hashes: Mapping[str, bytes]) -> list[Piece]:

@@ -21,11 +21,11 @@ async def open_key(spec: SignerKey, access: KeyAccess, *, check_rights: bool = F
         if spec.pkcs11:
             from controller.tools.signing.keys.hsm import open_hsm  # noqa: PLC0415 - an extra
 
-            pair = await open_hsm(spec.pkcs11, access)
+            handle = await open_hsm(spec.pkcs11, access)
         elif spec.vault:
-            pair = await open_vault(spec.vault, access, check_rights=check_rights)
+            handle = await open_vault(spec.vault, access, check_rights=check_rights)
         elif spec.cosign:
-            pair = await open_cosign(spec.cosign, access)
+            handle = await open_cosign(spec.cosign, access)
         else:
             raise ValueError("spec.key has no kind")
-        return LongLivedKey(pair, spec.rekor_url, access)
+        return LongLivedKey(handle, spec.rekor_url, access)

@@ -30,7 +30,7 @@ _T = TypeVar("_T")
 
 
 class SignedPayload(Struct, frozen=True):
-    """The result of signing, in one of two forms. `material` is the `verificationMaterial` of a Sigstore bundle.
+    """The result of signing, in two possible forms. `material` is the `verificationMaterial` of a Sigstore bundle.
 
     From `sign_payload`: `content` is the payload, and `signature` is its signature in base64. From `sign_statement`:
     `content` is a DSSE envelope, which contains its signature, and `signature` is empty.
@@ -42,8 +42,9 @@ class SignedPayload(Struct, frozen=True):
 
     @property
     def log_entry(self) -> Object | None:
-        """The entry in the transparency log, if there is one."""
-        return next(iter(self.material.get("tlogEntries", ())), None)
+        """The entry in the transparency log, if any."""
+        entries: Sequence[Object] = self.material.get("tlogEntries", ())
+        return entries[0] if entries else None
 
     def bundle(self) -> bytes:
         """Return the Sigstore bundle. Only for the form in which `content` is a DSSE envelope."""
@@ -55,7 +56,7 @@ class ServiceKey(Protocol):
 
     Attributes:
         name: Identifies it in the audit trail.
-        authority: The fields of an authority that trusts it.
+        authority: An entry for `spec.authorities` of a policy, without a name, that trusts the signatures of this key.
         roots: The TrustRoots that this authority names.
     """
 
@@ -90,7 +91,7 @@ class KeyAccess(Struct, frozen=True):
         return (self.tokens / audience).read_text(encoding="ascii").strip()
 
     async def call(self, url: URL, body: Object | None, headers: Mapping[str, str], ca_bundle: str | None = None) -> Any:
-        """POST a JSON body, or GET without one, and return the JSON answer. The caller limits the time."""
+        """POST a JSON body, or GET if `body` is None, and return the JSON answer. The caller limits the time."""
         tls, proxy = client_context(cadata=ca_bundle), self.proxies.of(url)
         if proxy:
             self.proxies.trust(tls)
@@ -108,7 +109,7 @@ class KeyAccess(Struct, frozen=True):
 
 
 @contextmanager
-def key_errors(what: str) -> Iterator[None]:
+def key_errors(key_description: str) -> Iterator[None]:
     """Translate the errors of libraries, and of answers with an unexpected form, into `KeyUnavailable`."""
     try:
         yield
@@ -117,14 +118,14 @@ def key_errors(what: str) -> Iterator[None]:
     except ImportError:
         raise Undecided(Code.NOT_INSTALLED, "the extra `signing` is missing", expected="pip install '.[signing]'") from None
     except ClientResponseError as error:  # its text may contain the password of the proxy
-        raise Undecided(Code.KEY_UNAVAILABLE, f"{what} cannot be used", found=f"HTTP {error.status}") from None
+        raise Undecided(Code.KEY_UNAVAILABLE, f"{key_description} cannot be used", found=f"HTTP {error.status}") from None
     except Exception as error:
         found = f"{type(error).__name__} {error}"[:200].strip()
-        raise Undecided(Code.KEY_UNAVAILABLE, f"{what} cannot be used", found=found) from error
+        raise Undecided(Code.KEY_UNAVAILABLE, f"{key_description} cannot be used", found=found) from error
 
 
 async def in_thread(work: Callable[[], _T]) -> _T:
-    """Run a blocking call that has no timeout of its own, such as one to an HSM.
+    """Run a blocking call that has no timeout of its own, such as a call to an HSM.
 
     Unlike `asyncio.to_thread`, this starts a daemon thread. A call that hangs then neither uses up the shared pool nor
     delays the exit of the process.

@@ -24,20 +24,21 @@ _SCRYPT_MEMORY: Final = 160 * MIB
 
 async def open_cosign(spec: CosignKey, access: KeyAccess) -> KeyHandle:
     """Decrypt the key in a Secret."""
-    place = f"Secret {spec.secret_name}"
-    pem, password = [await access.secret(spec.secret_name, name) for name in ("cosign.key", "cosign.password")]
+    location = f"Secret {spec.secret_name}"
+    pem = await access.secret(spec.secret_name, "cosign.key")
+    password = await access.secret(spec.secret_name, "cosign.password")
     try:
-        private = load_der_private_key(await asyncio.to_thread(_decrypt, pem, password), None)
+        private = load_der_private_key(await asyncio.to_thread(_decrypt, pem, password), password=None)
     except (CryptoError, ValueError, LookupError, TypeError):  # their texts might quote the key
         expected = "a key of `cosign generate-key-pair`, and its password"
-        raise Undecided(Code.KEY_UNAVAILABLE, f"the key in {place} cannot be decrypted", expected=expected) from None
+        raise Undecided(Code.KEY_UNAVAILABLE, f"the key in {location} cannot be decrypted", expected=expected) from None
     if not isinstance(private, ec.EllipticCurvePrivateKey):
-        raise Undecided(Code.KEY_UNAVAILABLE, f"the key in {place} has another type", expected="ECDSA with P-256")
+        raise Undecided(Code.KEY_UNAVAILABLE, f"the key in {location} has another type", expected="ECDSA with P-256")
 
     async def sign(message: bytes) -> bytes:
         return private.sign(message, ec.ECDSA(SHA256()))
 
-    return KeyHandle(place, private.public_key(), sign)
+    return KeyHandle(location, private.public_key(), sign)
 
 
 def _decrypt(pem: bytes, password: bytes) -> bytes:

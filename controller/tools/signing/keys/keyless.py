@@ -22,7 +22,7 @@ async def open_keyless(spec: KeylessKey, access: KeyAccess) -> ServiceKey:
 
 
 class _Keyless:
-    """A `ServiceKey` that gets a short-lived certificate from Fulcio for each signature.
+    """A `ServiceKey` that gets a short-lived certificate from Fulcio for every signature.
 
     `authority` and `roots` describe a policy that trusts this identity. With them, the service recognizes its own earlier
     signatures in a registry.
@@ -45,7 +45,8 @@ class _Keyless:
         if trust_config:
             spec = {"inline": json.dumps(json.loads(trust_config)["trustedRoot"])}
             root = {"apiVersion": API_VERSION, "kind": TRUST_ROOT, "metadata": {"name": "own"}, "spec": spec}
-            keyless, self.roots = {**keyless, "trustRoot": "own"}, [Document(root)]
+            keyless = {**keyless, "trustRoot": "own"}
+            self.roots = [Document(root)]
         self.authority = {"keyless": keyless}
 
     async def sign_payload(self, payload: bytes) -> SignedPayload:

@@ -1,4 +1,4 @@
-"""Signs with a key pair, wherever its private half is, and records the signatures in Rekor if the Signer names one."""
+"""Signs with a key pair, wherever its private half is, and records the signatures in Rekor if the Signer names a log."""
 
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
@@ -21,10 +21,10 @@ from controller.tools.signing.request import Object
 class KeyHandle(Struct, frozen=True):
     """A public key, and a function that returns the ECDSA signature (DER) of a message with SHA-256.
 
-    `place` tells in messages where the private key is, such as `Secret release-key`.
+    `location` tells in messages where the private key is, such as `Secret release-key`.
     """
 
-    place: str
+    location: str
     public: PublicKeyTypes
     sign: Callable[[bytes], Awaitable[bytes]]
 
@@ -35,14 +35,14 @@ class LongLivedKey:
     authority: Object
     roots: Sequence[Document] = ()
 
-    def __init__(self, pair: KeyHandle, rekor_url: str | None, access: KeyAccess) -> None:
-        public = pair.public
+    def __init__(self, handle: KeyHandle, rekor_url: str | None, access: KeyAccess) -> None:
+        public = handle.public
         if not isinstance(public, ec.EllipticCurvePublicKey) or not isinstance(public.curve, ec.SECP256R1):
-            raise Undecided(Code.KEY_UNAVAILABLE, f"{pair.place} has another type", expected="ECDSA with P-256")
-        self._pair, self._public, self._rekor_url, self._access = pair, public, rekor_url, access
+            raise Undecided(Code.KEY_UNAVAILABLE, f"{handle.location} has another type", expected="ECDSA with P-256")
+        self._handle, self._public, self._rekor_url, self._access = handle, public, rekor_url, access
         self._pem = public.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
-        self._hash = hashlib.sha256(public.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest()
-        self.name = f"sha256:{self._hash.hex()} ({pair.place})"
+        self._public_key_hash = hashlib.sha256(public.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).digest()
+        self.name = f"sha256:{self._public_key_hash.hex()} ({handle.location})"
         self.authority = {"keys": [{"pem": self._pem.decode()}]}
 
     async def sign_payload(self, payload: bytes) -> SignedPayload:
@@ -52,7 +52,7 @@ class LongLivedKey:
             "data": {"hash": {"algorithm": "sha256", "value": hashlib.sha256(payload).hexdigest()}},
             "signature": {"content": signature, "publicKey": {"content": to_base64(self._pem)}},
         }
-        return SignedPayload(payload, await self._material("hashedrekord", entry), signature)
+        return SignedPayload(payload, await self._log_and_build_material("hashedrekord", entry), signature)
 
     async def sign_statement(self, statement: bytes) -> SignedPayload:
         """Sign a statement in an envelope (DSSE protocol v1, "Signature Definition")."""
@@ -60,25 +60,25 @@ class LongLivedKey:
         signature = await self._sign(b"DSSEv1 %d %b %d %b" % (len(IN_TOTO), IN_TOTO.encode(), len(statement), statement))
         envelope = encode({"payloadType": IN_TOTO, "payload": to_base64(statement), "signatures": [{"sig": signature}]})
         entry = {"proposedContent": {"envelope": envelope.decode(), "verifiers": [to_base64(self._pem)]}}
-        return SignedPayload(envelope, await self._material("dsse", entry))
+        return SignedPayload(envelope, await self._log_and_build_material("dsse", entry))
 
     async def _sign(self, message: bytes) -> str:
-        with key_errors(self._pair.place):
-            signature = await self._pair.sign(message)
+        with key_errors(self._handle.location):
+            signature = await self._handle.sign(message)
             # The audit trail names the public key that was read earlier. Make sure that the private key was not replaced
             # since.
             self._public.verify(signature, message, ec.ECDSA(SHA256()))
         return to_base64(signature)
 
-    async def _material(self, kind: str, spec: Object) -> Object:
+    async def _log_and_build_material(self, kind: str, spec: Object) -> Object:
         """Return the `verificationMaterial` of a bundle. If the Signer names a Rekor log, upload the entry `spec` first."""
-        material = {"publicKey": {"hint": to_base64(self._hash)}}
+        material = {"publicKey": {"hint": to_base64(self._public_key_hash)}}
         if not self._rekor_url:
             return material
         with key_errors(f"the log {self._rekor_url}"):
             proposed = {"apiVersion": "0.0.1", "kind": kind, "spec": spec}
-            # Rekor answers with an object that has one member: the UUID of the new entry, and the entry.
-            (entry,) = (await self._access.call(URL(self._rekor_url) / "api/v1/log/entries", proposed, {})).values()
+            entries_by_uuid = await self._access.call(URL(self._rekor_url) / "api/v1/log/entries", proposed, headers={})
+            (entry,) = entries_by_uuid.values()
             return {**material, "tlogEntries": [_bundle_entry(kind, entry)]}
 
 

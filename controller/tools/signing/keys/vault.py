@@ -21,17 +21,18 @@ _REVOKE_TIMEOUT: Final = 2.0
 async def open_vault(spec: VaultKey, access: KeyAccess, *, check_rights: bool = False) -> KeyHandle:
     """Read the public key of the key's latest version, and return it with a function that signs in Vault.
 
-    No Vault token is kept: the reading and each later signature log in anew.
+    No Vault token is kept: this function and every later signature log in anew.
     """
     api = URL(spec.address) / "v1"
     async with _logged_in(spec, access) as headers:
-        key = (await access.call(api / spec.mount / "keys" / spec.key, None, headers, spec.ca_bundle))["data"]
+        key_url = api / spec.mount / "keys" / spec.key
+        key = (await access.call(key_url, body=None, headers=headers, ca_bundle=spec.ca_bundle))["data"]
         if check_rights:
             await _check_may_sign(spec, access, headers)
     version = key["latest_version"]
-    place = f"Vault key {spec.mount}/{spec.key}, version {version}"
+    location = f"Vault key {spec.mount}/{spec.key}, version {version}"
     if key["type"] != "ecdsa-p256":
-        raise Undecided(Code.KEY_UNAVAILABLE, f"{place} has another type", expected="ecdsa-p256", found=key["type"])
+        raise Undecided(Code.KEY_UNAVAILABLE, f"{location} has another type", expected="ecdsa-p256", found=key["type"])
 
     async def sign(message: bytes) -> bytes:
         body = {"input": to_base64(message), "key_version": version, "hash_algorithm": "sha2-256"}
@@ -40,7 +41,7 @@ async def open_vault(spec: VaultKey, access: KeyAccess, *, check_rights: bool = 
         # Vault writes a signature as `vault:v1:BASE64`.
         return b64decode(answer["data"]["signature"].rpartition(":")[2])
 
-    return KeyHandle(place, load_pem_public_key(key["keys"][str(version)]["public_key"].encode()), sign)
+    return KeyHandle(location, load_pem_public_key(key["keys"][str(version)]["public_key"].encode()), sign)
 
 
 @asynccontextmanager
@@ -49,10 +50,11 @@ async def _logged_in(spec: VaultKey, access: KeyAccess) -> AsyncIterator[Mapping
 
     The token that Vault issues is revoked afterwards. Otherwise it would by default stay valid for 32 days.
     """
-    auth, login = URL(spec.address) / "v1/auth", {"role": spec.role, "jwt": access.token("vault")}
-    namespace = {"X-Vault-Namespace": spec.namespace} if spec.namespace else {}
-    session = await access.call(auth / spec.auth_mount / "login", login, namespace, spec.ca_bundle)
-    headers = {**namespace, "X-Vault-Token": session["auth"]["client_token"]}
+    auth = URL(spec.address) / "v1/auth"
+    login = {"role": spec.role, "jwt": access.token("vault")}
+    namespace_header = {"X-Vault-Namespace": spec.namespace} if spec.namespace else {}
+    session = await access.call(auth / spec.auth_mount / "login", login, namespace_header, spec.ca_bundle)
+    headers = {**namespace_header, "X-Vault-Token": session["auth"]["client_token"]}
     try:
         yield headers
     finally:
@@ -68,7 +70,8 @@ async def _check_may_sign(spec: VaultKey, access: KeyAccess, headers: Mapping[st
 
     We ask instead of making a trial signature, which would appear in Vault's log without a line in our audit trail.
     """
-    path, url = f"{spec.mount}/sign/{spec.key}", URL(spec.address) / "v1/sys/capabilities-self"
+    path = f"{spec.mount}/sign/{spec.key}"
+    url = URL(spec.address) / "v1/sys/capabilities-self"
     try:
         capabilities = (await access.call(url, {"paths": [path]}, headers, spec.ca_bundle))["capabilities"]
     except Undecided:  # a role without Vault's default policy may not ask

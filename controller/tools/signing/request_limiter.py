@@ -1,4 +1,4 @@
-"""Limits how many SigningRequests are worked on at once, so that one namespace cannot keep the others waiting."""
+"""Limits how many SigningRequests are worked on at once, so that a busy namespace cannot delay all namespaces."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -8,7 +8,7 @@ from weakref import WeakValueDictionary
 from controller.base.settings import Limits
 
 
-class Turns:
+class RequestLimiter:
     """Applies `limits.signingRequestsInFlight` and `limits.signingRequestsPerNamespace`."""
 
     def __init__(self, limits: Limits) -> None:
@@ -17,7 +17,7 @@ class Turns:
         self._namespaces: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     @asynccontextmanager
-    async def of(self, namespace: str) -> AsyncIterator[None]:
-        """Wait until both limits allow another request of the namespace."""
+    async def slot(self, namespace: str) -> AsyncIterator[None]:
+        """Wait until both limits allow a further request of the namespace, and hold the slot during the block."""
         async with self._namespaces.setdefault(namespace, asyncio.Semaphore(self._per_namespace)), self._all:
             yield

@@ -10,12 +10,12 @@ from controller.base.errors import Code, Invalid
 from controller.base.structs import replace
 from controller.policy.api.signing import SignerSpec
 from controller.tools.signing.people import People
-from controller.tools.signing.request import ReadRequest
+from controller.tools.signing.request import ParsedRequest
 from controller.tools.signing.signer import ValidSigner
 
 
-def unreachable(spec: SignerSpec, without: Container[str] = ()) -> str:
-    """Return the name of a requirement that cannot be met even if everybody approves; empty if there is none.
+def unreachable_requirement(spec: SignerSpec, without: Container[str] = ()) -> str:
+    """Return the name of a requirement that cannot be met even if all authorities approve; empty if there is none.
 
     The authorities in `without` are assumed not to approve.
     """
@@ -23,34 +23,34 @@ def unreachable(spec: SignerSpec, without: Container[str] = ()) -> str:
     for requirement in spec.require:
         if rule := requirement.signature:
             candidates = [candidate for candidate in people.candidates(rule) if candidate.authority not in without]
-            # `meet` returns None if its search was cut short. The requirement then gets the benefit of the doubt.
-            if people.meet(rule, candidates) is False:
+            # `can_meet` returns None if its search was cut short. The requirement then gets the benefit of the doubt.
+            if people.can_meet(rule, candidates) is False:
                 return requirement.name
     return ""
 
 
-def limited(request: ReadRequest, signer: ValidSigner) -> ReadRequest:
-    """Return the request, with an earlier `expires` if its approvals would stop counting before it expires.
+def check_and_limit_expiry(request: ParsedRequest, signer: ValidSigner) -> ParsedRequest:
+    """Check that enough people may approve. Return the request, with an earlier `expires` if its approvals expire first.
 
     An approval counts for `approvalLifetime`. For a keyless approval this starts at its proven time of signing, so a fresh
-    one is always possible. For an approval by a key it starts at the creation of the request. A request that needs such
-    an approval is hopeless afterwards.
+    approval is always possible. For an approval by a key it starts at the creation of the request. So a request that needs
+    an approval by a key expires with this lifetime.
 
     Raises:
         Invalid: Too few people may approve the request.
     """
     spec = signer.spec
-    if name := unreachable(spec):
+    if name := unreachable_requirement(spec):
         message = f"requirement {name} needs more people than spec.approvers of the Signer names; correct the Signer"
         raise Invalid(Code.THRESHOLD_NOT_MET, message)
     requester_authorities = People(spec).authorities_of(request.requester)
-    if name := unreachable(spec, requester_authorities):
+    if name := unreachable_requirement(spec, without=requester_authorities):
         listed = ", ".join(sorted(requester_authorities))
         message = f"requirement {name} needs {listed}, but requesters cannot approve their own request"
         raise Invalid(Code.THRESHOLD_NOT_MET, f"{message}; let another user create a new request")
-    end = request.created + signer.approval_lifetime
+    key_approvals_end = request.created + signer.approval_lifetime
     not_keyless = {authority.name for authority in spec.authorities if not authority.keyless}
-    # After `end`, only keyless approvals count.
-    if end < request.expires and unreachable(spec, requester_authorities | not_keyless):
-        return replace(request, expires=end, expires_with_approvals=True)
+    # After `key_approvals_end`, only keyless approvals count.
+    if key_approvals_end < request.expires and unreachable_requirement(spec, without=requester_authorities | not_keyless):
+        return replace(request, expires=key_approvals_end, expires_with_approvals=True)
     return request
