@@ -1,4 +1,4 @@
-"""A strict reader of X.509 certificates that others have issued."""
+"""A strict reader of untrusted X.509 certificates."""
 
 from controller.verify.certificates.x509 import (
     ANY_USAGE,

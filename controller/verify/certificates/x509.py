@@ -36,7 +36,7 @@ TIME_STAMPING: Final = ExtendedKeyUsageOID.TIME_STAMPING.dotted_string
 ANY_USAGE: Final = ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE.dotted_string
 
 FULCIO: Final = "1.3.6.1.4.1.57264.1"
-_FULCIO_NAME: Final = f"{FULCIO}.7"  # the type of a subject alternative name that holds a user name
+_FULCIO_USERNAME_OID: Final = f"{FULCIO}.7"  # the type of a subject alternative name that holds a user name
 FULCIO_CLAIMS: Final[Mapping[str, str]] = {
     "githubWorkflowTrigger": "2",
     "githubWorkflowSHA": "3",
@@ -62,8 +62,8 @@ FULCIO_CLAIMS: Final[Mapping[str, str]] = {
 }
 """The last number of a claim's object identifier, by the name in Fulcio's documentation (fulcio, docs/oid-info.md)."""
 
-_RAW_STRINGS: Final = frozenset("123456")  # the extensions with the numbers 1 to 6 are plain text; later ones are DER
-_ISSUERS: Final = ("8", "1")  # the two extensions with the OIDC issuer: the current one, and the deprecated one
+_PLAIN_TEXT_NUMBERS: Final = frozenset({"1", "2", "3", "4", "5", "6"})  # Fulcio's later extensions are DER
+_OIDC_ISSUER_NUMBERS: Final = ("8", "1")  # Fulcio's current and deprecated extension for the OIDC issuer
 _KNOWN_CRITICAL: Final = frozenset(
     {
         ExtensionOID.BASIC_CONSTRAINTS,
@@ -74,15 +74,16 @@ _KNOWN_CRITICAL: Final = frozenset(
         ExtensionOID.AUTHORITY_KEY_IDENTIFIER,
         ExtensionOID.NAME_CONSTRAINTS,
         # Certificate policies have no effect unless a policy is required (RFC 5280 section 6.1.5 (g)). Sigward requires
-        # none, and refuses certificates that require one by critical policy constraints.
+        # none. A CA can require a policy by critical policy constraints; that extension is not listed, and so is refused.
         ExtensionOID.CERTIFICATE_POLICIES,
         ExtensionOID.POLICY_MAPPINGS,
         ExtensionOID.INHIBIT_ANY_POLICY,
     }
 )
-_HASHES: Final = (hashes.SHA256, hashes.SHA384, hashes.SHA512, type(None))  # None: EdDSA and ML-DSA include a hash
+_SIGNATURE_HASHES: Final = (hashes.SHA256, hashes.SHA384, hashes.SHA512, type(None))
+"""The library reports the hash None for EdDSA and ML-DSA, which do their own hashing."""
 _PEM: Final = re.compile(rb"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----", re.ASCII)
-_ERRORS: Final = (
+_PARSE_ERRORS: Final = (
     ValueError,
     TypeError,
     UnsupportedAlgorithm,
@@ -91,14 +92,14 @@ _ERRORS: Final = (
     x509.UnsupportedGeneralNameType,
 )
 
-_COST: Final = 2
+_PARSE_COST: Final = 2
 """The work of reading a certificate, in the unit of `spend_work`."""
 
 _T = TypeVar("_T", bound=x509.ExtensionType)
 
 
 class AlternativeName(Struct, frozen=True):
-    """A subject alternative name. `kind` is `URI`, `email`, `DNS`, `otherName`, or the library's name for another kind."""
+    """A subject alternative name. `kind` is `URI`, `email`, `DNS`, `otherName`, or else the library's class name."""
 
     kind: str
     value: str
@@ -114,10 +115,10 @@ class Certificate:
         key: The public key.
         window: The validity period.
         names: The subject alternative names.
-        issuers: The token issuers in Fulcio's extensions .1.8 and .1.1, as far as they exist.
+        issuers: The OIDC issuers in Fulcio's extensions .1.8 and .1.1, as far as they exist.
         claims: The further Fulcio extensions, by their documented names.
         subject: The subject for messages (RFC 4514).
-        issuer: The issuer for messages (RFC 4514).
+        issuer: The name of the issuing CA for messages (RFC 4514).
         self_issued: Whether subject and issuer have the same name, as in a root certificate.
         is_authority: Whether it is a CA certificate.
         path_length: The maximum number of CAs below it.
@@ -126,7 +127,7 @@ class Certificate:
         usages: The extended key usages; None without that extension.
         usages_critical: Whether the extended key usage is critical.
         unknown_critical: The critical extensions that this module does not know (RFC 5280 section 4.2).
-        key_identifier: The subject key identifier.
+        key_identifier: The subject key identifier; empty without that extension.
     """
 
     der: bytes
@@ -154,7 +155,7 @@ class Certificate:
         return hashlib.sha256(self.der).hexdigest()
 
     def extension(self, kind: type[_T]) -> x509.Extension[_T] | None:
-        """Return the extension of this type, if there is one."""
+        """Return the extension of this type, or None."""
         try:
             return self.parsed.extensions.get_extension_for_class(kind)
         except x509.ExtensionNotFound:
@@ -166,18 +167,17 @@ class Certificate:
         usage = self.extension(x509.KeyUsage)
         return usage is None or usage.value.crl_sign
 
-    def issued(self, other: "Certificate") -> bool:
-        """Return whether this certificate issued `other`: the names match, and the signature is valid."""
+    def issued(self, child: "Certificate") -> bool:
+        """Return whether this certificate issued `child`: the names match, and the signature is valid."""
         try:
-            other.parsed.verify_directly_issued_by(self.parsed)
-        except _ERRORS:  # the names or the type of the key do not match: no signature was verified
+            child.parsed.verify_directly_issued_by(self.parsed)
+            is_valid = True
+        except _PARSE_ERRORS:  # the names or the type of the key do not match: no signature was verified
             return False
-        # The work is counted whenever a signature was verified, whether it was valid or not.
         except InvalidSignature:
-            spend_work(self.key.cost)
-            return False
+            is_valid = False
         spend_work(self.key.cost)
-        return True
+        return is_valid
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Certificate) and other.der == self.der
@@ -193,8 +193,9 @@ def parse(raw: bytes, what: str, *, limit: int, is_anchor: bool = False) -> Cert
         raw: PEM or DER.
         what: The name of the certificate in messages, for example `signing certificate`.
         limit: The maximum length in bytes.
-        is_anchor: Whether a policy or a trusted root lists it as a trust anchor. Nothing then depends on its own signature,
-            serial number and version (RFC 5280 section 6.1.1 (d)). Old roots have SHA-1, and often the number 0.
+        is_anchor: Whether a policy or a trusted root lists it as a trust anchor. Its signature, serial number and version
+            are then not checked (RFC 5280 section 6.1.1 (d)). Old roots are signed with SHA-1, and often have the serial
+            number 0.
 
     Raises:
         Refused: `NoCertificate` for a bare public key, which has no identity (GHSA-fx35-mq7g-6g98); `CertificateInvalid`,
@@ -203,22 +204,19 @@ def parse(raw: bytes, what: str, *, limit: int, is_anchor: bool = False) -> Cert
     if len(raw) > limit:
         raise Refused(Code.LIMIT_EXCEEDED, f"{what} is too long", expected=f"at most {limit} bytes", found=str(len(raw)))
     encoded = _decode_pem(raw, what)
-    spend_work(_COST)
+    spend_work(_PARSE_COST)
     try:
         with warnings.catch_warnings():
             # The library warns about some malformed certificates, such as those with the serial number 0. Keep that quiet.
             warnings.simplefilter("ignore")
             parsed = x509.load_der_x509_certificate(encoded)
             if not is_anchor:
-                _check_issued_form(parsed, encoded, what)
-            return _read(parsed, encoded, what)
-    except _ERRORS as error:
-        # It is no certificate. If it is a public key, say so.
-        try:
-            keys.parse(encoded)
-        except Invalid:
-            raise _invalid(what, "cannot be read", str(error)) from None
-        raise Refused(Code.NO_CERTIFICATE, f"{what} is a bare public key") from None
+                _check_non_anchor(parsed, encoded, what)
+            return _build_certificate(parsed, encoded, what)
+    except _PARSE_ERRORS as error:
+        if _is_public_key(encoded):
+            raise Refused(Code.NO_CERTIFICATE, f"{what} is a bare public key") from None
+        raise _invalid(what, "cannot be read", str(error)) from None
 
 
 def _decode_pem(raw: bytes, what: str) -> bytes:
@@ -230,14 +228,14 @@ def _decode_pem(raw: bytes, what: str) -> bytes:
     if not match:
         if b"PUBLIC KEY-----" in text[:64]:
             raise Refused(Code.NO_CERTIFICATE, f"{what} is a bare public key")
-        raise _invalid(what, "is not one PEM block of type CERTIFICATE", repr(text[:40])[1:])
+        raise _invalid(what, "is not one PEM block of type CERTIFICATE", repr(text[:40]).removeprefix("b"))
     try:
         return base64.b64decode(b"".join(match[1].split()), validate=True)
     except binascii.Error as error:
         raise _invalid(what, "is not base64", str(error)) from None
 
 
-def _check_issued_form(parsed: x509.Certificate, encoded: bytes, what: str) -> None:
+def _check_non_anchor(parsed: x509.Certificate, encoded: bytes, what: str) -> None:
     """Check version, signature encoding, serial number and hash of a certificate that is not a trust anchor."""
     if parsed.version is not x509.Version.v3:
         raise _invalid(what, "does not have version 3", parsed.version.name)
@@ -247,11 +245,11 @@ def _check_issued_form(parsed: x509.Certificate, encoded: bytes, what: str) -> N
         raise _invalid(what, "has a signature with unused bits (X.690 section 8.6.2)")
     if parsed.serial_number <= 0:
         raise _invalid(what, "has a serial number that is not positive (RFC 5280 section 4.1.2.2)")
-    if not isinstance(parsed.signature_hash_algorithm, _HASHES):
+    if not isinstance(parsed.signature_hash_algorithm, _SIGNATURE_HASHES):
         raise _invalid(what, "is signed with an unsupported hash", parsed.signature_algorithm_oid.dotted_string)
 
 
-def _read(parsed: x509.Certificate, encoded: bytes, what: str) -> Certificate:
+def _build_certificate(parsed: x509.Certificate, encoded: bytes, what: str) -> Certificate:
     """Collect the values of a `Certificate`. A missing key usage extension allows every usage."""
     extensions = _Extensions(parsed.extensions, what)
     basic_constraints = extensions.find(x509.BasicConstraints)
@@ -263,8 +261,8 @@ def _read(parsed: x509.Certificate, encoded: bytes, what: str) -> Certificate:
     except Invalid as error:
         raise _invalid(what, "has an unsupported key", error.reason.message) from None
     alternative_names = extensions.find(x509.SubjectAlternativeName) or ()
-    critical = [extension.oid for extension in parsed.extensions if extension.critical]
-    issuers = [extensions.read_claim(number) for number in _ISSUERS]
+    critical_oids = [extension.oid for extension in parsed.extensions if extension.critical]
+    oidc_issuers = [extensions.read_claim(number) for number in _OIDC_ISSUER_NUMBERS]
     claims = {name: extensions.read_claim(number) for name, number in FULCIO_CLAIMS.items()}
     usages = None
     if extended_usage is not None:
@@ -275,7 +273,7 @@ def _read(parsed: x509.Certificate, encoded: bytes, what: str) -> Certificate:
         key=key,
         window=Window(parsed.not_valid_before_utc.timestamp(), parsed.not_valid_after_utc.timestamp()),
         names=tuple(map(extensions.read_name, alternative_names)),
-        issuers=tuple(issuer for issuer in issuers if issuer is not None),
+        issuers=tuple(issuer for issuer in oidc_issuers if issuer is not None),
         claims={name: value for name, value in claims.items() if value is not None},
         subject=parsed.subject.rfc4514_string() or "(no name)",
         issuer=parsed.issuer.rfc4514_string() or "(no name)",
@@ -285,10 +283,18 @@ def _read(parsed: x509.Certificate, encoded: bytes, what: str) -> Certificate:
         may_sign_certificates=key_usage is None or key_usage.key_cert_sign,  # RFC 5280 section 6.1.4 (n)
         may_sign=key_usage is None or key_usage.digital_signature,
         usages=usages,
-        usages_critical=ExtensionOID.EXTENDED_KEY_USAGE in critical,
-        unknown_critical=tuple(oid.dotted_string for oid in critical if oid not in _KNOWN_CRITICAL),
+        usages_critical=ExtensionOID.EXTENDED_KEY_USAGE in critical_oids,
+        unknown_critical=tuple(oid.dotted_string for oid in critical_oids if oid not in _KNOWN_CRITICAL),
         key_identifier=identifier.digest if identifier else b"",
     )
+
+
+def _is_public_key(encoded: bytes) -> bool:
+    try:
+        keys.parse(encoded)
+    except Invalid:
+        return False
+    return True
 
 
 class _Extensions:
@@ -310,17 +316,17 @@ class _Extensions:
                 return AlternativeName("email", name.value)
             case x509.DNSName():
                 return AlternativeName("DNS", name.value)
-            case x509.OtherName() if name.type_id.dotted_string == _FULCIO_NAME:
+            case x509.OtherName() if name.type_id.dotted_string == _FULCIO_USERNAME_OID:
                 return AlternativeName("otherName", self._decode(name.value, is_der=True))
             case _:
-                return AlternativeName(type(name).__name__, "")
+                return AlternativeName(kind=type(name).__name__, value="")  # the value of such a name is not read
 
     def read_claim(self, number: str) -> str | None:
         """Return the value of the Fulcio extension with this number."""
         extension = self._by_oid.get(f"{FULCIO}.{number}")
         if not isinstance(extension, x509.UnrecognizedExtension):
             return None
-        return self._decode(extension.value, is_der=number not in _RAW_STRINGS)
+        return self._decode(extension.value, is_der=number not in _PLAIN_TEXT_NUMBERS)
 
     def _decode(self, raw: bytes, *, is_der: bool) -> str:
         if is_der:

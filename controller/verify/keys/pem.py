@@ -14,10 +14,10 @@ from typing import Final
 from controller.base.errors import Code, Invalid
 from controller.base.parsing import text_files
 
-_BEGIN: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]{1,64})-----", re.ASCII)
+_BEGIN_LINE: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]{1,64})-----", re.ASCII)
 _EXPORT: Final = "export its public half, for instance with `openssl pkey -in key.pem -pubout`"
 # Advice for a PEM block that is not a public key, by its label.
-_HINTS: Final[dict[str, str]] = {
+_ADVICE_BY_LABEL: Final[dict[str, str]] = {
     "CERTIFICATE": "this is a certificate and not a key: take its key with"
     " `openssl x509 -in cert.pem -noout -pubkey`, or use an x509 authority",
     "RSA PUBLIC KEY": "this is a PKCS#1 key: convert it with `openssl rsa -RSAPublicKey_in -in key.pem -pubout`",
@@ -45,40 +45,42 @@ def unwrap(data: bytes, field: str, limit: int) -> bytes:
     """
     if len(data) > limit:
         raise invalid(field, "is too long for a public key", expected=f"at most {limit} bytes")
+    # Turn the two characters `\n` or `\r` into a real line break.
     text = re.sub(rb"\\[rn]", b"\n", text_files.as_utf8(data)).strip()
     if not text:
         raise invalid(field, "is empty", expected="a PEM public key")
     # DER begins with 0x30, the tag of a SEQUENCE. Such input is returned as it is.
     if data[:1] == b"\x30" and not text.startswith(b"-----"):
         return data
-    # Name typical damage from copying and pasting, which the errors of `_pem` would not explain.
+    # Name typical damage from copying and pasting, which the errors of `_decode_block` would not explain.
     if paste_error := text_files.find_paste_error(text_files.as_utf8(data).decode(errors="replace")):
         raise invalid(field, f"is not PEM: {paste_error}")
-    return _pem(text, field)
+    return _decode_block(text, field)
 
 
-def _pem(text: bytes, field: str) -> bytes:
+def _decode_block(text: bytes, field: str) -> bytes:
     """Decode the only PEM block of `text`. For another kind of block, the error says how to get the public key."""
-    begins = _BEGIN.findall(text)
-    if not begins:
-        raise _without_pem(text, field)
-    label = begins[0].decode("ascii")
+    labels = _BEGIN_LINE.findall(text)
+    if not labels:
+        raise _missing_block_error(text, field)
+    first_label = labels[0].decode("ascii")
     # The private key need not be the first block: `openssl ecparam -genkey` writes EC PARAMETERS before it.
-    # Labels in `_HINTS`, such as that of cosign's private key, get their own advice below.
-    if label not in _HINTS and any(begin.endswith(b"PRIVATE KEY") for begin in begins):
+    has_private_key = any(label.endswith(b"PRIVATE KEY") for label in labels)
+    has_specific_advice = first_label in _ADVICE_BY_LABEL  # for example, cosign's private key
+    if has_private_key and not has_specific_advice:
         raise invalid(field, f"this is a private key: {_EXPORT} and keep the rest secret")
-    if label != "PUBLIC KEY":
-        hint = _HINTS.get(label, f"this is a PEM block of type {label}")
+    if first_label != "PUBLIC KEY":
+        hint = _ADVICE_BY_LABEL.get(first_label, f"this is a PEM block of type {first_label}")
         raise invalid(field, hint, expected="a PEM block of type PUBLIC KEY")
-    if len(begins) > 1:
-        raise invalid(field, "holds several PEM blocks", expected="one key", found=str(len(begins)))
+    if len(labels) > 1:
+        raise invalid(field, "holds several PEM blocks", expected="one key", found=str(len(labels)))
     head, tail = b"-----BEGIN PUBLIC KEY-----", b"-----END PUBLIC KEY-----"
     if not text.startswith(head) or not text.endswith(tail):
         raise invalid(field, "has text before or after the PEM block", expected="the block alone")
-    return _base64(text[len(head) : -len(tail)], field)
+    return _decode_base64(text[len(head) : -len(tail)], field)
 
 
-def _base64(body: bytes, field: str) -> bytes:
+def _decode_base64(body: bytes, field: str) -> bytes:
     packed = b"".join(body.split())
     try:
         raw = binascii.a2b_base64(packed, strict_mode=True)
@@ -89,7 +91,7 @@ def _base64(body: bytes, field: str) -> bytes:
     return raw
 
 
-def _without_pem(text: bytes, field: str) -> Invalid:
+def _missing_block_error(text: bytes, field: str) -> Invalid:
     """Return the error for a text without a PEM block, with advice if it is an SSH key or the URI of a key."""
     if text.startswith((b"ssh-", b"ecdsa-sha2-", b"sk-")):
         return invalid(field, "this is an SSH key: convert it with `ssh-keygen -e -m PKCS8 -f key.pub`")
@@ -97,4 +99,5 @@ def _without_pem(text: bytes, field: str) -> Invalid:
         return invalid(
             field, "this is a key reference: key services are not called on the request path, export the public key"
         )
-    return invalid(field, "is not a public key", expected="-----BEGIN PUBLIC KEY-----", found=repr(text[:24])[1:])
+    text_start = repr(text[:24]).removeprefix("b")
+    return invalid(field, "is not a public key", expected="-----BEGIN PUBLIC KEY-----", found=text_start)

@@ -49,10 +49,11 @@ from controller.verify.keys.spki import ACCEPTED, KeyInfo, read
 FIELD_MAX_BYTES: Final = 32 * 1024
 """The maximum length of a key. RSA with 16384 bits and ML-DSA-87 need 3 KiB as PEM."""
 
-_RSA_BITS: Final = (2048, 16384)
-_RSA_EXPONENTS: Final = (65537, 2**32)  # FIPS 186-5 section 5.4 demands more than 2^16; a large one is slow
+_MIN_RSA_BITS: Final = 2048
+_MAX_RSA_BITS: Final = 16384
+_RSA_EXPONENTS: Final = range(65537, 2**32)  # FIPS 186-5 section 5.4 demands more than 2^16; a large one is slow
 _USUAL_EXPONENT: Final = 65537
-_USUAL_BITS: Final = 4096
+_RSA_BITS_AT_UNIT_COST: Final = 4096  # a verification with such a key costs 1 unit of work
 _MLDSA: Final = (mldsa.MLDSA44PublicKey, mldsa.MLDSA65PublicKey, mldsa.MLDSA87PublicKey)
 _HASH: Final[Mapping[str, hashes.HashAlgorithm]] = {
     "sha256": hashes.SHA256(),
@@ -62,6 +63,7 @@ _HASH: Final[Mapping[str, hashes.HashAlgorithm]] = {
 _PREHASHED: Final = {name: utils.Prehashed(algorithm) for name, algorithm in _HASH.items()}
 _CURVE_COSTS: Final = {"P-256": 1, "P-384": 8, "P-521": 8}  # measured, in the unit of `spend_work`
 _CURVE_HASHES: Final = {"P-256": ("sha256",), "P-384": ("sha384", "sha256"), "P-521": ("sha512", "sha256")}
+_MLDSA_COST: Final = 3
 _RSA_HASHES: Final = ("sha256", "sha512", "sha384")
 _NO_DIGESTS: Final[Mapping[str, bytes]] = MappingProxyType({})
 
@@ -91,10 +93,9 @@ class Message:
 
     def digest(self, hash_name: str) -> bytes | None:
         """Return the digest by `sha256`, `sha384` or `sha512`; None if it is not known and there are no bytes to hash."""
-        known = self._digests.get(hash_name)
-        if known is None and self.raw is not None:
-            known = self._digests[hash_name] = hashlib.new(hash_name, self.raw).digest()
-        return known
+        if hash_name not in self._digests and self.raw is not None:
+            self._digests[hash_name] = hashlib.new(hash_name, self.raw).digest()
+        return self._digests.get(hash_name)
 
 
 class Scheme(Struct, frozen=True):
@@ -117,7 +118,7 @@ class Scheme(Struct, frozen=True):
         signed = message.digest(self.hash_name) if self.hash_name else message.raw
         if signed is None:
             return False
-        # Ed25519 and ML-DSA hash the message again for every key.
+        # Ed25519 and ML-DSA get the whole message and hash it again for every key. A short digest adds no work.
         spend_work(self.cost + hashing_work(len(signed)))
         try:
             self.check(signature, signed)
@@ -128,7 +129,7 @@ class Scheme(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PublicKey:
-    """A public key. Keys are equal if their canonical encodings are.
+    """A public key. Keys are equal if their canonical encodings and their schemes are.
 
     Attributes:
         algorithm: The name for messages.
@@ -168,9 +169,12 @@ class PublicKey:
         return any(scheme.verify(signature, message) for scheme in self._schemes_for(message))
 
     def _schemes_for(self, message: Message) -> tuple[Scheme, ...]:
-        """Return the schemes to try: those of the key, or ECDSA with every hash if the message allows that."""
-        if message.any_hash and isinstance(key := load_der_public_key(self.spki), ec.EllipticCurvePublicKey):
-            return tuple(_ecdsa(key, self.algorithm.removeprefix("ECDSA "), name) for name in _HASH)
+        """Return the key's schemes, or ECDSA with every hash if the message allows that."""
+        if message.any_hash:
+            key = load_der_public_key(self.spki)
+            if isinstance(key, ec.EllipticCurvePublicKey):
+                curve = self.algorithm.removeprefix("ECDSA ")
+                return tuple(_ecdsa_scheme(key, curve, hash_name) for hash_name in _HASH)
         return self.schemes
 
     def __eq__(self, other: object) -> bool:
@@ -186,7 +190,7 @@ class PublicKey:
 
 
 class NamedKey(Struct, frozen=True):
-    """A key with the name that its authority gives it, which may be empty. Only signatures made within `window` count."""
+    """A key with its name in the policy, which may be empty. Only signatures made within `window` are accepted."""
 
     name: str
     key: PublicKey
@@ -238,74 +242,77 @@ def _describe(key: _LoadedKey, info: KeyInfo, field: str) -> tuple[str, tuple[Sc
             _check_rsa(key, field)
             return f"RSA {key.key_size}", _rsa_schemes(key, info)
         case ec.EllipticCurvePublicKey():
-            return f"ECDSA {info.curve}", tuple(_ecdsa(key, info.curve, name) for name in _CURVE_HASHES[info.curve])
+            schemes = tuple(_ecdsa_scheme(key, info.curve, hash_name) for hash_name in _CURVE_HASHES[info.curve])
+            return f"ECDSA {info.curve}", schemes
         case Ed25519PublicKey():
-            # The empty hash name means that the message itself is signed.
-            return "Ed25519", (Scheme("Ed25519", "", key.verify), _ed25519ph(key))
-        case _:
-            return info.algorithm, (Scheme(info.algorithm, "", key.verify, 3),)  # ML-DSA; 3 is its cost
+            return "Ed25519", (Scheme("Ed25519", hash_name="", check=key.verify), _ed25519ph_scheme(key))
+        case _:  # ML-DSA
+            return info.algorithm, (Scheme(info.algorithm, hash_name="", check=key.verify, cost=_MLDSA_COST),)
 
 
 def _check_rsa(key: rsa.RSAPublicKey, field: str) -> None:
-    least, most = _RSA_BITS
-    if not least <= key.key_size <= most:
-        raise invalid(
-            field, "the size of the RSA key is not supported", expected=f"{least} to {most} bits", found=str(key.key_size)
-        )
+    if not _MIN_RSA_BITS <= key.key_size <= _MAX_RSA_BITS:
+        expected = f"{_MIN_RSA_BITS} to {_MAX_RSA_BITS} bits"
+        raise invalid(field, "the size of the RSA key is not supported", expected=expected, found=str(key.key_size))
     numbers = key.public_numbers()
-    if not _RSA_EXPONENTS[0] <= numbers.e < _RSA_EXPONENTS[1]:
+    if numbers.e not in _RSA_EXPONENTS:
         raise invalid(
             field,
             "the exponent of the RSA key is not supported (FIPS 186-5)",
             expected="65537 or a little more",
             found=str(numbers.e)[:24],
         )
-    if not numbers.n % 2:
+    if numbers.n % 2 == 0:
         raise invalid(field, "the RSA modulus is even, and not the product of two large primes")
 
 
 def rsa_cost(key: rsa.RSAPublicKey) -> int:
     """Return the work of a verification. It grows with the square of the length, and an unusual exponent triples it."""
-    return max(1, (key.key_size // _USUAL_BITS) ** 2) * (1 if key.public_numbers().e == _USUAL_EXPONENT else 3)
+    cost = max(1, (key.key_size // _RSA_BITS_AT_UNIT_COST) ** 2)
+    return cost if key.public_numbers().e == _USUAL_EXPONENT else 3 * cost
 
 
 def _rsa_schemes(key: rsa.RSAPublicKey, info: KeyInfo) -> tuple[Scheme, ...]:
     if info.algorithm == "RSASSA-PSS":
-        return tuple(_pss(key, name) for name in ((info.pss_hash,) if info.pss_hash else _RSA_HASHES))
-    return tuple(scheme for name in _RSA_HASHES for scheme in (_pkcs1(key, name), _pss(key, name)))
+        hash_names = (info.pss_hash,) if info.pss_hash else _RSA_HASHES
+        return tuple(_pss_scheme(key, hash_name) for hash_name in hash_names)
+    schemes: list[Scheme] = []
+    for hash_name in _RSA_HASHES:
+        schemes += [_pkcs1_scheme(key, hash_name), _pss_scheme(key, hash_name)]
+    return tuple(schemes)
 
 
-def _ecdsa(key: ec.EllipticCurvePublicKey, curve: str, hash_name: str) -> Scheme:
+def _ecdsa_scheme(key: ec.EllipticCurvePublicKey, curve: str, hash_name: str) -> Scheme:
     algorithm = ec.ECDSA(_PREHASHED[hash_name])
     return Scheme(
-        f"ECDSA {curve} {hash_name}",
-        hash_name,
-        lambda signature, digest: key.verify(signature, digest, algorithm),
-        _CURVE_COSTS[curve],
+        name=f"ECDSA {curve} {hash_name}",
+        hash_name=hash_name,
+        check=lambda signature, digest: key.verify(signature, digest, algorithm),
+        cost=_CURVE_COSTS[curve],
     )
 
 
-def _pkcs1(key: rsa.RSAPublicKey, hash_name: str) -> Scheme:
+def _pkcs1_scheme(key: rsa.RSAPublicKey, hash_name: str) -> Scheme:
     pad, prehashed = padding.PKCS1v15(), _PREHASHED[hash_name]
     return Scheme(
-        f"RSA PKCS1v15 {hash_name}",
-        hash_name,
-        lambda signature, digest: key.verify(signature, digest, pad, prehashed),
-        rsa_cost(key),
+        name=f"RSA PKCS1v15 {hash_name}",
+        hash_name=hash_name,
+        check=lambda signature, digest: key.verify(signature, digest, pad, prehashed),
+        cost=rsa_cost(key),
     )
 
 
-def _pss(key: rsa.RSAPublicKey, hash_name: str) -> Scheme:
+def _pss_scheme(key: rsa.RSAPublicKey, hash_name: str) -> Scheme:
     pad, prehashed = padding.PSS(padding.MGF1(_HASH[hash_name]), padding.PSS.AUTO), _PREHASHED[hash_name]
     return Scheme(
-        f"RSA PSS {hash_name}",
-        hash_name,
-        lambda signature, digest: key.verify(signature, digest, pad, prehashed),
-        rsa_cost(key),
+        name=f"RSA PSS {hash_name}",
+        hash_name=hash_name,
+        check=lambda signature, digest: key.verify(signature, digest, pad, prehashed),
+        cost=rsa_cost(key),
     )
 
 
-def _ed25519ph(key: Ed25519PublicKey) -> Scheme:
+def _ed25519ph_scheme(key: Ed25519PublicKey) -> Scheme:
     """Return the scheme Ed25519ph, which `cryptography` lacks and libsodium has."""
     point = key.public_bytes_raw()
 
@@ -315,33 +322,33 @@ def _ed25519ph(key: Ed25519PublicKey) -> Scheme:
         if not bindings.crypto_sign_ed25519ph_final_verify(state, signature, point):
             raise InvalidSignature
 
-    return Scheme("Ed25519ph", "", check)
+    return Scheme("Ed25519ph", hash_name="", check=check)
 
 
 class Effort(Struct):
-    """The work for a piece of evidence so far (`taken`), and its limit (`most`)."""
+    """The work for a piece of evidence so far (`taken`), and its `limit`."""
 
-    most: int
+    limit: int
     taken: int = 0
 
     @property
     def exceeded(self) -> bool:
-        """Whether the verification stopped at the limit. Any other error that it reports may just be a result of that."""
-        return self.taken > self.most
+        """Whether the verification stopped at the limit. The verification may then report a misleading error."""
+        return self.taken > self.limit
 
 
-_current: Final[ContextVar[Effort | None]] = ContextVar("effort", default=None)
+_current_effort: Final[ContextVar[Effort | None]] = ContextVar("effort", default=None)
 
 
 @contextmanager
-def limit_work(most: int) -> Iterator[Effort]:
+def limit_work(limit: int) -> Iterator[Effort]:
     """Limit and count the work inside the `with` block."""
-    effort = Effort(most)
-    token = _current.set(effort)
+    effort = Effort(limit)
+    token = _current_effort.set(effort)
     try:
         yield effort
     finally:
-        _current.reset(token)
+        _current_effort.reset(token)
 
 
 def hashing_work(length: int) -> int:
@@ -360,7 +367,7 @@ def spend_work(cost: int) -> None:
     Raises:
         Refused: `LimitExceeded` above the limit. Every later call raises it again, so that nothing more is verified.
     """
-    effort = _current.get()
+    effort = _current_effort.get()
     if effort is None:
         return
     effort.taken += cost
@@ -368,5 +375,5 @@ def spend_work(cost: int) -> None:
         raise Refused(
             Code.LIMIT_EXCEEDED,
             "the evidence needs too many signature verifications (limits.verifications)",
-            expected=f"at most {effort.most}, counted as ECDSA P-256",
+            expected=f"at most {effort.limit}, counted as ECDSA P-256",
         )

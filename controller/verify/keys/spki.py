@@ -21,8 +21,13 @@ _BIT_STRING: Final = 0x03
 _OID: Final = 0x06
 _NULL: Final = b"\x05\x00"
 _LONG_FORM: Final = 0x80
+_MAX_LENGTH_BYTES: Final = 4
+# The tags of two parameters of RSASSA-PSS.
+_PSS_HASH_TAG: Final = 0xA0
+_PSS_MASK_TAG: Final = 0xA1
 _POINT_FORMS: Final = (b"\2", b"\3", b"\4")  # compressed and uncompressed; RFC 5480 section 2.2 forbids the hybrid form
 
+# Object identifiers are written here as the hexadecimal contents of their DER encoding.
 _ALGORITHMS: Final = {
     "2a864886f70d010101": "RSA",
     "2a864886f70d01010a": "RSASSA-PSS",
@@ -32,7 +37,6 @@ _ALGORITHMS: Final = {
     "608648016503040312": "ML-DSA-65",
     "608648016503040313": "ML-DSA-87",
 }
-"""Object identifiers are written here as the hexadecimal contents of their DER encoding."""
 _UNSUPPORTED: Final = {
     "2a8648ce380401": "DSA",
     "2a864886f70d010301": "Diffie-Hellman",
@@ -74,31 +78,34 @@ def read(der: bytes, field: str) -> KeyInfo:
         Invalid: `InvalidKey` for anything but exactly one SubjectPublicKeyInfo of an accepted type.
     """
     try:
-        return _read(der, field)
+        return _read_key_info(der, field)
     except _BadDerError:
         raise invalid(field, "is not a SubjectPublicKeyInfo (RFC 5280)", expected=ACCEPTED) from None
 
 
-def _read(der: bytes, field: str) -> KeyInfo:
+def _read_key_info(der: bytes, field: str) -> KeyInfo:
     """Read the outer structure. Private keys, PKCS#1 keys and certificates are recognized, for a helpful error."""
     tag, body, rest = _take(der)
     if tag != _SEQUENCE:
         raise _BadDerError
     if rest:
         raise invalid(field, "has bytes after the key", found=f"{len(rest)} bytes")
-    first_tag, first, after = _take(body)
+    first_tag, first_contents, after_first = _take(body)
     if first_tag == _INTEGER:
-        if len(first) > 1:  # PKCS#1 begins with the modulus, private keys begin with a small version number
+        if len(first_contents) > 1:  # PKCS#1 begins with the modulus, private keys begin with a small version number
             raise invalid(field, "this is a PKCS#1 key: convert it with `openssl rsa -RSAPublicKey_in -pubout`")
         hint = "this is a private key: export its public half with `openssl pkey -pubout` and keep the rest secret"
         raise invalid(field, hint)
-    second_tag, bits, end = _take(after)
+    second_tag, second_contents, after_second = _take(after_first)
     if first_tag == second_tag == _SEQUENCE:
         raise invalid(field, "this is a certificate: take its key with `openssl x509 -noout -pubkey`")
-    # A BIT STRING begins with the number of its unused bits, which must be 0. The key follows that byte.
-    if (first_tag, second_tag) != (_SEQUENCE, _BIT_STRING) or end or bits[:1] != b"\x00":
+    if first_tag != _SEQUENCE or second_tag != _BIT_STRING or after_second:
         raise _BadDerError
-    return _read_algorithm(first, bits[1:], field)
+    # A BIT STRING begins with the number of its unused bits, which must be 0. The key follows that byte.
+    unused_bits, key = second_contents[:1], second_contents[1:]
+    if unused_bits != b"\x00":
+        raise _BadDerError
+    return _read_algorithm(first_contents, key, field)
 
 
 def _read_algorithm(identifier: bytes, key: bytes, field: str) -> KeyInfo:
@@ -109,7 +116,7 @@ def _read_algorithm(identifier: bytes, key: bytes, field: str) -> KeyInfo:
     name = _ALGORITHMS.get(oid.hex())
     match name:
         case None:
-            raise _unsupported(oid.hex(), field)
+            raise _unsupported_algorithm_error(oid.hex(), field)
         case "EC":
             return KeyInfo(name, curve=_read_curve(parameters, key, field))
         case "RSASSA-PSS":
@@ -122,7 +129,7 @@ def _read_algorithm(identifier: bytes, key: bytes, field: str) -> KeyInfo:
             return KeyInfo(name)
 
 
-def _unsupported(oid: str, field: str) -> Invalid:
+def _unsupported_algorithm_error(oid: str, field: str) -> Invalid:
     kind = _UNSUPPORTED.get(oid, f"of an unknown algorithm (object identifier {oid[:40]})")
     return invalid(field, f"the key is {kind}, which is not supported for signatures", expected=ACCEPTED)
 
@@ -153,23 +160,33 @@ def _read_pss_hash(parameters: bytes, field: str) -> str:
     tag, body, rest = _take(parameters)
     members: dict[int, bytes] = {}
     while body:
-        member, value, body = _take(body)
-        members[member] = value
+        member_tag, contents, body = _take(body)
+        members[member_tag] = contents
     if tag != _SEQUENCE or rest:
         raise _BadDerError
-    name = _read_hash(_read_sequence(members.get(0xA0, b"")))  # [0] hashAlgorithm
-    mask = _read_sequence(members.get(0xA1, b""))  # [1] maskGenAlgorithm: MGF1, with a hash as its argument
-    # Without the mask field, `generator` is empty and the key is rejected: the default would be MGF1 with SHA-1.
-    _, generator, argument = _take(mask) if mask else (0, b"", b"")
-    if not name or generator.hex() != _MGF1 or _read_hash(_read_sequence(argument)) != name:
-        expected = "SHA-256, SHA-384 or SHA-512 for both message and mask"
-        raise invalid(field, "the RSASSA-PSS key is limited to a hash that is not supported", expected=expected)
-    return name
+    message_hash = _read_hash(_read_sequence(members.get(_PSS_HASH_TAG, b"")))
+    mask_algorithm = _read_sequence(members.get(_PSS_MASK_TAG, b""))
+    if not mask_algorithm:  # the default is MGF1 with SHA-1
+        raise _unsupported_pss_hash_error(field)
+    _, mask_oid, mask_parameters = _take(mask_algorithm)
+    if not message_hash or mask_oid.hex() != _MGF1:
+        raise _unsupported_pss_hash_error(field)
+    mask_hash = _read_hash(_read_sequence(mask_parameters))
+    if mask_hash != message_hash:
+        raise _unsupported_pss_hash_error(field)
+    return message_hash
+
+
+def _unsupported_pss_hash_error(field: str) -> Invalid:
+    expected = "SHA-256, SHA-384 or SHA-512 for both message and mask"
+    return invalid(field, "the RSASSA-PSS key is limited to a hash that is not supported", expected=expected)
 
 
 def _read_sequence(value: bytes) -> bytes:
     """Return the contents of the only SEQUENCE in `value`; empty if `value` is empty."""
-    tag, body, rest = _take(value) if value else (_SEQUENCE, b"", b"")
+    if not value:
+        return b""
+    tag, body, rest = _take(value)
     if tag != _SEQUENCE or rest:
         raise _BadDerError
     return body
@@ -191,11 +208,13 @@ def _take(data: bytes) -> tuple[int, bytes, bytes]:
         raise _BadDerError
     length, start = data[1], 2
     if length >= _LONG_FORM:  # the byte then says how many bytes the length has
-        size = length - _LONG_FORM
-        start = 2 + size
+        length_bytes = length - _LONG_FORM
+        start = 2 + length_bytes
+        if not 1 <= length_bytes <= _MAX_LENGTH_BYTES or len(data) < start:
+            raise _BadDerError
         length = int.from_bytes(data[2:start], "big")
-        # The last two tests demand the shortest form: no long form for a length below 128, and no leading zero.
-        if not 1 <= size <= 4 or len(data) < start or length < _LONG_FORM or data[2] == 0:  # noqa: PLR2004 - 4 GiB
+        # Demand the shortest form: no long form for a length below 128, and no leading zero.
+        if length < _LONG_FORM or data[2] == 0:
             raise _BadDerError
     if len(data) < start + length:
         raise _BadDerError

@@ -3,9 +3,8 @@
 The validity periods are checked elsewhere, at the proven times (`validity.py`). A certificate with an unknown critical
 extension is refused.
 
-The authorities call `read_supplied`, `find` and `check`, in this order. `end` is the end-entity certificate, whose key
-signed. *Supplied* certificates came with the evidence, so an attacker may have chosen them. The *anchor* is the trusted
-certificate at the top of a chain.
+The authorities call `read_supplied`, `find` and `check`, in this order. The *leaf* is the signer's certificate. *Supplied*
+certificates came with the evidence, so an attacker may have chosen them. The *anchor* is the trusted certificate at the top.
 """
 
 import functools
@@ -28,7 +27,7 @@ from controller.verify.roots import RootAuthority
 Chain = tuple[Certificate, ...]
 """Certificates from the signer's to the trust anchor."""
 
-_CRL_POINTS: Final = frozenset({ExtensionOID.CRL_DISTRIBUTION_POINTS.dotted_string})
+_CRL_POINTS_OID: Final = ExtensionOID.CRL_DISTRIBUTION_POINTS.dotted_string
 _USUAL_EXPONENT: Final = 65537
 
 
@@ -37,7 +36,7 @@ class Supplied(Struct, frozen=True):
 
     Attributes:
         certificates: The usable certificates.
-        note: Why another certificate was left out, or empty. It is appended to the message if no chain is found.
+        note: Why the first unusable certificate was left out, or empty. It is appended to the message if no chain is found.
     """
 
     certificates: Chain = ()
@@ -47,36 +46,38 @@ class Supplied(Struct, frozen=True):
 def read_supplied(
     material: Material, trusted: Iterable[Certificate], limits: Limits, *, expected: str
 ) -> tuple[Certificate, Supplied]:
-    """Read the signing certificate and the further certificates beside a signature. None of them is trusted yet.
+    """Read the signing certificate and the CA certificates that came with a signature. None of them is trusted yet.
 
     Args:
         material: Contains the certificates.
-        trusted: Certificates of the policy or its trusted root, whose keys may be longer than those of others.
+        trusted: Certificates of the policy or its trusted root. Their keys are exempt from the limit on RSA keys.
         limits: Bounds for the certificates.
         expected: The signer that the policy expects, for the error message if there is no certificate.
 
     Raises:
-        Refused: `NoCertificate` for a signature without a certificate; `LimitExceeded`; as `read`.
+        Refused: `NoCertificate` for a signature without a certificate; `LimitExceeded`; the errors of `read`.
     """
     if not material.certificate:
         hint = f"key hint {material.key_hint[:80]}" if material.key_hint else "no certificate"
         raise Refused(Code.NO_CERTIFICATE, "signed with a bare key", expected=expected, found=hint)
-    if len(material.chain) >= limits.certificates_per_chain:  # checked before any certificate is read
+    certificate_count = len(material.chain) + 1  # with the signing certificate
+    if certificate_count > limits.certificates_per_chain:  # checked before any certificate is read
         raise Refused(
             Code.LIMIT_EXCEEDED,
             "too many certificates",
             expected=f"at most {limits.certificates_per_chain}",
-            found=str(len(material.chain) + 1),
+            found=str(certificate_count),
         )
     trusted = tuple(trusted)
     signing = read(material.certificate, "signing certificate", trusted, limits)
-    return signing, read_further(material.chain, "of the chain", trusted, limits)
+    return signing, read_usable(material.chain, "of the chain", trusted, limits)
 
 
-def read_further(encoded: Iterable[bytes], where: str, trusted: Collection[Certificate], limits: Limits) -> Supplied:
-    """Read certificates that no signature covers, and leave out the unusable ones.
+def read_usable(encoded: Iterable[bytes], where: str, trusted: Collection[Certificate], limits: Limits) -> Supplied:
+    """Read supplied certificates, and leave a certificate out if it is unusable.
 
     Signers and timestamp authorities may send more than a chain needs, such as an old root (RFC 5652 section 5.1).
+    `where` completes the name of a certificate in messages: "certificate 2 of the chain".
 
     Raises:
         Refused: `LimitExceeded`.
@@ -88,7 +89,8 @@ def read_further(encoded: Iterable[bytes], where: str, trusted: Collection[Certi
         except Refused as error:
             if error.reason.code is Code.LIMIT_EXCEEDED:
                 raise
-            note = note or f"; {error.reason.message} and is ignored"
+            if not note:
+                note = f"; {error.reason.message} and is ignored"
     return Supplied(tuple(usable), note)
 
 
@@ -100,8 +102,8 @@ def read(raw: bytes, what: str, trusted: Iterable[Certificate], limits: Limits) 
     Args:
         raw: PEM or DER.
         what: The name of the certificate in messages, for example `signing certificate`.
-        trusted: Certificates of the policy or its trusted root. Their keys may be longer, also when they come with the
-            evidence: chains often include their root.
+        trusted: Certificates of the policy or its trusted root. Their keys are exempt from the limit, because the evidence
+            often includes a copy of the trusted root certificate.
         limits: Bounds for certificate and key.
 
     Raises:
@@ -113,52 +115,67 @@ def read(raw: bytes, what: str, trusted: Iterable[Certificate], limits: Limits) 
     if not isinstance(key, rsa.RSAPublicKey):
         return certificate
     exponent = key.public_numbers().e
-    is_usual = key.key_size <= limits.evidence_rsa_bits and exponent == _USUAL_EXPONENT
-    if not is_usual and all(known.key.spki != certificate.key.spki for known in trusted):
-        raise Refused(
-            Code.LIMIT_EXCEEDED,
-            f"{what} has an RSA key that takes too long to verify with (limits.evidenceRsaBits)",
-            expected=f"at most {limits.evidence_rsa_bits} bits, exponent {_USUAL_EXPONENT}",
-            found=f"{key.key_size} bits, exponent {exponent}",
-        )
-    return certificate
+    if key.key_size <= limits.evidence_rsa_bits and exponent == _USUAL_EXPONENT:
+        return certificate
+    if any(trusted_certificate.key.spki == certificate.key.spki for trusted_certificate in trusted):
+        return certificate
+    raise Refused(
+        Code.LIMIT_EXCEEDED,
+        f"{what} has an RSA key that takes too long to verify with (limits.evidenceRsaBits)",
+        expected=f"at most {limits.evidence_rsa_bits} bits, exponent {_USUAL_EXPONENT}",
+        found=f"{key.key_size} bits, exponent {exponent}",
+    )
 
 
 def find(
-    ends: Collection[Certificate], authority: RootAuthority, supplied: Sequence[Certificate], *, limit: int
+    leaves: Collection[Certificate], authority: RootAuthority, supplied: Sequence[Certificate], *, limit: int
 ) -> Iterator[Chain]:
-    """Yield the chains from any of `ends` to the anchor of `authority`, the shortest first.
+    """Yield the chains from any of `leaves` to the anchor of `authority`, the shortest first.
 
-    There may be several chains. The renewed certificate of a CA has the name and the key of the expired one, and signers
-    often supply both.
+    There may be several chains. The renewed certificate of a CA has the name and the key of the expired certificate, and
+    signers often supply both.
 
     The certificates that came with the evidence (`supplied`) are used only if the trusted root lists nothing but the root
-    certificate. If it lists intermediates, too, it limits the time in which each may be used (`validFor`). If supplied
-    intermediates counted then, a signer could supply a retired one and evade that limit.
-    """
-    # The trusted root lists intermediates, so the chain is fixed: only its lowest certificate may have issued `end`.
-    if len(authority.chain) > 1:
-        yield from ((end, *authority.chain) for end in ends if authority.chain[0].issued(end))
-        return
+    certificate. A trusted root that lists intermediates limits the time in which they may be used (`validFor`). A signer
+    must not evade that limit by supplying a retired intermediate.
 
-    # Search from the anchor downwards, breadth first. So every signature is verified with a key that the anchor vouches for.
-    # A search upwards would verify the supplied certificates with each other's keys, all of which an attacker may choose.
-    # At most limit^2 chains are followed, and each signature is verified once.
-    anchor = authority.anchor
-    candidates = [
-        candidate for candidate in dict.fromkeys(supplied[:limit]) if candidate != anchor and candidate not in ends
-    ]
-    issued = functools.cache(Certificate.issued)
+    `limit` is the maximum number of certificates per chain.
+    """
+    lists_intermediates = len(authority.chain) > 1
+    if not lists_intermediates:
+        yield from _search_from_anchor(leaves, authority.anchor, supplied, limit)
+        return
+    issuing_ca = authority.chain[0]
+    for leaf in leaves:
+        if issuing_ca.issued(leaf):
+            yield (leaf, *authority.chain)
+
+
+def _search_from_anchor(
+    leaves: Collection[Certificate], anchor: Certificate, supplied: Sequence[Certificate], limit: int
+) -> Iterator[Chain]:
+    """Search downwards, breadth first, so that every signature is verified with a key that chains to the anchor.
+
+    A search upwards would verify with the keys of supplied certificates, which an attacker may choose. At most `limit`
+    squared chains are followed, and a signature is verified only once.
+    """
+    distinct_supplied = dict.fromkeys(supplied[:limit])
+    intermediates = [certificate for certificate in distinct_supplied if certificate != anchor and certificate not in leaves]
+    has_issued = functools.cache(Certificate.issued)
     open_chains: deque[Chain] = deque([(anchor,)])
     for _ in range(limit * limit):
         if not open_chains:
             return
         chain = open_chains.popleft()
-        yield from ((end, *chain) for end in ends if issued(chain[0], end))
-        if len(chain) < limit:
-            open_chains.extend(
-                (candidate, *chain) for candidate in candidates if candidate not in chain and issued(chain[0], candidate)
-            )
+        lowest_ca = chain[0]
+        for leaf in leaves:
+            if has_issued(lowest_ca, leaf):
+                yield (leaf, *chain)
+        if len(chain) >= limit:
+            continue
+        for intermediate in intermediates:
+            if intermediate not in chain and has_issued(lowest_ca, intermediate):
+                open_chains.append((intermediate, *chain))
 
 
 def check(chain: Chain, purpose: str, what: str, *, checks_revocation: bool = False, purpose_optional: bool = False) -> None:
@@ -166,45 +183,60 @@ def check(chain: Chain, purpose: str, what: str, *, checks_revocation: bool = Fa
 
     Args:
         chain: The chain.
-        purpose: The extended key usage (dotted) that the first certificate must have and the others must not exclude.
-        what: The expected kind of the first certificate, for messages.
+        purpose: The extended key usage (dotted) that the leaf must have and the CAs must not exclude.
+        what: The expected kind of the leaf for messages, such as `a signing certificate`.
         checks_revocation: Whether the chain is also checked for revocation. If the extension CRLDistributionPoints is
             critical, the certificate must not be used without that (X.509 section 9.6.2.1).
-        purpose_optional: Whether the first certificate may lack extended key usages. RFC 5280 restricts it only if it has
-            some (section 4.2.1.12); Fulcio and RFC 3161 demand them.
+        purpose_optional: Whether the leaf may lack the extension for extended key usages. RFC 5280 then allows every use
+            (section 4.2.1.12), but Fulcio and RFC 3161 demand the extension.
 
     Raises:
         Refused: `CertificateInvalid`; `LimitExceeded` for too many names to compare.
     """
-    end, *issuers = chain
-    # A critical extension is allowed only if something processes it. The revocation check processes this one.
-    processed = _CRL_POINTS if checks_revocation else frozenset[str]()
+    leaf, *issuers = chain
     for certificate in chain:
-        unknown = [extension for extension in certificate.unknown_critical if extension not in processed]
-        if unknown:
-            raise _invalid(certificate, "has an unsupported critical extension", unknown[0])
-    if end.is_authority:
-        raise _invalid(end, f"is a CA certificate and not {what}", "basicConstraints CA:TRUE")
-    if not end.may_sign:
-        raise _invalid(end, "is not allowed for this use", "a key usage without digitalSignature")
-    has_purpose = purpose_optional if end.usages is None else purpose in end.usages
-    if not has_purpose:
-        raise _invalid(end, "is not allowed for this use", ", ".join(sorted(end.usages or ())) or "no extended key usage")
+        _check_critical_extensions(certificate, checks_revocation=checks_revocation)
+    _check_leaf(leaf, purpose, what, purpose_optional=purpose_optional)
+    _check_issuers(issuers, purpose)
+    name_constraints.check(chain)
+
+
+def _check_critical_extensions(certificate: Certificate, *, checks_revocation: bool) -> None:
+    for oid in certificate.unknown_critical:
+        if checks_revocation and oid == _CRL_POINTS_OID:
+            continue  # the revocation check processes this extension
+        raise _invalid(certificate, "has an unsupported critical extension", oid)
+
+
+def _check_leaf(leaf: Certificate, purpose: str, what: str, *, purpose_optional: bool) -> None:
+    if leaf.is_authority:
+        raise _invalid(leaf, f"is a CA certificate and not {what}", "basicConstraints CA:TRUE")
+    if not leaf.may_sign:
+        raise _invalid(leaf, "is not allowed for this use", "a key usage without digitalSignature")
+    if leaf.usages is None and purpose_optional:
+        return
+    usages = leaf.usages or frozenset()
+    if purpose not in usages:
+        raise _invalid(leaf, "is not allowed for this use", ", ".join(sorted(usages)) or "no extended key usage")
+
+
+def _check_issuers(issuers: Sequence[Certificate], purpose: str) -> None:
+    """Check the CAs of a chain, from the issuer of the leaf to the anchor."""
     for depth, issuer in enumerate(issuers):
         if not issuer.is_authority or not issuer.may_sign_certificates:  # sections 4.2.1.3 and 4.2.1.9
             raise _invalid(issuer, "is not allowed to issue certificates", "no CA:TRUE with keyCertSign")
-        cas_below = sum(not certificate.self_issued for certificate in issuers[:depth])
+        # Self-issued certificates do not add to the length of a path.
+        cas_below = len([ca for ca in issuers[:depth] if not ca.self_issued])
         if issuer.path_length is not None and cas_below > issuer.path_length:  # section 4.2.1.9
             raise _invalid(
                 issuer, "has more CAs below it than it allows", f"{cas_below}, where {issuer.path_length} are allowed"
             )
-        if issuer.usages is not None and not issuer.usages & {purpose, ANY_USAGE}:  # section 4.2.1.12
+        if issuer.usages is not None and issuer.usages.isdisjoint({purpose, ANY_USAGE}):  # section 4.2.1.12
             raise _invalid(issuer, "is not allowed to issue for this use", ", ".join(sorted(issuer.usages)))
-    name_constraints.check(chain)
 
 
 def revocable_ids(chain: Iterable[Certificate]) -> frozenset[str]:
-    """Return the keys and certificates of `chain` in the form of `Verified.depends_on`. A policy can revoke each of them."""
+    """Return the keys and certificates of `chain` as the IDs by which a policy can revoke them."""
     ids: list[str] = []
     for certificate in chain:
         ids += (f"key:sha256:{certificate.key.spki_sha256}", f"certificate:sha256:{certificate.sha256}")

@@ -1,8 +1,8 @@
 """Distribution points of revocation lists (RFC 5280 section 4.2.1.13): their URLs, names and reasons.
 
 A certificate names the distribution points where its issuer publishes revocation lists. `revocation.py` requests the lists
-from their URLs. `crl.py` compares their names with those that a list states, so that a list of one point cannot stand in for
-that of another.
+from their URLs. `crl.py` compares a point's names with the names that the fetched list states, so that an attacker cannot
+substitute the list of a different point.
 """
 
 from collections.abc import Iterable
@@ -39,13 +39,13 @@ class Point(Struct, frozen=True):
     issuers: tuple[x509.Name, ...] = ()
 
 
-def lists_of(certificate: Certificate) -> tuple[Point, ...]:
+def for_full_lists(certificate: Certificate) -> tuple[Point, ...]:
     """Return the distribution points of full lists that the certificate names."""
     extension = certificate.extension(x509.CRLDistributionPoints)
     return read(extension.value if extension else (), certificate.parsed.issuer)
 
 
-def deltas_of(certificate: Certificate) -> tuple[Point, ...]:
+def for_delta_lists(certificate: Certificate) -> tuple[Point, ...]:
     """Return the distribution points of delta lists that the certificate names (section 4.2.1.15)."""
     extension = certificate.extension(x509.FreshestCRL)
     return read(extension.value if extension else (), certificate.parsed.issuer)
@@ -53,24 +53,28 @@ def deltas_of(certificate: Certificate) -> tuple[Point, ...]:
 
 def read(points: Iterable[x509.DistributionPoint], issuer: x509.Name) -> tuple[Point, ...]:
     """Read distribution points; `issuer` is the name to which relative names are added."""
-    return tuple(_point(point, issuer) for point in points)
+    return tuple(_read_point(point, issuer) for point in points)
 
 
-def _point(point: x509.DistributionPoint, issuer: x509.Name) -> Point:
+def _read_point(point: x509.DistributionPoint, issuer: x509.Name) -> Point:
     # `crl_issuer` is set if another CA signs the list. A relative name is then relative to that CA's name.
-    signers = tuple(name.value for name in point.crl_issuer or () if isinstance(name, x509.DirectoryName))
-    point_names = names(point.full_name, point.relative_name, signers[0] if signers else issuer)
+    crl_issuer_names = point.crl_issuer or ()
+    list_issuers = tuple(name.value for name in crl_issuer_names if isinstance(name, x509.DirectoryName))
+    base_name = list_issuers[0] if list_issuers else issuer
+    names = normalize_names(point.full_name, point.relative_name, base_name)
+    if not names:
+        # A distribution point without a name has the name of the issuer of its list (section 6.3.3 (b) (2) (i)).
+        names = frozenset(crl_issuer_names)
     urls = tuple(name.value for name in point.full_name or () if isinstance(name, x509.UniformResourceIdentifier))
-    # A distribution point without a name has the name of the issuer of its list (section 6.3.3 (b) (2) (i)).
-    return Point(urls, point_names or frozenset(point.crl_issuer or ()), reasons(point.reasons), signers)
+    return Point(urls=urls, names=names, reasons=covered_reasons(point.reasons), issuers=list_issuers)
 
 
-def reasons(stated: frozenset[x509.ReasonFlags] | None) -> frozenset[x509.ReasonFlags]:
+def covered_reasons(stated: frozenset[x509.ReasonFlags] | None) -> frozenset[x509.ReasonFlags]:
     """Return the reasons that a list covers: all if the field is absent (None). An empty set covers no reason."""
     return ALL_REASONS if stated is None else stated
 
 
-def names(
+def normalize_names(
     full: Iterable[x509.GeneralName] | None, relative: x509.RelativeDistinguishedName | None, issuer: x509.Name
 ) -> frozenset[x509.GeneralName]:
     """Return the names of a distribution point in a form that can be compared.
@@ -79,26 +83,27 @@ def names(
     """
     if relative is not None:
         return frozenset({x509.DirectoryName(x509.Name([*issuer.rdns, relative]))})
-    return frozenset({_comparable(name) for name in full or ()})
+    return frozenset({_normalize_name(name) for name in full or ()})
 
 
-def written(names: Iterable[x509.GeneralName]) -> str:
-    """Return the names as text for messages."""
-    return ", ".join(sorted(str(name.value) for name in names))
-
-
-def _comparable(name: x509.GeneralName) -> x509.GeneralName:
-    """Return a URL with its host in lower case and without port 80. Other names are returned unchanged."""
+def _normalize_name(name: x509.GeneralName) -> x509.GeneralName:
+    """Return a URL with its host in lower case and without port 80. A name that is no URL is returned unchanged."""
     if not isinstance(name, x509.UniformResourceIdentifier):
         return name
     try:
         parts = urlsplit(name.value)
     except ValueError:
         return name
-    return x509.UniformResourceIdentifier(parts._replace(netloc=parts.netloc.lower().removesuffix(":80")).geturl())
+    host = parts.netloc.lower().removesuffix(":80")
+    return x509.UniformResourceIdentifier(parts._replace(netloc=host).geturl())
 
 
-def usable(urls: tuple[str, ...], certificate: Certificate, limits: Limits) -> tuple[str, ...]:
+def format_names(names: Iterable[x509.GeneralName]) -> str:
+    """Return the names as text for messages."""
+    return ", ".join(sorted(str(name.value) for name in names))
+
+
+def require_usable_urls(urls: tuple[str, ...], certificate: Certificate, limits: Limits) -> tuple[str, ...]:
     """Return the URLs that can be fetched, in order.
 
     Raises:
@@ -107,12 +112,17 @@ def usable(urls: tuple[str, ...], certificate: Certificate, limits: Limits) -> t
     usable_urls = tuple(url for url in urls if is_usable(url))
     if usable_urls and len(urls) <= limits.revocation_urls:
         return usable_urls
-    first_url = urls[0] if urls else "none"
+    if usable_urls:
+        problem = f"{len(urls)} places"  # too many URLs
+    elif urls:
+        problem = urls[0][:120]  # an example of the unusable URLs
+    else:
+        problem = "none"
     raise Undecided(
         Code.REVOCATION_UNKNOWN,
         f"cannot check whether certificate {certificate.subject[:120]} is revoked",
         expected=f"at most {limits.revocation_urls} places, by http",
-        found=f"{len(urls)} places" if usable_urls else first_url[:120],
+        found=problem,
     )
 
 

@@ -30,7 +30,7 @@ class _IncomparableError(Exception):
 def check(chain: Sequence[Certificate]) -> None:
     """Check the names of every certificate against the constraints of every CA above it.
 
-    The constraints of the anchor count, too: an administrator sees them in the trust store and expects them to (RFC 5937).
+    The constraints of the anchor apply, too (RFC 5937): an administrator sees them in the trust store and relies on them.
 
     Raises:
         Refused: `CertificateInvalid`, `LimitExceeded`.
@@ -41,7 +41,8 @@ def check(chain: Sequence[Certificate]) -> None:
             continue
         for index, certificate in enumerate(chain[:issuer_index]):
             # A self-issued CA certificate is exempt (section 6.1.3 (b)). The signer's certificate (index 0) never is.
-            if index == 0 or not certificate.self_issued:
+            is_exempt = index > 0 and certificate.self_issued
+            if not is_exempt:
                 _check_names(certificate, issuer, constraints.value)
 
 
@@ -55,17 +56,20 @@ def _check_names(certificate: Certificate, issuer: Certificate, constraints: x50
     for kind, name in names:
         permitted_of_kind = [tree.value for tree in permitted if type(tree) is kind]
         excluded_of_kind = [tree.value for tree in excluded if type(tree) is kind]
-        if (permitted_of_kind or excluded_of_kind) and not _is_allowed(kind, name, permitted_of_kind, excluded_of_kind):
+        if not permitted_of_kind and not excluded_of_kind:
+            continue
+        if not _is_allowed(kind, name, permitted_of_kind, excluded_of_kind):
+            name_text = name.rfc4514_string() if isinstance(name, x509.Name) else str(name)
             raise Refused(
                 Code.CERTIFICATE_INVALID,
                 f"certificate {certificate.subject[:120]} has a name that its CA may not certify (RFC 5280)",
                 expected=f"a name within the constraints of {issuer.subject[:120]}",
-                found=(name.rfc4514_string() if isinstance(name, x509.Name) else str(name))[:160],
+                found=name_text[:160],
             )
 
 
 def _constrained_names(certificate: Certificate) -> list[tuple[type[x509.GeneralName], Any]]:
-    """Return the subject, the email addresses in it, and the subject alternative names, each with its kind."""
+    """Return the subject, the email addresses in it, and the subject alternative names, as pairs of kind and name."""
     names: list[tuple[type[x509.GeneralName], Any]] = []
     subject = certificate.parsed.subject
     if subject.rdns:
@@ -79,9 +83,9 @@ def _constrained_names(certificate: Certificate) -> list[tuple[type[x509.General
 
 
 def _is_allowed(kind: type[x509.GeneralName], name: Any, permitted: Sequence[Any], excluded: Sequence[Any]) -> bool:
-    """Return whether the name is in a permitted subtree and in no excluded one. An empty `permitted` permits all names."""
-    contains = _CONTAINS.get(kind)
-    if contains is None:
+    """Return whether the name is in a permitted subtree and in no excluded subtree. An empty `permitted` permits all."""
+    contains = _CONTAINS_BY_KIND.get(kind)
+    if contains is None:  # names of this kind cannot be compared
         return False
     try:
         if permitted and not any(contains(subtree, name) for subtree in permitted):
@@ -102,25 +106,31 @@ def _contains_host(subtree: str, host: str, *, with_subdomains: bool = False) ->
     subtree, host = subtree.lower().removesuffix("."), host.lower().removesuffix(".")
     if not subtree or host == subtree:
         return True
-    return (with_subdomains or subtree.startswith(".")) and host.endswith(f".{subtree.removeprefix('.')}")
+    if subtree.startswith("."):
+        return host.endswith(subtree)
+    return with_subdomains and host.endswith(f".{subtree}")
 
 
 def _contains_email(subtree: str, name: str) -> bool:
     """Return whether `subtree` contains the address. A subtree is a whole address, a host, or a `.domain`."""
-    mailbox, at, host = name.rpartition("@")  # `mailbox` is the part before the `@`
-    if not at:
+    if "@" not in name:
         raise _IncomparableError
-    subtree_mailbox, has_mailbox, subtree_host = subtree.rpartition("@")
-    return (not has_mailbox or subtree_mailbox == mailbox) and _contains_host(subtree_host, host)
+    local_part, _, host = name.rpartition("@")
+    subtree_local_part, _, subtree_host = subtree.rpartition("@")
+    if "@" in subtree and subtree_local_part != local_part:
+        return False
+    return _contains_host(subtree_host, host)
 
 
 def _contains_uri(subtree: str, name: str) -> bool:
     """Compare the host. A URI without a host name (relative, or with an IP address) is refused (section 4.2.1.10)."""
     try:
         parts = urlsplit(name)
-        host = parts.hostname if parts.scheme and parts.hostname else ""
+        host = parts.hostname
     except ValueError:
         raise _IncomparableError from None
+    if not parts.scheme or not host:
+        raise _IncomparableError
     is_ipv4_address = host.rpartition(".")[2].isdecimal()  # no host name ends with a label of digits
     if is_ipv4_address:
         raise _IncomparableError
@@ -133,7 +143,7 @@ def _contains_name(subtree: x509.Name, name: x509.Name) -> bool:
     return canonical(name)[: len(prefix)] == prefix
 
 
-_CONTAINS: Final[Mapping[type[x509.GeneralName], Callable[[Any, Any], bool]]] = {
+_CONTAINS_BY_KIND: Final[Mapping[type[x509.GeneralName], Callable[[Any, Any], bool]]] = {
     x509.DNSName: lambda subtree, name: _contains_host(subtree, name, with_subdomains=True),
     x509.RFC822Name: _contains_email,
     x509.UniformResourceIdentifier: _contains_uri,

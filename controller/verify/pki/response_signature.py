@@ -17,7 +17,7 @@ from controller.verify.certificates import Certificate
 from controller.verify.keys import Message
 from controller.verify.keys.public import hashing_work, spend_work
 
-_SHA1: Final = hashes.SHA1()  # noqa: S303 - see `verify`
+_SHA1: Final = hashes.SHA1()  # noqa: S303 - accepted only in answers that revoke, see `verify`
 # The hash of each signature algorithm, by the algorithm's object identifier.
 _ECDSA: Final[dict[str, hashes.HashAlgorithm]] = {
     "1.2.840.10045.4.1": _SHA1,
@@ -68,8 +68,9 @@ def verify(signer: Certificate, algorithm: der.Element, signature: bytes, signed
         InvalidSignature: The signature is not by this key, or the key cannot be used with the algorithm.
         Refused: `Malformed` for an algorithm that is not DER; `LimitExceeded` for too many verifications.
     """
-    inside = algorithm.inside()
-    algorithm_oid, key = inside.take(der.OBJECT_IDENTIFIER).oid(), signer.parsed.public_key()
+    algorithm_fields = algorithm.inside()
+    algorithm_oid = algorithm_fields.take(der.OBJECT_IDENTIFIER).oid()
+    key = signer.parsed.public_key()
     spend_work(signer.key.cost + hashing_work(len(signed)))
     try:
         match key:
@@ -80,7 +81,7 @@ def verify(signer: Certificate, algorithm: der.Element, signature: bytes, signed
                 key.verify(signature, signed, padding.PKCS1v15(), _RSA[algorithm_oid])
                 return _RSA[algorithm_oid]
             case rsa.RSAPublicKey() if algorithm_oid == _PSS:
-                message_hash, mask_hash = _pss(inside)
+                message_hash, mask_hash = _read_pss_hashes(algorithm_fields.take(der.SEQUENCE))
                 key.verify(signature, signed, padding.PSS(padding.MGF1(mask_hash), padding.PSS.AUTO), message_hash)
                 return message_hash
             case ec.EllipticCurvePublicKey() | rsa.RSAPublicKey():  # the algorithm is unknown, or for another type of key
@@ -97,9 +98,9 @@ def verify(signer: Certificate, algorithm: der.Element, signature: bytes, signed
 
 
 def without_null(algorithm: der.Element) -> bytes:
-    """Remove the parameters from an ECDSA AlgorithmIdentifier: the library rejects NULL there. Others stay unchanged."""
-    name = algorithm.inside().take(der.OBJECT_IDENTIFIER)
-    return der.encode(der.SEQUENCE, name.raw) if name.oid() in _ECDSA else algorithm.raw
+    """Encode an AlgorithmIdentifier. ECDSA loses its parameters, because `cryptography` rejects NULL there."""
+    identifier = algorithm.inside().take(der.OBJECT_IDENTIFIER)
+    return der.encode(der.SEQUENCE, identifier.raw) if identifier.oid() in _ECDSA else algorithm.raw
 
 
 def is_weak(algorithm: hashes.HashAlgorithm | None) -> bool:
@@ -107,20 +108,23 @@ def is_weak(algorithm: hashes.HashAlgorithm | None) -> bool:
     return isinstance(algorithm, hashes.SHA1)
 
 
-def _pss(inside: der.Reader) -> tuple[hashes.HashAlgorithm, hashes.HashAlgorithm]:
+def _read_pss_hashes(parameters: der.Element) -> tuple[hashes.HashAlgorithm, hashes.HashAlgorithm]:
     """Return the hashes for the message and for the mask (RFC 4055 section 3.1). The default of both is SHA-1."""
-    parameters = inside.take(der.SEQUENCE).inside()
-    hash_field = parameters.take_optional(der.explicit(0))
-    mask_field = parameters.take_optional(der.explicit(1))
+    fields = parameters.inside()
+    hash_field = fields.take_optional(der.explicit(0))
+    mask_field = fields.take_optional(der.explicit(1))
     mask_hash: der.Element | None = None
     if mask_field:
         generator = mask_field.inside().take(der.SEQUENCE).inside()
         generator.take(der.OBJECT_IDENTIFIER)  # MGF1, the only mask generation function
         mask_hash = generator.take(der.SEQUENCE)
-    return _hash(hash_field and hash_field.inside().take(der.SEQUENCE)), _hash(mask_hash)
+    message_hash: der.Element | None = None
+    if hash_field:
+        message_hash = hash_field.inside().take(der.SEQUENCE)
+    return _read_hash(message_hash), _read_hash(mask_hash)
 
 
-def _hash(identifier: der.Element | None) -> hashes.HashAlgorithm:
+def _read_hash(identifier: der.Element | None) -> hashes.HashAlgorithm:
     """Return the hash that an AlgorithmIdentifier names; SHA-1, the default, if there is none."""
     if identifier is None:
         return _SHA1

@@ -2,8 +2,8 @@
 
 The specification is trust-store-trust-policy.md, "Certificate Revocation Evaluation". Certificates are checked from the root
 to the leaf. OCSP comes first, then revocation lists if OCSP does not settle the status. A certificate that names neither
-cannot be revoked. The answer "revoked" counts if the issuer, or a responder of the issuer, signed it. The answer "good"
-counts only if the answer has no fault; otherwise the status is unknown.
+cannot be revoked. The answer "revoked" is accepted if the issuer, or a responder of the issuer, signed it. The answer "good"
+is accepted only if it also has no fault, such as its age; otherwise the status is unknown.
 
 The caller runs `examine` repeatedly. At first there are no answers, and the result lists the OCSP requests. The caller sends
 them and calls again with the answers in the `Inquiry`. That may yield further requests (a list, then its delta list), until
@@ -11,15 +11,16 @@ the status is settled. Inside this module, three exceptions carry the outcomes o
 
 - `_Unanswered`: a request must be sent first.
 - `Undecided`: the requests were sent, and the status is still unknown.
-- `Refused`: the certificate is revoked. `_run_all` turns any other `Refused`, an unusable answer, into `Undecided`.
+- `Refused` with the code `CertificateRevoked`: the certificate is revoked.
 
-`above` always is the chain above the certificate, its issuer first.
+`Refused` with the code `RevocationUnknown` or `Malformed` means that an answer is unusable. `_AnswerFailures` turns it into
+`Undecided`. The parameter `ca_chain` always is the chain above the certificate, its issuer first.
 """
 
 import math
-from collections.abc import Callable, Iterable
-from functools import partial
-from typing import Generic, NoReturn, TypeVar
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import NoReturn
 from urllib.parse import urlsplit
 
 from cryptography import x509
@@ -32,11 +33,10 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.verify.certificates import Certificate
 from controller.verify.keys.public import spend_work
-from controller.verify.pki import crl, distribution_points, ocsp
+from controller.verify.pki import crl, crl_lookup, distribution_points, ocsp
 from controller.verify.pki.chain import Chain
 from controller.verify.pki.distribution_points import ALL_REASONS, Point
-
-_T = TypeVar("_T")
+from controller.verify.pki.status_errors import answer_error
 
 
 class ChainStatus(Struct, frozen=True):
@@ -59,8 +59,8 @@ class Inquiry(Struct, frozen=True):
     Attributes:
         answers: The answers so far.
         now: The current time (POSIX seconds).
-        there_by: A proven time at which the signature existed (POSIX seconds); None if there is no proof. A revocation with
-            a later invalidity date does not affect the signature.
+        there_by: A proven time at which the image's signature existed (POSIX seconds); None if there is no proof. A
+            revocation with a later invalidity date does not affect the signature.
         limits: Bounds for the answers.
     """
 
@@ -93,6 +93,51 @@ class _Unanswered(Exception):  # noqa: N818 - not an error
         super().__init__()
 
 
+class _AnswerFailures:
+    """Collects why answers about a certificate did not show a good status, so that a loop can go on to the next answer."""
+
+    def __init__(self, certificate: Certificate) -> None:
+        self._certificate = certificate
+        self._further_requests: list[StatusRequest] = []
+        self._errors: list[Undecided] = []
+        self._latest_host = ""
+
+    @contextmanager
+    def collect(self, request: StatusRequest) -> Iterator[None]:
+        """Record and suppress a failure of the `with` block, which checks the answer to `request`.
+
+        Raises:
+            Refused: `CertificateRevoked`, which is never suppressed.
+        """
+        self._latest_host = urlsplit(request.url).netloc
+        try:
+            yield
+        except _Unanswered as unanswered:
+            self._further_requests.extend(unanswered.requests)
+        except Undecided as error:
+            self._errors.append(error)
+        except Refused as error:
+            if error.reason.code is Code.CERTIFICATE_REVOKED:
+                raise
+            # The refusal may mean that the limit of work for this evidence is used up, which is no fault of the answer.
+            # Spending nothing raises `LimitExceeded` again in that case, and otherwise has no effect.
+            spend_work(0)
+            self._errors.append(self._unknown_status(str(error.reason)))
+
+    def raise_first(self) -> NoReturn:
+        """Raise `_Unanswered` if further requests may settle the status, or else the first error."""
+        if self._further_requests:
+            raise _Unanswered(tuple(self._further_requests))
+        if self._errors:
+            raise self._errors[0]
+        # Every answer was usable. The status can then be unknown only if the lists do not cover all revocation reasons.
+        raise self._unknown_status("lists for some reasons only")
+
+    def _unknown_status(self, details: str) -> Undecided:
+        message = f"it is unknown whether certificate {self._certificate.subject[:120]} is revoked"
+        return Undecided(Code.REVOCATION_UNKNOWN, message, source=self._latest_host, found=details[:200])
+
+
 def examine(chain: Chain, inquiry: Inquiry) -> ChainStatus:
     """Return the status of all certificates in `chain` except the last: a root cannot be revoked.
 
@@ -100,216 +145,43 @@ def examine(chain: Chain, inquiry: Inquiry) -> ChainStatus:
         Refused: `CertificateRevoked`.
     """
     requests: list[StatusRequest] = []
-    unknown: list[Undecided] = []
+    errors: list[Undecided] = []
     until = math.inf
     for index in reversed(range(len(chain) - 1)):
         try:
-            until = min(until, _status(chain[index], chain[index + 1 :], inquiry))
-        except _Unanswered as more:
-            requests.extend(more.requests)
+            until = min(until, _check_certificate(chain[index], chain[index + 1 :], inquiry))
+        except _Unanswered as unanswered:
+            requests.extend(unanswered.requests)
         except Undecided as error:
-            unknown.append(error)
-    return ChainStatus(tuple(dict.fromkeys(requests)), tuple(unknown), until)
+            errors.append(error)
+    return ChainStatus(requests=tuple(dict.fromkeys(requests)), unknown=tuple(errors), until=until)
 
 
-def _status(certificate: Certificate, above: Chain, inquiry: Inquiry, *, of_responder: bool = False) -> float:
+def _check_certificate(certificate: Certificate, ca_chain: Chain, inquiry: Inquiry, *, is_responder: bool = False) -> float:
     """Return until when the certificate is known to be good (POSIX seconds).
 
-    `above` is the chain above the certificate, its issuer first. `of_responder` is set for the certificate of an OCSP
-    responder.
+    `is_responder` is set if the certificate belongs to an OCSP responder.
     """
-    responders = _responders(certificate)
-    lists = distribution_points.lists_of(certificate)
-    if not responders and not lists:
+    ocsp_urls = _read_ocsp_urls(certificate)
+    list_points = distribution_points.for_full_lists(certificate)
+    if not ocsp_urls and not list_points:
         return math.inf
-    fault: Undecided | None = None
-    if responders:
+    ocsp_error: Undecided | None = None
+    if ocsp_urls:
         try:
-            return _by_ocsp(responders, certificate, above, inquiry, of_responder=of_responder)
+            return _check_ocsp(ocsp_urls, certificate, ca_chain, inquiry, is_responder=is_responder)
         except Undecided as error:
-            if not lists:
+            if not list_points:
                 raise
-            fault = error
+            ocsp_error = error
     try:
-        return _by_lists(lists, certificate, above, inquiry)
-    except Undecided as error:
+        return _check_lists(list_points, certificate, ca_chain, inquiry)
+    except Undecided as list_error:
         # If both OCSP and the lists have failed, report the failure of OCSP.
-        raise fault or error from None
+        raise ocsp_error or list_error from None
 
 
-def _by_ocsp(
-    responders: tuple[str, ...], certificate: Certificate, above: Chain, inquiry: Inquiry, *, of_responder: bool
-) -> float:
-    """Return until when the certificate is good according to its OCSP responders. One good answer is enough."""
-    body = ocsp.request(certificate, above[0])
-    requests = tuple(StatusRequest(url, body) for url in distribution_points.usable(responders, certificate, inquiry.limits))
-    _require_answers(inquiry.unanswered(requests))
-
-    def good_until(request: StatusRequest) -> float:
-        answer = inquiry.answer(request)
-        good = ocsp.check(answer, certificate, above[0], inquiry.now, inquiry.limits, inquiry.there_by)
-        # `responder` is set if the CA has delegated the signing, and the delegate's certificate needs a check of its own.
-        if good.responder is None:
-            return good.until
-        if of_responder:  # this is already the check of a responder; do not follow a chain of responders
-            raise ocsp.unknown("is signed by a responder that may itself be revoked", good.responder.subject)
-        return min(good.until, _responder_status(good.responder, above, inquiry))
-
-    results = _run_all(((request, partial(good_until, request)) for request in requests), certificate)
-    return min(results.good) if results.good else results.fail()
-
-
-def _responder_status(responder: Certificate, above: Chain, inquiry: Inquiry) -> float:
-    """Return until when a responder without id-pkix-ocsp-nocheck is known to be good (RFC 6960 section 4.2.2.2.1).
-
-    Raises:
-        Refused: `RevocationUnknown` if the responder is revoked, or if its certificate names no source for its status.
-    """
-    if not _responders(responder) and not distribution_points.lists_of(responder):
-        why = "is signed by a responder whose certificate has neither id-pkix-ocsp-nocheck nor a revocation list"
-        raise ocsp.unknown(why, responder.subject)
-    try:
-        # The responder signs at present, so the time of the image's signature does not excuse its revocation.
-        return _status(responder, above, replace(inquiry, there_by=None), of_responder=True)
-    except Refused as error:
-        if error.reason.code is not Code.CERTIFICATE_REVOKED:
-            raise
-        raise ocsp.unknown("is signed by a responder that was revoked", responder.subject) from None
-
-
-def _by_lists(lists: tuple[Point, ...], certificate: Certificate, above: Chain, inquiry: Inquiry) -> float:
-    """Check the lists of all distribution points.
-
-    Any list may revoke the certificate. The certificate is good if the usable lists together cover all reasons (RFC 5280
-    section 6.3.3). Unusable lists do not matter then, because most certificates name several URLs of the same list.
-    """
-    sent = _list_requests(lists, certificate, inquiry)
-    checks = ((request, partial(_by_list, request, point, certificate, above, inquiry)) for request, point in sent)
-    results = _run_all(checks, certificate)
-    covered = frozenset(reason for good in results.good for reason in good.reasons)
-    return min(good.until for good in results.good) if covered == ALL_REASONS else results.fail()
-
-
-def _by_list(
-    request: StatusRequest, point: Point, certificate: Certificate, above: Chain, inquiry: Inquiry
-) -> crl.NotListed:
-    """Check a full list, and its delta lists.
-
-    If there are delta lists, only a permanent revocation in the full list ends the check. A delta list may lift a hold (a
-    revocation with a finite `until`), or revoke a certificate about which the full list is inconclusive.
-    """
-    whole = crl.read(inquiry.answer(request), point, certificate, above, inquiry.now, inquiry.limits)
-    deltas = whole.freshest or distribution_points.deltas_of(certificate)
-    held: Refused | None = None
-    try:
-        good = crl.check(certificate, whole, inquiry.there_by)
-        if not deltas:
-            return good
-    except Refused as error:
-        is_revoked = error.reason.code is Code.CERTIFICATE_REVOKED
-        if not deltas or (is_revoked and math.isinf(error.until)):
-            raise
-        # The full list has a hold or is inconclusive, so go on to the delta lists. `check_delta` raises again for an
-        # inconclusive full list, unless a delta list revokes the certificate.
-        held = error if is_revoked else None
-    try:
-        return _by_deltas(deltas, whole, held, point, certificate, above, inquiry)
-    except Undecided:
-        # No delta list is usable, so a hold stays in force.
-        if held is None:
-            raise
-        held.until = min(held.until, inquiry.now + inquiry.limits.revocation_retry)  # later, a delta list may lift the hold
-        raise held from None
-
-
-def _by_deltas(
-    deltas: tuple[Point, ...],
-    whole: crl.RevocationList,
-    held: Refused | None,
-    point: Point,
-    certificate: Certificate,
-    above: Chain,
-    inquiry: Inquiry,
-) -> crl.NotListed:
-    """Check the delta lists of `whole`. `held` is the refusal by the full list if the certificate is on hold there."""
-
-    def changed(request: StatusRequest, place: Point) -> crl.NotListed:
-        # `crl.read` checks that a list names the distribution point at which it is expected. A delta list may name that of
-        # the full list (RFC 5280 section 6.3.3 (c) (2)) or its own (`place`), so allow all these names.
-        point_with_all_names = replace(point, names=point.names | whole.names | place.names)
-        delta = crl.read(inquiry.answer(request), point_with_all_names, certificate, above, inquiry.now, inquiry.limits)
-        return crl.check_delta(certificate, whole, delta, inquiry.there_by, held)
-
-    sent = _list_requests(deltas, certificate, inquiry)
-    results = _run_all(((request, partial(changed, request, place)) for request, place in sent), certificate)
-    return results.good[0] if results.good else results.fail()
-
-
-def _list_requests(
-    lists: tuple[Point, ...], certificate: Certificate, inquiry: Inquiry
-) -> list[tuple[StatusRequest, Point]]:
-    """Return a request for every usable URL of `lists`, with its point. Raise `_Unanswered` if one was not sent yet."""
-    all_urls = tuple(url for point in lists for url in point.urls)
-    distribution_points.usable(all_urls, certificate, inquiry.limits)  # raises if none is usable, or if there are too many
-    sent = [(StatusRequest(url), point) for point in lists for url in point.urls if distribution_points.is_usable(url)]
-    _require_answers(inquiry.unanswered(request for request, _ in sent))
-    return sent
-
-
-class _Results(Struct, Generic[_T], frozen=True):
-    """The results of several answers, none of which revokes the certificate.
-
-    Attributes:
-        good: The results that show a good status.
-        requests: Further requests that the answers make necessary.
-        fault: Why the first unusable answer does not count.
-    """
-
-    good: tuple[_T, ...]
-    requests: tuple[StatusRequest, ...]
-    fault: Undecided
-
-    def fail(self) -> NoReturn:
-        """Raise the further requests, or else the reason why the status is unknown."""
-        _require_answers(self.requests)
-        raise self.fault
-
-
-def _run_all(checks: Iterable[tuple[StatusRequest, Callable[[], _T]]], certificate: Certificate) -> _Results[_T]:
-    """Run all checks, also after a good result, because "revoked" counts in any answer.
-
-    Raises:
-        Refused: `CertificateRevoked`.
-    """
-    good: list[_T] = []
-    requests: list[StatusRequest] = []
-    fault: Undecided | None = None
-    host = ""
-    for request, check in checks:
-        host = urlsplit(request.url).netloc
-        try:
-            good.append(check())
-        except _Unanswered as more:
-            requests.extend(more.requests)
-        except Undecided as error:
-            fault = fault or error
-        except Refused as error:
-            if error.reason.code is Code.CERTIFICATE_REVOKED:
-                raise
-            # The refusal may mean that the limit of work for this evidence is used up, which is no fault of the answer.
-            # Spending nothing raises `LimitExceeded` again in that case, and otherwise has no effect.
-            spend_work(0)
-            fault = fault or _unknown(certificate, host, str(error.reason))
-    # If every answer was usable, the only way left to fail is that the lists do not cover all revocation reasons.
-    return _Results(tuple(good), tuple(requests), fault or _unknown(certificate, host, "lists for some reasons only"))
-
-
-def _require_answers(requests: tuple[StatusRequest, ...]) -> None:
-    if requests:
-        raise _Unanswered(requests)
-
-
-def _responders(certificate: Certificate) -> tuple[str, ...]:
+def _read_ocsp_urls(certificate: Certificate) -> tuple[str, ...]:
     """Return the URLs of the OCSP responders that a certificate names."""
     access = certificate.extension(x509.AuthorityInformationAccess)
     if not access:
@@ -320,6 +192,157 @@ def _responders(certificate: Certificate) -> tuple[str, ...]:
     return tuple(location.value for location in locations if isinstance(location, x509.UniformResourceIdentifier))
 
 
-def _unknown(certificate: Certificate, host: str, found: str) -> Undecided:
-    message = f"it is unknown whether certificate {certificate.subject[:120]} is revoked"
-    return Undecided(Code.REVOCATION_UNKNOWN, message, source=host, found=found[:200])
+def _check_ocsp(
+    urls: tuple[str, ...], certificate: Certificate, ca_chain: Chain, inquiry: Inquiry, *, is_responder: bool
+) -> float:
+    """Return until when the certificate is good according to its OCSP responders.
+
+    A single good response is enough. All responses are still checked, because any response may revoke the certificate.
+    """
+    body = ocsp.build_request(certificate, issuer=ca_chain[0])
+    usable_urls = distribution_points.require_usable_urls(urls, certificate, inquiry.limits)
+    requests = [StatusRequest(url, body) for url in usable_urls]
+    _require_answers(requests, inquiry)
+
+    good_until: list[float] = []
+    failures = _AnswerFailures(certificate)
+    for request in requests:
+        with failures.collect(request):
+            good_until.append(_check_ocsp_response(request, certificate, ca_chain, inquiry, is_responder=is_responder))
+    if not good_until:
+        failures.raise_first()
+    return min(good_until)
+
+
+def _require_answers(requests: Iterable[StatusRequest], inquiry: Inquiry) -> None:
+    """Raise `_Unanswered` if a request was not sent yet."""
+    unsent_requests = inquiry.unanswered(requests)
+    if unsent_requests:
+        raise _Unanswered(unsent_requests)
+
+
+def _check_ocsp_response(
+    request: StatusRequest, certificate: Certificate, ca_chain: Chain, inquiry: Inquiry, *, is_responder: bool
+) -> float:
+    """Return until when the certificate is good according to the response to `request`."""
+    issuer = ca_chain[0]
+    good_answer = ocsp.check(inquiry.answer(request), certificate, issuer, inquiry.now, inquiry.limits, inquiry.there_by)
+    if good_answer.responder is None:
+        return good_answer.until
+    # The CA has delegated the signing to a responder, and the responder's certificate needs a revocation check, too.
+    if is_responder:  # `certificate` already is that of a responder; do not follow a chain of responders
+        raise answer_error("is signed by a responder that may itself be revoked", good_answer.responder.subject)
+    return min(good_answer.until, _check_responder(good_answer.responder, ca_chain, inquiry))
+
+
+def _check_responder(responder: Certificate, ca_chain: Chain, inquiry: Inquiry) -> float:
+    """Return until when a responder without id-pkix-ocsp-nocheck is known to be good (RFC 6960 section 4.2.2.2.1).
+
+    Raises:
+        Refused: `RevocationUnknown` if the responder is revoked, or if its certificate names no source for its status.
+    """
+    if not _read_ocsp_urls(responder) and not distribution_points.for_full_lists(responder):
+        why = "is signed by a responder whose certificate has neither id-pkix-ocsp-nocheck nor a revocation list"
+        raise answer_error(why, responder.subject)
+    try:
+        # The responder signed its response recently, so its revocation applies however early the image was signed.
+        return _check_certificate(responder, ca_chain, replace(inquiry, there_by=None), is_responder=True)
+    except Refused as error:
+        if error.reason.code is not Code.CERTIFICATE_REVOKED:
+            raise
+        raise answer_error("is signed by a responder that was revoked", responder.subject) from None
+
+
+def _check_lists(points: tuple[Point, ...], certificate: Certificate, ca_chain: Chain, inquiry: Inquiry) -> float:
+    """Return until when the certificate is good according to the lists of all distribution points.
+
+    Any list may revoke the certificate. The certificate is good if the usable lists together cover all reasons (RFC 5280
+    section 6.3.3). Unusable lists do not matter then, because most certificates name several URLs of the same list.
+    """
+    good_results: list[crl_lookup.NotListed] = []
+    failures = _AnswerFailures(certificate)
+    for request, point in _require_lists(points, certificate, inquiry):
+        with failures.collect(request):
+            good_results.append(_check_list(request, point, certificate, ca_chain, inquiry))
+    covered_reasons = frozenset(reason for result in good_results for reason in result.reasons)
+    if covered_reasons != ALL_REASONS:
+        failures.raise_first()
+    return min(result.until for result in good_results)
+
+
+def _require_lists(
+    points: tuple[Point, ...], certificate: Certificate, inquiry: Inquiry
+) -> list[tuple[StatusRequest, Point]]:
+    """Return the request for every usable URL of `points`, with its point. Raise `_Unanswered` unless all were sent."""
+    all_urls = tuple(url for point in points for url in point.urls)
+    usable_urls = distribution_points.require_usable_urls(all_urls, certificate, inquiry.limits)
+    _require_answers([StatusRequest(url) for url in usable_urls], inquiry)
+    return [(StatusRequest(url), point) for point in points for url in point.urls if url in usable_urls]
+
+
+def _check_list(
+    request: StatusRequest, point: Point, certificate: Certificate, ca_chain: Chain, inquiry: Inquiry
+) -> crl_lookup.NotListed:
+    """Check the full list that answers `request`, and its delta lists."""
+    full_list = crl.read(inquiry.answer(request), point, certificate, ca_chain, inquiry.now, inquiry.limits)
+    delta_points = full_list.delta_points or distribution_points.for_delta_lists(certificate)
+    if not delta_points:
+        return crl_lookup.check_full_list(certificate, full_list, inquiry.there_by)
+
+    hold_error = _find_hold(certificate, full_list, inquiry)
+    try:
+        return _check_delta_lists(delta_points, full_list, hold_error, point, certificate, ca_chain, inquiry)
+    except Undecided:
+        if hold_error is None:
+            raise
+        # No delta list is usable, so the hold stays in force. Check again soon: a delta list may then lift the hold.
+        hold_error.until = min(hold_error.until, inquiry.now + inquiry.limits.revocation_retry)
+        raise hold_error from None
+
+
+def _find_hold(certificate: Certificate, full_list: crl.RevocationList, inquiry: Inquiry) -> Refused | None:
+    """Return the error for a hold in a full list, or None. A hold is a revocation that a delta list may lift.
+
+    Raises:
+        Refused: `CertificateRevoked` if the full list revokes the certificate permanently.
+    """
+    try:
+        crl_lookup.check_full_list(certificate, full_list, inquiry.there_by)
+    except Refused as error:
+        if error.reason.code is not Code.CERTIFICATE_REVOKED:
+            # The full list does not show the status, for example because it has expired. A delta list may still revoke the
+            # certificate. Otherwise `check_delta_list` raises the error of an inconclusive full list again.
+            return None
+        is_permanent = math.isinf(error.until)
+        if is_permanent:
+            raise
+        return error
+    return None
+
+
+def _check_delta_lists(
+    delta_points: tuple[Point, ...],
+    full_list: crl.RevocationList,
+    hold_error: Refused | None,
+    full_list_point: Point,
+    certificate: Certificate,
+    ca_chain: Chain,
+    inquiry: Inquiry,
+) -> crl_lookup.NotListed:
+    """Check all delta lists of `full_list`, and return the first good result. `hold_error` is the result of `_find_hold`."""
+    good_results: list[crl_lookup.NotListed] = []
+    failures = _AnswerFailures(certificate)
+    for request, delta_point in _require_lists(delta_points, certificate, inquiry):
+        # `crl.read` checks that a list names the distribution point at which it is expected. A delta list may name the point
+        # of the full list (RFC 5280 section 6.3.3 (c) (2)) or `delta_point`, so allow all these names.
+        expected_point = replace(full_list_point, names=full_list_point.names | full_list.names | delta_point.names)
+        with failures.collect(request):
+            delta_list = crl.read(
+                inquiry.answer(request), expected_point, certificate, ca_chain, inquiry.now, inquiry.limits
+            )
+            good_results.append(
+                crl_lookup.check_delta_list(certificate, full_list, delta_list, inquiry.there_by, hold_error)
+            )
+    if not good_results:
+        failures.raise_first()
+    return good_results[0]

@@ -1,7 +1,7 @@
 """Subjects of X.509 certificates: the identities of policies, and the comparison of names.
 
 The syntax is that of the Notary Project (trust-store-trust-policy.md, "Trusted Identities Constraints"). `C=DE, ST=Berlin,
-O=Acme` matches a certificate whose subject has these values and any others. Country and organization are mandatory, because
+O=Acme` matches a subject with these values and any further attributes. Country and organization are mandatory, because
 a policy that names only `CN=Anna` would trust every Anna. The Notary Project also demands the state, but many countries have
 none, and their certificates could not be trusted at all.
 """
@@ -46,7 +46,7 @@ class RequiredSubject(Struct, frozen=True):
     def matches(self, certificate: Certificate) -> bool:
         """Return whether the certificate's subject has every value, exactly.
 
-        An attribute that occurs twice, or in a set with other attributes, is ambiguous and never matches.
+        An attribute that occurs twice, or in a set of several attributes, is ambiguous and never matches.
         """
         # A subject is a sequence of RDNs (relative distinguished names). Each is a set of attributes, usually just one.
         rdns = list(certificate.parsed.subject.rdns)
@@ -73,7 +73,8 @@ class RequiredSubject(Struct, frozen=True):
     def overlaps(self, other: "RequiredSubject") -> bool:
         """Return whether a certificate could match both."""
         # They overlap unless both demand the same attribute with different values.
-        return all(other.values.get(oid, value) == value for oid, value in self.values.items())
+        common_oids = self.values.keys() & other.values.keys()
+        return all(self.values[oid] == other.values[oid] for oid in common_oids)
 
 
 def parse(text: str, field: str = "") -> RequiredSubject:
@@ -85,18 +86,20 @@ def parse(text: str, field: str = "") -> RequiredSubject:
     if len(text) > _MAX_LENGTH:
         raise _invalid(field, "is too long", f"at most {_MAX_LENGTH} characters")
     values: dict[str, str] = {}
-    for part in _split(text.removeprefix(PREFIX), field):
+    for part in _split_at_commas(text.removeprefix(PREFIX), field):
         name, equals, value = part.partition("=")
         oid = _TYPES.get(name.strip().upper())
         if not equals or oid is None:
-            raise _invalid(field, "has an unknown attribute", ", ".join(_TYPES), name.strip()[:40])
-        plain = _unescape(value, field)
+            raise _invalid(field, "has an unknown attribute", expected=", ".join(_TYPES), found=name.strip()[:40])
+        unescaped_value = _unescape(value, field)
         if oid.dotted_string in values:
             raise _invalid(field, "has an attribute twice", found=name.strip())
-        values[oid.dotted_string] = plain
+        values[oid.dotted_string] = unescaped_value
     missing = [name for name in _MANDATORY if not values.get(_TYPES[name].dotted_string)]
     if missing:
-        raise _invalid(field, "lacks a mandatory attribute", ", ".join(_MANDATORY), f"no {', '.join(missing)}")
+        raise _invalid(
+            field, "lacks a mandatory attribute", expected=", ".join(_MANDATORY), found=f"no {', '.join(missing)}"
+        )
     return RequiredSubject(values, text.removeprefix(PREFIX).strip())
 
 
@@ -116,46 +119,52 @@ def parse_all(texts: Sequence[str], field: str = "") -> tuple[RequiredSubject, .
 
 
 def signer_ids(chain: Sequence[Certificate], anchors: Iterable[Certificate]) -> frozenset[str]:
-    """Return the IDs of the signer `chain[0]`: one for its subject under each CA above it.
+    """Return the IDs of the signer `chain[0]`. An ID is a hash of the signer's subject and the name of a CA above it.
 
     A threshold ("two of these signers") treats signers with a common ID as the same. A single ID per signer would not be
     enough: a signer could supply chains that end at different anchors, such as an intermediate CA and its root, and count
     twice. So the CAs are those of the chain, and the CAs above them among `anchors`.
     """
-    cas = {canonical(certificate.parsed.issuer) for certificate in chain}
-    anchor_links = [(canonical(anchor.parsed.subject), canonical(anchor.parsed.issuer)) for anchor in anchors]
-    # Climb from each known CA to its issuer, until no new CA appears. That takes at most one pass per anchor.
-    for _ in anchor_links:
-        further = {issuer for subject, issuer in anchor_links if subject in cas} - cas
-        if not further:
+    ca_names = {canonical(certificate.parsed.issuer) for certificate in chain}
+    subjects_and_issuers = [(canonical(anchor.parsed.subject), canonical(anchor.parsed.issuer)) for anchor in anchors]
+    # Climb from each known CA to its issuer, until no new CA appears.
+    while True:
+        issuer_names = {issuer for subject, issuer in subjects_and_issuers if subject in ca_names}
+        if issuer_names <= ca_names:
             break
-        cas |= further
-    signer = canonical(chain[0].parsed.subject)
-    return frozenset(f"x509:sha256:{hashlib.sha256(repr((signer, ca)).encode()).hexdigest()}" for ca in cas)
+        ca_names |= issuer_names
+    signer_name = canonical(chain[0].parsed.subject)
+    digests = [hashlib.sha256(repr((signer_name, ca_name)).encode()).hexdigest() for ca_name in ca_names]
+    return frozenset(f"x509:sha256:{digest}" for digest in digests)
 
 
 def canonical(name: x509.Name) -> tuple[tuple[tuple[str, str | bytes], ...], ...]:
     """Return a form that is equal for equal names. String types, case and spaces do not matter (RFC 5280 section 7.1)."""
-
-    def folded(value: str | bytes) -> str | bytes:
-        return " ".join(value.split()).casefold() if isinstance(value, str) else value
-
-    return tuple(
-        tuple(sorted(((attribute.oid.dotted_string, folded(attribute.value)) for attribute in rdn), key=repr))
-        for rdn in name.rdns
-    )
+    canonical_rdns = []
+    for rdn in name.rdns:
+        attributes = [(attribute.oid.dotted_string, _fold_case_and_spaces(attribute.value)) for attribute in rdn]
+        canonical_rdns.append(tuple(sorted(attributes, key=repr)))  # by `repr`, because str and bytes cannot be compared
+    return tuple(canonical_rdns)
 
 
-def _split(text: str, field: str) -> list[str]:
+def _fold_case_and_spaces(value: str | bytes) -> str | bytes:
+    return " ".join(value.split()).casefold() if isinstance(value, str) else value
+
+
+def _split_at_commas(text: str, field: str) -> list[str]:
     """Split at unescaped commas. The escapes remain."""
-    parts, current, escaped = [], "", False
+    parts = []
+    current = ""
+    escaped = False  # whether the previous character was a backslash that escapes this character
     for letter in text:
         if letter == "," and not escaped:
             parts.append(current)
             current = ""
             continue
         if letter in "+;" and not escaped:  # `+` joins attributes to a set, `;` is the second separator of RFC 2253
-            raise _invalid(field, "has an unsupported separator", "commas; escape other separators", repr(letter))
+            raise _invalid(
+                field, "has an unsupported separator", expected="commas; escape other separators", found=repr(letter)
+            )
         escaped = letter == "\\" and not escaped
         current += letter
     if escaped:
@@ -163,9 +172,18 @@ def _split(text: str, field: str) -> list[str]:
     return [*parts, current]
 
 
+class _ValueCharacter(Struct, frozen=True):
+    text: str
+    is_escaped: bool
+
+
+_UNESCAPED_SPACE: Final = _ValueCharacter(" ", is_escaped=False)
+_UNESCAPED_HASH_SIGN: Final = _ValueCharacter("#", is_escaped=False)
+
+
 def _unescape(value: str, field: str) -> str:
     """Remove escapes, and the unescaped spaces around a value (RFC 4514 section 2.4)."""
-    letters: list[tuple[str, bool]] = []  # each character, and whether it was escaped
+    letters: list[_ValueCharacter] = []
     escaped = False
     for letter in value:
         if letter == "\\" and not escaped:
@@ -173,17 +191,17 @@ def _unescape(value: str, field: str) -> str:
             continue
         if escaped and letter not in _MAY_BE_ESCAPED:
             raise _invalid(field, "escapes a character that must not be escaped", found=f"\\{letter}")
-        letters.append((letter, escaped))
+        letters.append(_ValueCharacter(letter, is_escaped=escaped))
         escaped = False
-    while letters and letters[0] == (" ", False):
+    while letters and letters[0] == _UNESCAPED_SPACE:
         letters.pop(0)
-    while letters and letters[-1] == (" ", False):
+    while letters and letters[-1] == _UNESCAPED_SPACE:
         letters.pop()
-    if letters and letters[0] == ("#", False):
+    if letters and letters[0] == _UNESCAPED_HASH_SIGN:
         raise _invalid(field, "has a hexadecimal value, which is not supported")
     if not letters:
         raise _invalid(field, "has an empty value")
-    return "".join(letter for letter, _ in letters)
+    return "".join(letter.text for letter in letters)
 
 
 def _invalid(field: str, why: str, expected: str = "", found: str = "") -> Invalid:

@@ -1,6 +1,6 @@
 """Trusted roots: the CAs, transparency logs and timestamp authorities of a Sigstore instance.
 
-Two roots are built in (`builtin.py`). Others are read from JSON (`trusted_root_json.py`). Roots are refreshed in
+Two roots are built in (`builtin.py`). Custom roots are read from JSON (`trusted_root_json.py`). Roots are refreshed in
 the background from a TUF repository, so that no request waits for the network.
 """
 

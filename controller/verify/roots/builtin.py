@@ -25,12 +25,12 @@ def builtin(name: str, limits: Limits | None = None) -> TrustedRoot:
     return parse(shipped(name, "trusted_root"), name, limits or Limits())
 
 
-def shipped(name: str, what: str) -> bytes:
-    """Return a file of a built-in root. `what` is `trusted_root`, or `root` for the TUF root metadata.
+def shipped(name: str, file_kind: str) -> bytes:
+    """Return a file of a built-in root. `file_kind` is `trusted_root`, or `root` for the TUF root metadata.
 
     Raises:
         Invalid: `InvalidTrustedRoot` for a name that is not built in.
     """
     if name not in {*BUILT_IN, STAGING}:
         raise Invalid(Code.INVALID_ROOT, "no such trusted root is built in", expected=" or ".join(BUILT_IN), found=name[:80])
-    return DATA.joinpath(f"{name}.{what}.json").read_bytes()
+    return DATA.joinpath(f"{name}.{file_kind}.json").read_bytes()

@@ -19,17 +19,17 @@ _TYPES: Final = (
 )
 
 
-def supported(details: str) -> bool:
+def is_supported(details: str) -> bool:
     """Return whether keys of the type `details` are supported."""
     return any(pattern.fullmatch(details) for pattern, _ in _TYPES)
 
 
 def describes(details: str, key: PublicKey) -> bool:
     """Return whether `key` has the type `details`."""
-    for pattern, algorithm in _TYPES:
+    for pattern, template in _TYPES:
         match = pattern.fullmatch(details)
         if match:
-            name = match.expand(algorithm)
+            algorithm = match.expand(template)
             # A type without a size, such as `RSA`, matches keys of every size: `RSA 2048`, `RSA 4096`.
-            return key.algorithm == name or key.algorithm.startswith(f"{name} ")
+            return key.algorithm == algorithm or key.algorithm.startswith(f"{algorithm} ")
     return False

@@ -1,5 +1,6 @@
 """The contents of a trusted root as frozen values (sigstore_trustroot.proto, `TrustedRoot`)."""
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from msgspec import Struct
@@ -16,7 +17,7 @@ class Log(Struct, frozen=True):
 
     Attributes:
         url: The URL of the log.
-        ids: Its identifiers: the stated ones, and the SHA-256 of its key (RFC 6962 section 3.2).
+        ids: The identifiers that the trusted root states, and the SHA-256 of its key (RFC 6962 section 3.2).
         key: Its key; None if the type is not supported. Such a log is known, but proves nothing.
         window: The validity period of its key.
     """
@@ -73,3 +74,14 @@ class TrustedRoot(Struct, frozen=True):
     def find_ct_log(self, key_id: bytes) -> tuple[Log, ...]:
         """Return the certificate transparency logs with the identifier `key_id`."""
         return tuple(log for log in self.ct_logs if key_id in log.ids)
+
+
+def select_listing(listings: Sequence[Log], time: float) -> Log:
+    """Return the listing of a log that is valid at `time`, or else the first listing.
+
+    A trusted root may list the same log several times, with different validity periods.
+    """
+    for listing in listings:
+        if listing.window.contains(time, time):
+            return listing
+    return listings[0]

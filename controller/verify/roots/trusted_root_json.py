@@ -1,10 +1,11 @@
 """Read a trusted root from JSON. Keys and certificates are parsed strictly and only once.
 
-An unknown member is an error, because it could be a restriction. A log with a key of an unsupported type is kept without its
-key. Such a log proves nothing. If it were dropped, the root could end up without logs, and would then require fewer proofs.
+An unknown member is an error, because it could be a restriction. A log with an unsupported type of key stays in the root,
+without its key, and proves nothing. If it were dropped, the root could end up without logs, and would then require fewer
+proofs.
 
-The format is Sigstore's `trusted_root.json` (sigstore_trustroot.proto). Each private function reads one kind of JSON object.
-Its parameter `what` is the path of that object for error messages, such as `tlogs[0].publicKey`.
+The format is Sigstore's `trusted_root.json` (sigstore_trustroot.proto). The parameter `path` always locates a JSON object
+for error messages, such as `tlogs[0].publicKey`.
 """
 
 import base64
@@ -14,8 +15,9 @@ import hashlib
 import itertools
 import json
 import re
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
 
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_der_public_key
@@ -41,13 +43,12 @@ MEDIA_TYPES: Final = (
     "application/vnd.dev.sigstore.trustedroot.v0.1+json",
     "application/vnd.dev.sigstore.trustedroot.v0.2+json",
 )
-_TIME: Final = re.compile(r"\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(\.\d{1,9})?([Zz]|[+-]\d\d:\d\d)", re.ASCII)
+_RFC_3339_TIME: Final = re.compile(r"\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(\.\d{1,9})?([Zz]|[+-]\d\d:\d\d)", re.ASCII)
 # The members that each kind of object may have.
-_ROOT: Final = {"mediaType", "tlogs", "certificateAuthorities", "ctlogs", "timestampAuthorities"}
-_LOG: Final = {"baseUrl", "hashAlgorithm", "publicKey", "logId", "checkpointKeyId", "operator"}
-_KEY: Final = {"rawBytes", "keyDetails", "validFor"}
-_AUTHORITY: Final = {"subject", "uri", "certChain", "validFor", "operator"}
-_T = TypeVar("_T")
+_ROOT_MEMBERS: Final = {"mediaType", "tlogs", "certificateAuthorities", "ctlogs", "timestampAuthorities"}
+_LOG_MEMBERS: Final = {"baseUrl", "hashAlgorithm", "publicKey", "logId", "checkpointKeyId", "operator"}
+_KEY_MEMBERS: Final = {"rawBytes", "keyDetails", "validFor"}
+_AUTHORITY_MEMBERS: Final = {"subject", "uri", "certChain", "validFor", "operator"}
 _Object = Mapping[str, Any]
 
 
@@ -63,7 +64,7 @@ def parse(raw: bytes, name: str, limits: Limits) -> TrustedRoot:
         Invalid: `InvalidTrustedRoot`; the message names the invalid member.
     """
     try:
-        return _root(read_object(raw, "document", limit=limits.trusted_root_bytes), name, limits)
+        return _read_root(read_object(raw, "document", limit=limits.trusted_root_bytes), name, limits)
     except Refused as error:
         reason = error.reason
         raise Invalid(
@@ -71,175 +72,188 @@ def parse(raw: bytes, name: str, limits: Limits) -> TrustedRoot:
         ) from None
 
 
-def _root(document: _Object, name: str, limits: Limits) -> TrustedRoot:
-    _only(document, _ROOT, "document")
-    kind = string_member(document, "mediaType", "document")
-    if kind not in MEDIA_TYPES:
-        raise _bad("mediaType", "is of another version", expected=" or ".join(MEDIA_TYPES), found=kind)
+def _read_root(document: _Object, name: str, limits: Limits) -> TrustedRoot:
+    _check_members(document, _ROOT_MEMBERS, "document")
+    media_type = string_member(document, "mediaType", "document")
+    if media_type not in MEDIA_TYPES:
+        raise _invalid("mediaType", "is of another version", expected=" or ".join(MEDIA_TYPES), found=media_type)
     canonical = json.dumps(document, sort_keys=True).encode()
+    logs = [_read_log(entry, path) for entry, path in _iterate_array(document, "tlogs", limits)]
+    ct_logs = [_read_log(entry, path) for entry, path in _iterate_array(document, "ctlogs", limits)]
+    authorities = [
+        _read_certificate_authority(entry, path, limits)
+        for entry, path in _iterate_array(document, "certificateAuthorities", limits)
+    ]
+    timestamp_authorities = [
+        _read_authority(entry, path, limits) for entry, path in _iterate_array(document, "timestampAuthorities", limits)
+    ]
     root = TrustedRoot(
         name=name,
-        logs=_list(document, "tlogs", _log, limits),
-        ct_logs=_list(document, "ctlogs", _log, limits),
-        authorities=_list(document, "certificateAuthorities", _certificate_authority, limits),
-        timestamp_authorities=_list(document, "timestampAuthorities", _authority, limits),
+        logs=tuple(logs),
+        ct_logs=tuple(ct_logs),
+        authorities=tuple(authorities),
+        timestamp_authorities=tuple(timestamp_authorities),
         fingerprint=hashlib.sha256(canonical).hexdigest(),
         document=canonical,
     )
-    for logs in (root.logs, root.ct_logs):
-        _check_ids(logs)
+    _check_log_ids(root.logs)
+    _check_log_ids(root.ct_logs)
     if not (root.logs or root.authorities or root.timestamp_authorities):
-        raise _bad("trusted root", "is empty", expected="logs, certificate or timestamp authorities")
+        raise _invalid("trusted root", "is empty", expected="logs, certificate or timestamp authorities")
     return root
 
 
-def _check_ids(logs: tuple[Log, ...]) -> None:
-    """Check that equal identifiers have equal keys. A log may be listed once for every period of validity."""
-    known: dict[bytes, PublicKey | None] = {}
-    for log in logs:
-        for key_id in log.ids:
-            # `setdefault` returns the key of the first log with this identifier.
-            if known.setdefault(key_id, log.key) != log.key:
-                raise _bad(f"log {log.url}", "shares its identifier with a log of another key", found=key_id.hex()[:64])
-
-
-def _list(document: _Object, name: str, read: Callable[[_Object, str, Limits], _T], limits: Limits) -> tuple[_T, ...]:
-    """Read the array `name` of the document, each element with the function `read`."""
+def _iterate_array(document: _Object, name: str, limits: Limits) -> Iterator[tuple[_Object, str]]:
+    """Yield every object in the document's array `name`, with its path."""
     entries = array_member(document, name, "trusted root", limit=limits.trusted_root_entries)
-    return tuple(read(_object(entry, f"{name}[{index}]"), f"{name}[{index}]", limits) for index, entry in enumerate(entries))
+    for index, entry in enumerate(entries):
+        path = f"{name}[{index}]"
+        yield _require_object(entry, path), path
 
 
-def _log(entry: _Object, what: str, limits: Limits) -> Log:  # noqa: ARG001 - one signature for all readers
-    _only(entry, _LOG, what)
-    algorithm = optional_string_member(entry, "hashAlgorithm", what)
+def _read_log(entry: _Object, path: str) -> Log:
+    _check_members(entry, _LOG_MEMBERS, path)
+    algorithm = optional_string_member(entry, "hashAlgorithm", path)
     if algorithm not in {"", "SHA2_256"}:
-        raise _bad(f"{what}.hashAlgorithm", "is not supported", expected="SHA2_256", found=algorithm)
-    public_key = _object(entry.get("publicKey"), f"{what}.publicKey")
-    _only(public_key, _KEY, f"{what}.publicKey")
-    key = _key(public_key, f"{what}.publicKey")
-    stated_ids = (_key_id(entry, member, what) for member in ("logId", "checkpointKeyId"))
-    computed_id = bytes.fromhex(key.spki_sha256) if key else b""
+        raise _invalid(f"{path}.hashAlgorithm", "is not supported", expected="SHA2_256", found=algorithm)
+    public_key = _require_object(entry.get("publicKey"), f"{path}.publicKey")
+    _check_members(public_key, _KEY_MEMBERS, f"{path}.publicKey")
+    key = _read_key(public_key, f"{path}.publicKey")
+    url = optional_string_member(entry, "baseUrl", path)
+    ids = set()
+    for member in ("logId", "checkpointKeyId"):
+        if entry.get(member) is not None:
+            ids.add(_read_key_id(entry[member], f"{path}.{member}"))
+    if key is not None:
+        ids.add(bytes.fromhex(key.spki_sha256))
     return Log(
-        url=optional_string_member(entry, "baseUrl", what),
-        ids=frozenset(value for value in (*stated_ids, computed_id) if value),
+        url=url,
+        ids=frozenset(ids),
         key=key,
-        window=_window(public_key, f"{what}.publicKey"),
+        window=_read_validity(public_key, f"{path}.publicKey"),
     )
 
 
-def _key_id(entry: _Object, member: str, what: str) -> bytes:
-    if entry.get(member) is None:
-        return b""
-    value = _object(entry[member], f"{what}.{member}")
-    _only(value, {"keyId"}, f"{what}.{member}")
-    return _base64(value, "keyId", f"{what}.{member}")
+def _read_key_id(value: object, path: str) -> bytes:
+    log_id = _require_object(value, path)
+    _check_members(log_id, {"keyId"}, path)
+    return _read_base64(log_id, "keyId", path)
 
 
-def _key(public: _Object, what: str) -> PublicKey | None:
+def _read_key(public_key: _Object, path: str) -> PublicKey | None:
     """Return the public key of a log; None if its type is not supported."""
-    details = string_member(public, "keyDetails", what)
-    raw = _base64(public, "rawBytes", what)
-    if not key_details.supported(details):
+    details = string_member(public_key, "keyDetails", path)
+    raw = _read_base64(public_key, "rawBytes", path)
+    if not key_details.is_supported(details):
         return None
     if key_details.PKCS1.fullmatch(details):
-        raw = _from_pkcs1(raw, what)
+        raw = _convert_pkcs1_to_spki(raw, path)
     try:
         key = keys.parse(raw)
     except Invalid as error:
-        raise _bad(what, error.reason.message, expected=error.reason.expected, found=error.reason.found) from None
+        raise _invalid(path, error.reason.message, expected=error.reason.expected, found=error.reason.found) from None
     if not key_details.describes(details, key):
-        raise _bad(f"{what}.keyDetails", "contradicts the key", expected=key.algorithm, found=details)
+        raise _invalid(f"{path}.keyDetails", "contradicts the key", expected=key.algorithm, found=details)
     return key
 
 
-def _from_pkcs1(raw: bytes, what: str) -> bytes:
+def _convert_pkcs1_to_spki(raw: bytes, path: str) -> bytes:
     try:
         return load_der_public_key(raw).public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     except (ValueError, TypeError, UnsupportedAlgorithm) as error:
-        raise _bad(what, "is no RSA key", found=str(error)[:80]) from None
+        raise _invalid(path, "is no RSA key", found=str(error)[:80]) from None
 
 
-def _certificate_authority(entry: _Object, what: str, limits: Limits) -> RootAuthority:
-    authority = _authority(entry, what, limits)
+def _read_certificate_authority(entry: _Object, path: str, limits: Limits) -> RootAuthority:
+    authority = _read_authority(entry, path, limits)
     if not all(certificate.is_authority for certificate in authority.chain):
-        raise _bad(f"{what}.certChain", "holds a certificate that is no authority's (RFC 5280 section 4.2.1.9)")
+        raise _invalid(f"{path}.certChain", "holds a certificate that is no authority's (RFC 5280 section 4.2.1.9)")
     return authority
 
 
-def _authority(entry: _Object, what: str, limits: Limits) -> RootAuthority:
-    """Read a CA or a timestamp authority, and check that each certificate of its chain is issued by the next."""
-    _only(entry, _AUTHORITY, what)
-    cert_chain = _object(entry.get("certChain"), f"{what}.certChain")
-    _only(cert_chain, {"certificates"}, f"{what}.certChain")
-    encoded_certificates = array_member(cert_chain, "certificates", f"{what}.certChain", limit=limits.certificates_per_chain)
+def _read_authority(entry: _Object, path: str, limits: Limits) -> RootAuthority:
+    """Read a CA or a timestamp authority, and check that every certificate of its chain is issued by the next."""
+    _check_members(entry, _AUTHORITY_MEMBERS, path)
+    cert_chain = _require_object(entry.get("certChain"), f"{path}.certChain")
+    _check_members(cert_chain, {"certificates"}, f"{path}.certChain")
+    encoded_certificates = array_member(cert_chain, "certificates", f"{path}.certChain", limit=limits.certificates_per_chain)
     chain = tuple(
-        _certificate(item, f"{what}.certChain.certificates[{index}]", limits)
+        _read_certificate(item, f"{path}.certChain.certificates[{index}]", limits)
         for index, item in enumerate(encoded_certificates)
     )
     if not chain:
-        raise _bad(f"{what}.certChain", "is empty")
+        raise _invalid(f"{path}.certChain", "is empty")
     if not all(issuer.issued(certificate) for certificate, issuer in itertools.pairwise(chain)):
-        raise _bad(f"{what}.certChain", "is no chain", expected="each certificate issued by the next")
-    return RootAuthority(optional_string_member(entry, "uri", what), chain, _window(entry, what))
+        raise _invalid(f"{path}.certChain", "is no chain", expected="each certificate issued by the next")
+    return RootAuthority(optional_string_member(entry, "uri", path), chain, _read_validity(entry, path))
 
 
-def _certificate(entry: object, what: str, limits: Limits) -> "certificates.Certificate":
-    value = _object(entry, what)
-    _only(value, {"rawBytes"}, what)
-    return certificates.parse(_base64(value, "rawBytes", what), what, limit=limits.certificate_bytes, is_anchor=True)
+def _read_certificate(entry: object, path: str, limits: Limits) -> "certificates.Certificate":
+    value = _require_object(entry, path)
+    _check_members(value, {"rawBytes"}, path)
+    return certificates.parse(_read_base64(value, "rawBytes", path), path, limit=limits.certificate_bytes, is_anchor=True)
 
 
-def _window(holder: _Object, what: str) -> Window:
-    """Read `validFor`: a closed range whose `end` is optional and whose `start` is required.
+def _read_validity(parent: _Object, path: str) -> Window:
+    """Read `validFor`: a closed range with a required `start` and an optional `end`.
 
     See sigstore_common.proto, `TimeRange`. sigstore-conformance has a log without a start and expects the root to be
-    rejected. Dropping only the faulty entry would be unsafe: a root without certificate transparency logs requires no SCT.
+    rejected. Dropping only the faulty log would be unsafe: if no certificate transparency log were left, certificates would
+    need no signed certificate timestamp.
     """
-    value = _object(holder.get("validFor") or {}, f"{what}.validFor")
-    _only(value, {"start", "end"}, f"{what}.validFor")
-    start, end = _moment(value, "start", what), _moment(value, "end", what)
+    value = _require_object(parent.get("validFor") or {}, f"{path}.validFor")
+    _check_members(value, {"start", "end"}, f"{path}.validFor")
+    start, end = _read_time(value, "start", path), _read_time(value, "end", path)
     if start is None:
-        raise _bad(f"{what}.validFor.start", "is missing", expected="the time from which it is valid, as RFC 3339")
+        raise _invalid(f"{path}.validFor.start", "is missing", expected="the time from which it is valid, as RFC 3339")
     if end is not None and end < start:
-        raise _bad(f"{what}.validFor", "ends before it starts")
+        raise _invalid(f"{path}.validFor", "ends before it starts")
     return Window(start, end)
 
 
-def _moment(value: _Object, name: str, what: str) -> float | None:
+def _read_time(value: _Object, name: str, path: str) -> float | None:
     """Return the RFC 3339 time in the member `name` as POSIX seconds; None if the member is absent."""
-    written = optional_string_member(value, name, f"{what}.validFor")
+    text = optional_string_member(value, name, f"{path}.validFor")
     if value.get(name) is None:
         return None
-    try:
-        # `fromisoformat` accepts more formats than RFC 3339. A text that does not match `_TIME` is replaced by "", so that
-        # it raises the same ValueError as an impossible date.
-        return dt.datetime.fromisoformat(written.upper() if _TIME.fullmatch(written) else "").timestamp()
-    except (ValueError, OverflowError):
-        raise _bad(f"{what}.validFor.{name}", "is no time", expected="RFC 3339", found=written[:40]) from None
+    if _RFC_3339_TIME.fullmatch(text):  # `fromisoformat` alone accepts more formats
+        with suppress(ValueError, OverflowError):  # an impossible date
+            return dt.datetime.fromisoformat(text.upper()).timestamp()
+    raise _invalid(f"{path}.validFor.{name}", "is no time", expected="RFC 3339", found=text[:40])
 
 
-def _base64(holder: _Object, name: str, what: str) -> bytes:
+def _check_log_ids(logs: tuple[Log, ...]) -> None:
+    """Check that equal identifiers have equal keys. A log may be listed once for every period of validity."""
+    keys_by_id: dict[bytes, PublicKey | None] = {}
+    for log in logs:
+        for key_id in log.ids:
+            first_key = keys_by_id.setdefault(key_id, log.key)
+            if first_key != log.key:
+                raise _invalid(f"log {log.url}", "shares its identifier with a log of another key", found=key_id.hex()[:64])
+
+
+def _read_base64(parent: _Object, name: str, path: str) -> bytes:
     try:
-        value = base64.b64decode(string_member(holder, name, what), validate=True)
+        value = base64.b64decode(string_member(parent, name, path), validate=True)
     except (binascii.Error, ValueError) as error:
-        raise _bad(f"{what}.{name}", "is not base64", found=str(error)[:80]) from None
+        raise _invalid(f"{path}.{name}", "is not base64", found=str(error)[:80]) from None
     if not value:
-        raise _bad(f"{what}.{name}", "is empty")
+        raise _invalid(f"{path}.{name}", "is empty")
     return value
 
 
-def _object(value: object, what: str) -> _Object:
+def _require_object(value: object, path: str) -> _Object:
     if not isinstance(value, dict):
-        raise _bad(what, "must be an object", found=json_type(value))
+        raise _invalid(path, "must be an object", found=json_type(value))
     return value
 
 
-def _only(document: _Object, allowed: set[str], what: str) -> None:
-    """Check that an object has no members other than `allowed`."""
+def _check_members(document: _Object, allowed: set[str], path: str) -> None:
+    """Check that an object has only `allowed` members."""
     unknown = sorted(set(document) - allowed)
     if unknown:
-        raise _bad(what, "has a member that is not known", expected=", ".join(sorted(allowed)), found=unknown[0][:64])
+        raise _invalid(path, "has a member that is not known", expected=", ".join(sorted(allowed)), found=unknown[0][:64])
 
 
-def _bad(what: str, why: str, *, expected: str = "", found: str = "") -> Refused:
-    return Refused(Code.INVALID_ROOT, f"{what} {why}", expected=expected, found=found)
+def _invalid(path: str, why: str, *, expected: str = "", found: str = "") -> Refused:
+    return Refused(Code.INVALID_ROOT, f"{path} {why}", expected=expected, found=found)

@@ -1,8 +1,8 @@
 """Decide whether sigstore-python 4.5 can verify a piece of keyless evidence (its `models.py` and `verify/verifier.py`).
 
 `opinions.py` asks the library for a second opinion on evidence that Sigward has accepted. The library supports fewer forms
-of evidence, and its exceptions do not tell an unsupported form from a forgery. So `unsupported` decides beforehand. Each
-`_of_…` function looks at one part, and returns the unsupported feature in words, or "" if there is none.
+of evidence, and its exceptions do not tell an unsupported form from a forgery. So `find_unsupported_feature` decides
+beforehand. The `_unsupported_in_…` functions return the unsupported feature of their part in words, or "" if there is none.
 
 Evidence that lacks something that the authority requires, such as a log entry, is reported as supported. Sigward should have
 refused it, and the library must get the chance to disagree.
@@ -25,29 +25,31 @@ _ENTRIES_FOR_ENVELOPES: Final = frozenset({("dsse", "0.0.1"), ("hashedrekord", "
 _ENTRIES_FOR_MESSAGES: Final = frozenset({("hashedrekord", "0.0.1"), ("hashedrekord", "0.0.2")})
 
 
-def unsupported(evidence: Evidence, digest: Digest, trust: KeylessTrust) -> str:
-    """Return what the library does not support in evidence about `digest`; empty if it can verify the evidence."""
+def find_unsupported_feature(evidence: Evidence, digest: Digest, trust: KeylessTrust) -> str:
+    """Describe the first feature of the evidence that the library does not support; empty if it supports all."""
     if evidence.format is not Format.BUNDLE:
         return f"a {evidence.format} that is not in a bundle"
     return (
-        _of_content(evidence, digest)
-        or _of_root(trust.root)
-        or _of_log_entries(evidence, trust)
-        or _of_timestamps(evidence.material, trust)
-        or _of_certificates(evidence.material, trust)
+        _unsupported_in_content(evidence, digest)
+        or _unsupported_in_root(trust.root)
+        or _unsupported_in_log_entries(evidence, trust)
+        or _unsupported_in_timestamps(evidence.material, trust)
+        or _unsupported_in_certificates(evidence.material, trust)
     )
 
 
-def _of_content(evidence: Evidence, digest: Digest) -> str:
+def _unsupported_in_content(evidence: Evidence, digest: Digest) -> str:
     content = evidence.content
     if not isinstance(content, MessageSignature):
         return ""
     # The library needs the SHA-256 of the image manifest: the image's digest, or else the manifest's bytes to hash.
     has_sha256 = digest.algorithm == "sha256" or content.artifact is not None
-    return "" if content.algorithm == "SHA2_256" and has_sha256 else "a message signature without SHA-256"
+    if content.algorithm != "SHA2_256" or not has_sha256:
+        return "a message signature without SHA-256"
+    return ""
 
 
-def _of_root(root: TrustedRoot) -> str:
+def _unsupported_in_root(root: TrustedRoot) -> str:
     if not root.logs:
         return "a trusted root without a transparency log"
     if not root.ct_logs:
@@ -55,26 +57,34 @@ def _of_root(root: TrustedRoot) -> str:
     return ""
 
 
-def _of_log_entries(evidence: Evidence, trust: KeylessTrust) -> str:
+def _unsupported_in_log_entries(evidence: Evidence, trust: KeylessTrust) -> str:
     entries = evidence.material.log_entries
     if len(entries) > 1:
         return "a bundle with several log entries"
     entry = entries[0] if entries else None
     if not isinstance(entry, LogEntry) or not trust.root.find_log(entry.log_id):
-        # The library always needs a log entry. If the authority needs one, too, let the library refuse the evidence.
-        return "" if trust.log_required else "a bundle without an entry of a trusted log"
+        if trust.log_required:
+            return ""  # Sigward should have refused evidence without a log entry, so let the library disagree
+        return "a bundle without an entry of a trusted log"
+    return _unsupported_in_log_entry(entry, evidence, trust)
+
+
+def _unsupported_in_log_entry(entry: LogEntry, evidence: Evidence, trust: KeylessTrust) -> str:
     kinds = _ENTRIES_FOR_ENVELOPES if isinstance(evidence.content, Envelope) else _ENTRIES_FOR_MESSAGES
     if entry.kind_and_version not in kinds:
         kind = " ".join(entry.kind_and_version or ("unknown",))
         return f"a log entry of kind {kind[:40]}"
     if entry.proof is None or not entry.proof.checkpoint:
         return "a log entry without an inclusion proof and its checkpoint"
-    # The same holds for a proven time, which `log_required` also demands.
     has_time = bool(entry.signed_entry_timestamp or evidence.material.timestamps)
-    return "" if has_time or trust.log_required else "a bundle without a proof of its time"
+    if has_time:
+        return ""
+    if trust.log_required:
+        return ""  # `log_required` also demands a proven time, so let the library disagree
+    return "a bundle without a proof of its time"
 
 
-def _of_timestamps(material: Material, trust: KeylessTrust) -> str:
+def _unsupported_in_timestamps(material: Material, trust: KeylessTrust) -> str:
     timestamps = material.timestamps
     if timestamps and not trust.root.timestamp_authorities:
         return "a timestamp, and a trusted root without a timestamp authority"
@@ -96,9 +106,9 @@ def _is_bare_token(timestamp: bytes) -> bool:
         return False
 
 
-def _of_certificates(material: Material, trust: KeylessTrust) -> str:
-    in_root = {certificate.der for authority in trust.root.authorities for certificate in authority.chain}
-    if not in_root.issuperset(material.chain):
+def _unsupported_in_certificates(material: Material, trust: KeylessTrust) -> str:
+    root_certificates = {certificate.der for authority in trust.root.authorities for certificate in authority.chain}
+    if not root_certificates.issuperset(material.chain):
         return "an intermediate CA that is not in the trusted root"
     if material.certificate[0] != der.SEQUENCE:
         return "a certificate that is not in DER"

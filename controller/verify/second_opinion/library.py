@@ -1,4 +1,4 @@
-"""The call of sigstore-python. No other module of the verification imports it.
+"""The call of sigstore-python. Only this module of the verification imports that library.
 
 The library gets the values that Sigward has parsed, written as a bundle again. So it verifies exactly the payload and the
 certificate on which the verdict rests. It works offline: it is given the trusted root, and fetches none.
@@ -23,7 +23,7 @@ from controller.base.model.verified import Signer
 from controller.verify.roots import TrustedRoot
 
 _BUNDLE_TYPE: Final = "application/vnd.dev.sigstore.bundle.v0.3+json"
-_ROOTS_KEPT: Final = 8
+_CACHED_VERIFIERS: Final = 8
 
 # At each verification, the library warns about every key of an unsupported type in the trusted root. Silence that.
 logging.getLogger("sigstore._internal.trust").setLevel(logging.ERROR)
@@ -39,7 +39,7 @@ def verify(evidence: Evidence, digest: Digest, signer: Signer, root: TrustedRoot
         Exception: The library refuses the evidence. Its errors have no common class.
     """
     verifier = _verifier(root.document)
-    bundle = Bundle.from_json(json.dumps(_bundle(evidence)))
+    bundle = Bundle.from_json(json.dumps(_bundle_json(evidence)))
     # Fulcio has a current and a deprecated extension for the issuer. Either may name it.
     issuer = policy.AnyOf([policy.OIDCIssuerV2(signer.issuer), policy.OIDCIssuer(signer.issuer)])
     expected = policy.AllOf([policy.Identity(identity=signer.identity), issuer])
@@ -49,26 +49,28 @@ def verify(evidence: Evidence, digest: Digest, signer: Signer, root: TrustedRoot
     elif digest.algorithm == "sha256":
         hashed = Hashed(algorithm=HashAlgorithm.SHA2_256, digest=bytes.fromhex(digest.hex))
         verifier.verify_artifact(hashed, bundle, expected)
-    else:
+    else:  # the image's digest is no SHA-256, so the library hashes the manifest's bytes
         verifier.verify_artifact(content.artifact or b"", bundle, expected)
 
 
-@lru_cache(maxsize=_ROOTS_KEPT)
+@lru_cache(maxsize=_CACHED_VERIFIERS)
 def _verifier(document: bytes) -> Verifier:
     """Return a verifier for the JSON of a trusted root. Members that only the library requires get neutral values."""
     root = json.loads(document)
     root["mediaType"] = LibraryRoot.TrustedRootType.TRUSTED_ROOT_0_1.value  # later versions only add optional members
+    log_defaults = {"baseUrl": "", "hashAlgorithm": "SHA2_256", "logId": {"keyId": ""}}
     for name in ("tlogs", "ctlogs"):
-        defaults = {"baseUrl": "", "hashAlgorithm": "SHA2_256", "logId": {"keyId": ""}}
-        root[name] = [defaults | _without_empty_members(log) for log in root.get(name) or () if _has_known_key_type(log)]
+        logs = root.get(name) or ()
+        root[name] = [log_defaults | _without_empty_members(log) for log in logs if _has_known_key_type(log)]
+    empty_subject = {"subject": {"organization": "", "commonName": ""}}  # only a label: the certificates have the names
     for name in ("certificateAuthorities", "timestampAuthorities"):
-        subject = {"subject": {"organization": "", "commonName": ""}}  # only a label: the certificates have the names
-        root[name] = [authority | subject for authority in root.get(name) or ()]
+        authorities = root.get(name) or ()
+        root[name] = [authority | empty_subject for authority in authorities]
     return Verifier(trusted_root=LibraryRoot(root_models.TrustedRoot.from_json(json.dumps(root))))
 
 
 def _has_known_key_type(log: dict[str, Any]) -> bool:
-    """Whether the library knows the type of a log's key. Other logs are left out, or it would reject the whole root."""
+    """Whether the library knows the type of a log's key. It would reject the whole root for an unknown type."""
     return log["publicKey"]["keyDetails"] in PublicKeyDetails.__members__
 
 
@@ -76,7 +78,7 @@ def _without_empty_members(members: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in members.items() if value}
 
 
-def _bundle(evidence: Evidence) -> dict[str, Any]:
+def _bundle_json(evidence: Evidence) -> dict[str, Any]:
     """Return the evidence in the JSON form of sigstore_bundle.proto."""
     content, material = evidence.content, evidence.material
     timestamps = [{"signedTimestamp": _base64(timestamp)} for timestamp in material.timestamps]
@@ -84,7 +86,7 @@ def _bundle(evidence: Evidence) -> dict[str, Any]:
         "mediaType": _BUNDLE_TYPE,
         "verificationMaterial": {
             "certificate": {"rawBytes": _base64(material.certificate)},
-            "tlogEntries": [_log_entry(entry) for entry in material.log_entries if isinstance(entry, LogEntry)],
+            "tlogEntries": [_log_entry_json(entry) for entry in material.log_entries if isinstance(entry, LogEntry)],
             "timestampVerificationData": {"rfc3161Timestamps": timestamps},
         },
     }
@@ -99,7 +101,7 @@ def _bundle(evidence: Evidence) -> dict[str, Any]:
     return bundle
 
 
-def _log_entry(entry: LogEntry) -> dict[str, Any]:
+def _log_entry_json(entry: LogEntry) -> dict[str, Any]:
     kind, version = entry.kind_and_version or ("", "")
     entry_json: dict[str, Any] = {
         "logIndex": str(entry.index),

@@ -19,7 +19,7 @@ _DETAIL_CHARACTERS: Final = 200
 
 
 def is_keyless(facts: Facts) -> bool:
-    """Whether a keyless authority has verified one of the facts. Only such facts get a second opinion."""
+    """Whether a keyless authority has verified any of the facts. Only such facts get a second opinion."""
     return any(fact.keyless_trust is not None for fact in facts)
 
 
@@ -37,8 +37,8 @@ def check_installed() -> None:
 def add(evidence: Evidence, facts: Facts, *, required: bool) -> Facts:
     """Return the facts from `evidence`, the keyless ones with the library's opinion. This is slow: call it in a thread.
 
-    If the opinion is `required` and does not confirm an attestation, its fact is kept, with a `problem` that fails the
-    requirement. If we dropped it instead, older evidence could admit the image: the attestation may be the newest scan, or
+    If the opinion is `required` and does not confirm an attestation, its fact is returned, with a `problem` that fails the
+    requirement. If the fact were dropped, older evidence could admit the image: the attestation may be the newest scan, or
     withdraw a VEX statement.
 
     Raises:
@@ -50,8 +50,8 @@ def add(evidence: Evidence, facts: Facts, *, required: bool) -> Facts:
         if not isinstance(fact.keyless_trust, KeylessTrust):
             results.append(fact)
             continue
-        opinion = _ask(evidence, fact, fact.keyless_trust)
-        objection = _objection(opinion) if required else None
+        opinion = _ask_library(evidence, fact, fact.keyless_trust)
+        objection = _find_objection(opinion) if required else None
         if objection and fact.claim is Claim.SIGNATURE:
             raise Refused(objection.code, objection.message, found=objection.found)
         problem = fact.problem or objection
@@ -59,15 +59,15 @@ def add(evidence: Evidence, facts: Facts, *, required: bool) -> Facts:
     return tuple(results)
 
 
-def _ask(evidence: Evidence, fact: Verified, trust: KeylessTrust) -> Opinion:
+def _ask_library(evidence: Evidence, fact: Verified, trust: KeylessTrust) -> Opinion:
     """Return the library's opinion. For evidence in a supported form, every error of the library is a disagreement."""
-    # An unsigned document, such as an SBOM in an image index, counts through the signature of that index (its holder). So
-    # this signature is what the library must verify.
+    # An unsigned document, such as an SBOM in an image index, is trusted through the signature of that index (its holder).
+    # The library must then verify the signature of the index.
     holder, digest = evidence.holder, fact.digest
     if holder is not None and holder.signature is not None:
         evidence, digest = holder.signature, holder.digest
-    if form := forms.unsupported(evidence, digest, trust):
-        return Opinion(Agreement.UNCHECKED, form)
+    if unsupported_feature := forms.find_unsupported_feature(evidence, digest, trust):
+        return Opinion(Agreement.UNCHECKED, unsupported_feature)
     if not _is_installed():
         return Opinion(Agreement.UNCHECKED, "the extra sigward[second-opinion] is not installed")
     try:
@@ -76,13 +76,13 @@ def _ask(evidence: Evidence, fact: Verified, trust: KeylessTrust) -> Opinion:
         library.verify(evidence, digest, fact.signer, trust.root)
     except STOP_EXCEPTIONS:
         raise
-    except BaseException as error:  # noqa: BLE001 - the library passes on the errors of others, and panics of native code
+    except BaseException as error:  # noqa: BLE001 - the library's dependencies raise any error, even Rust panics
         detail = " ".join(f"{type(error).__name__}: {error}".split())
         return Opinion(Agreement.DISAGREED, detail[:_DETAIL_CHARACTERS])
     return Opinion(Agreement.AGREED)
 
 
-def _objection(opinion: Opinion) -> Reason | None:
+def _find_objection(opinion: Opinion) -> Reason | None:
     """Return why a required opinion does not confirm the fact; None if the library agrees."""
     match opinion.result:
         case Agreement.AGREED:

@@ -20,19 +20,21 @@ from msgspec import Struct
 from controller.base.errors import Code, Invalid, Refused
 from controller.base.model.evidence import Content, Envelope, LogEntry
 from controller.base.settings import Limits
+from controller.verify import keys
 from controller.verify.formats import checkpoint
 from controller.verify.formats.checkpoint import Checkpoint
 from controller.verify.formats.rekor_entry import Hash, RekorEntry, Verifier
-from controller.verify.keys import Message, PublicKey, parse
+from controller.verify.keys import Message, PublicKey
 from controller.verify.roots import Log, TrustedRoot, key_details
+from controller.verify.roots.trusted_root import select_listing
 
 if TYPE_CHECKING:
     from controller.verify.certificates import Certificate
 
 
 # The kinds and versions of entries that only Rekor v2 writes.
-_REKOR_2: Final = frozenset({("hashedrekord", "0.0.2"), ("dsse", "0.0.2")})
-_ED25519: Final = 0x01
+_REKOR_2_KINDS: Final = frozenset({("hashedrekord", "0.0.2"), ("dsse", "0.0.2")})
+_ED25519_SIGNATURE_TYPE: Final = 0x01
 """The byte that stands for Ed25519 in the key hint of a checkpoint (C2SP signed-note, "Signature types")."""
 
 
@@ -54,7 +56,7 @@ class Inclusion(Struct, frozen=True):
 
 
 def check_records(entry: LogEntry, recorded: RekorEntry, signature: VerifiedSignature) -> None:
-    """Check that an entry records exactly this signature.
+    """Check that an entry records exactly this signature. `recorded` is the parsed body of `entry`.
 
     Raises:
         Refused: `LogEntryMismatch`; the message names the part that differs.
@@ -63,12 +65,14 @@ def check_records(entry: LogEntry, recorded: RekorEntry, signature: VerifiedSign
         raise _mismatch("kind", " ".join(entry.kind_and_version)[:60], f"{recorded.kind} {recorded.version}")
     if len(recorded.signatures) != 1:
         raise _mismatch("number of signatures", "1", str(len(recorded.signatures)))
-    logged, content = recorded.signatures[0], signature.content
+    logged = recorded.signatures[0]
+    content = signature.content
     if logged.signature is None:
         # Some entries record no signature, only the hash of the whole envelope. `_check_envelope` compares that hash, which
         # needs the envelope's original bytes (`stored_sha256`). The registry has them for a cosign `.att`. A bundle has
         # re-encoded its envelope, so such an entry cannot be matched to it.
-        if recorded.envelope is None or not isinstance(content, Envelope) or not content.stored_sha256:
+        has_original_envelope = isinstance(content, Envelope) and bool(content.stored_sha256)
+        if recorded.envelope is None or not has_original_envelope:
             raise Refused(
                 Code.LOG_ENTRY_MISMATCH,
                 "the log entry records no signature, and the logged envelope is not available",
@@ -76,7 +80,7 @@ def check_records(entry: LogEntry, recorded: RekorEntry, signature: VerifiedSign
                 found=f"{recorded.kind} {recorded.version}",
             )
     elif logged.signature != signature.signature:
-        raise _mismatch("signature", _short(signature.signature), _short(logged.signature))
+        raise _mismatch("signature", _short_hash(signature.signature), _short_hash(logged.signature))
     _check_verifier(logged.verifier, signature)
     # An entry records either the hash of the signed bytes (`artifact`), or the parts of a DSSE envelope.
     if recorded.artifact is not None:
@@ -93,27 +97,33 @@ def _check_envelope(recorded: RekorEntry, content: Content) -> None:
     if recorded.payload_type is not None and recorded.payload_type != content.payload_type:
         raise _mismatch("payload type", content.payload_type[:80], recorded.payload_type[:80])
     if recorded.payload_bytes is not None and recorded.payload_bytes != content.payload:
-        raise _mismatch("payload", _short(content.payload), _short(recorded.payload_bytes))
-    # The hash of a bundle's envelope cannot be compared, because the envelope was written anew. Its payload, type, signature
-    # and key were compared, and nothing else in it counts.
+        raise _mismatch("payload", _short_hash(content.payload), _short_hash(recorded.payload_bytes))
+    # A bundle has re-encoded its envelope, so it has no `stored_sha256` to compare. That is safe: payload, type, signature
+    # and key were compared, and nothing else in an envelope is used.
     if recorded.envelope is not None and content.stored_sha256:
-        _check_hash("digest of the envelope", recorded.envelope, Message(None, {"sha256": content.stored_sha256}))
+        original_envelope = Message(raw=None, digests={"sha256": content.stored_sha256})
+        _check_hash("digest of the envelope", recorded.envelope, original_envelope)
 
 
 def _check_verifier(verifier: Verifier, signature: VerifiedSignature) -> None:
     """Check that the entry records the certificate of the signature, or its public key if there is no certificate."""
     if signature.certificate is not None:
         if not verifier.is_certificate or verifier.der != signature.certificate.der:
-            raise _mismatch("certificate", signature.certificate.sha256[:16], _short(verifier.der))
-    else:
-        try:
-            is_same = not verifier.is_certificate and parse(verifier.der).spki == signature.key.spki
-        except Invalid:
-            is_same = False
-        if not is_same:
-            raise _mismatch("public key", signature.key.fingerprint, _short(verifier.der))
+            raise _mismatch("certificate", signature.certificate.sha256[:16], _short_hash(verifier.der))
+    elif not _is_bare_key(verifier, signature.key):
+        raise _mismatch("public key", signature.key.fingerprint, _short_hash(verifier.der))
     if verifier.details and not key_details.describes(verifier.details, signature.key):
         raise _mismatch("kind of key", signature.key.algorithm, verifier.details[:60])
+
+
+def _is_bare_key(verifier: Verifier, key: PublicKey) -> bool:
+    """Return whether the recorded verifier is `key` itself, without a certificate."""
+    if verifier.is_certificate:
+        return False
+    try:
+        return keys.parse(verifier.der).spki == key.spki
+    except Invalid:
+        return False
 
 
 def _check_hash(what: str, recorded: Hash, message: Message) -> None:
@@ -126,7 +136,7 @@ def _mismatch(what: str, expected: str, found: str) -> Refused:
     return Refused(Code.LOG_ENTRY_MISMATCH, f"the log entry records another {what}", expected=expected, found=found)
 
 
-def _short(value: bytes) -> str:
+def _short_hash(value: bytes) -> str:
     return f"SHA256:{hashlib.sha256(value).hexdigest()[:16]}"
 
 
@@ -145,31 +155,36 @@ def check(entry: LogEntry, root: TrustedRoot, limits: Limits, *, proof_required:
         Refused: `LogUntrusted` for a log that the root does not list; `LogProofMissing`, `LogProofInvalid`,
             `CheckpointInvalid`, `SignedEntryTimestampInvalid`.
     """
-    logs = [(log, log.key) for log in root.find_log(entry.log_id) if log.key is not None]
-    if not logs:
+    # A root may list the same log for several periods. All these listings have the same key.
+    listings = [log for log in root.find_log(entry.log_id) if log.key is not None]
+    key = listings[0].key if listings else None
+    if key is None:
         raise Refused(
             Code.LOG_UNTRUSTED,
             f"the log is not listed in {root.title}",
             expected=", ".join(log.url for log in root.logs[:3]) or "no log at all",
             found=f"log {entry.log_id.hex()[:64]}",
         )
-    log, key = logs[0]  # logs with the same identifier have the same key
-    has_proof = _check_inclusion_proof(entry, log, key, limits)
+    has_proof = _check_inclusion_proof(entry, listings[0], key, limits)
     if entry.signed_entry_timestamp:
         _check_signed_entry_timestamp(entry, key)
-    if not has_proof and (proof_required or not entry.signed_entry_timestamp):
-        raise Refused(
-            Code.LOG_PROOF_MISSING,
-            "nothing proves that the log contains the entry",
-            expected="an inclusion proof with a checkpoint" + ("" if proof_required else ", or a signed entry timestamp"),
-        )
+    if not has_proof:
+        if proof_required:
+            raise _missing_proof(expected="an inclusion proof with a checkpoint")
+        if not entry.signed_entry_timestamp:
+            raise _missing_proof(expected="an inclusion proof with a checkpoint, or a signed entry timestamp")
 
-    # A root may list the same key for several periods. The period with the integrated time counts.
-    time = entry.integrated_time
-    valid_logs = (listed_log for listed_log, _ in logs if time is not None and listed_log.window.contains(time, time))
-    # If no period fits, the first listing is returned, and the caller's check of validity decides. The time counts as proven
-    # only with a signed entry timestamp: an inclusion proof does not cover it.
-    return Inclusion(next(valid_logs, log), time if entry.signed_entry_timestamp else None)
+    if entry.integrated_time is None:
+        return Inclusion(listings[0], time=None)
+    # The caller checks that the selected listing was valid at the proven times.
+    listing = select_listing(listings, entry.integrated_time)
+    # Only a signed entry timestamp proves the integrated time. An inclusion proof does not cover it.
+    proven_time = entry.integrated_time if entry.signed_entry_timestamp else None
+    return Inclusion(listing, time=proven_time)
+
+
+def _missing_proof(expected: str) -> Refused:
+    return Refused(Code.LOG_PROOF_MISSING, "nothing proves that the log contains the entry", expected=expected)
 
 
 def _check_signed_entry_timestamp(entry: LogEntry, key: PublicKey) -> None:
@@ -199,8 +214,8 @@ def _check_inclusion_proof(entry: LogEntry, log: Log, key: PublicKey, limits: Li
     proof = entry.proof
     if proof is None:
         return False
-    # Only in Rekor v2 are both indexes equal. In v1, that of the entry counts across all shards of the log.
-    if entry.kind_and_version in _REKOR_2 and entry.index != proof.index:
+    # Only in Rekor v2 are both indexes equal. In v1, the entry's index runs across all shards, the proof's within a shard.
+    if entry.kind_and_version in _REKOR_2_KINDS and entry.index != proof.index:
         message = "the inclusion proof is for another entry"
         raise Refused(Code.LOG_PROOF_INVALID, message, expected=str(entry.index), found=str(proof.index))
     check_inclusion(entry.body, proof.index, proof.size, proof.hashes, proof.root_hash)
@@ -235,23 +250,25 @@ def check_inclusion(body: bytes, index: int, size: int, hashes: Sequence[bytes],
         raise invalid("names a leaf that the tree does not have", f"an index below {size}", str(index))
     # Climb from the leaf to the root. `node` is the index of the current node in its level, and `last` that of the level's
     # last node (`fn` and `sn` in the RFC). Each hash of the proof is the sibling on the left or on the right.
-    node, last, result = index, size - 1, leaf_hash(body)
+    node = index
+    last = size - 1
+    computed_hash = leaf_hash(body)
     for sibling in hashes:
         if last == 0:
             raise invalid("has too many hashes")
         # An odd index is a right child. The last node of a level may be even and lack a right sibling: it then moves up
         # unchanged until it is a right child, which the inner loop does. In both cases the sibling is on the left.
-        if node & 1 or node == last:
-            result = node_hash(sibling, result)
-            while node and not node & 1:
-                node, last = node >> 1, last >> 1
+        if node % 2 == 1 or node == last:
+            computed_hash = node_hash(sibling, computed_hash)
+            while node != 0 and node % 2 == 0:
+                node, last = node // 2, last // 2
         else:
-            result = node_hash(result, sibling)
-        node, last = node >> 1, last >> 1
+            computed_hash = node_hash(computed_hash, sibling)
+        node, last = node // 2, last // 2
     if last != 0:
         raise invalid("has too few hashes")
-    if result != root_hash:
-        raise invalid("does not lead from the entry to the root hash", root_hash.hex(), result.hex())
+    if computed_hash != root_hash:
+        raise invalid("does not lead from the entry to the root hash", root_hash.hex(), computed_hash.hex())
 
 
 def leaf_hash(body: bytes) -> bytes:
@@ -273,13 +290,12 @@ def check_checkpoint(note: Checkpoint, log: Log, key: PublicKey) -> None:
     Raises:
         Refused: `CheckpointInvalid`.
     """
-    signatures_of_log = dict.fromkeys(  # a repeated signature is verified once
-        line
-        for line in note.signatures
+    signatures_of_log = []
+    for line in dict.fromkeys(note.signatures):  # a repeated signature is verified once
         # Rekor v1 appends the number of its tree to the name: `rekor.sigstore.dev - 2605736670972794746`.
-        if (note.origin == line.name or note.origin.startswith(f"{line.name} - "))
-        and line.hint in _key_hints(line.name, log, key)
-    )
+        has_name_of_log = note.origin == line.name or note.origin.startswith(f"{line.name} - ")
+        if has_name_of_log and line.hint in _key_hints(line.name, log, key):
+            signatures_of_log.append(line)
     if not signatures_of_log:
         raise Refused(
             Code.CHECKPOINT_INVALID,
@@ -296,12 +312,11 @@ def check_checkpoint(note: Checkpoint, log: Log, key: PublicKey) -> None:
 def _key_hints(name: str, log: Log, key: PublicKey) -> set[bytes]:
     """Return the key hints with which `key` may sign as `name` (signed-note, "Signatures").
 
-    A hint is the four bytes before a signature that say which key made it. For every key, it may be the start of the SHA-256
-    of the key, as in Rekor v1. For an Ed25519 key, it may also be the start of a hash of name and key, as signed-note
-    defines it. For other keys, it may also be the start of an identifier that the trusted root states for the log.
+    A hint is the four bytes before a signature that say which key made it.
     """
-    by_key = bytes.fromhex(key.spki_sha256)
+    rekor_1_hint = bytes.fromhex(key.spki_sha256)[:4]
     if key.algorithm != "Ed25519":
-        return {value[:4] for value in (by_key, *log.ids)}
-    raw = key.spki[-32:]  # RFC 8410 section 4: the key is the last 32 bytes of its SubjectPublicKeyInfo
-    return {hashlib.sha256(name.encode() + b"\n" + bytes((_ED25519,)) + raw).digest()[:4], by_key[:4]}
+        return {rekor_1_hint} | {log_id[:4] for log_id in log.ids}
+    raw_key = key.spki[-32:]  # RFC 8410 section 4: the key is the last 32 bytes of its SubjectPublicKeyInfo
+    signed_note_hint = hashlib.sha256(name.encode() + b"\n" + bytes((_ED25519_SIGNATURE_TYPE,)) + raw_key).digest()[:4]
+    return {rekor_1_hint, signed_note_hint}

@@ -1,20 +1,20 @@
-"""Verify the log entries and timestamps beside a signature. They prove that it was logged, and when it existed.
+"""Verify the log entries and timestamps of a signature. They prove that it was logged, and when it existed.
 
-An entry of an unknown log, or a timestamp of an unknown authority, counts as absent: it may belong to another Sigstore
+An entry of an unknown log, or a timestamp of an unknown authority, is ignored: it may belong to a different Sigstore
 instance. If it names a log or an authority of the trusted root, it must be valid; otherwise the evidence is refused.
 
 The authorities call `check` after they have verified the signature itself. A *proven time* is the time in a valid timestamp,
 or in a log entry that the log has signed. Keys and certificates must have been valid at every proven time.
 """
 
-from collections.abc import Callable, Iterable
-from typing import Final, TypeVar
+from collections.abc import Iterable
+from typing import Final
 
 from msgspec import Struct
 
 from controller.base.errors import Code, Refused
 from controller.base.model import validity
-from controller.base.model.evidence import Envelope, LogEntry, Material, MessageSignature
+from controller.base.model.evidence import Envelope, Material, MessageSignature
 from controller.base.model.validity import Period, Time
 from controller.base.settings import Limits
 from controller.verify.formats import log_entry, rekor_entry, timestamp
@@ -28,23 +28,21 @@ from controller.verify.transparency.log import Inclusion, VerifiedSignature
 from controller.verify.transparency.timestamp_authority import VerifiedTimestamp
 
 # The errors for a log or timestamp authority that the trusted root does not list.
-_UNKNOWN: Final = frozenset({Code.LOG_UNTRUSTED, Code.TIMESTAMP_UNTRUSTED})
-_Item = TypeVar("_Item")
-_T = TypeVar("_T")
+_UNTRUSTED_CODES: Final = frozenset({Code.LOG_UNTRUSTED, Code.TIMESTAMP_UNTRUSTED})
 
 
 class Proofs(Struct, frozen=True):
-    """The proofs beside a signature.
+    """The verified log entries and timestamps of a signature.
 
     Attributes:
         times: The proven times.
         periods: The validity periods of the logs and timestamp authorities that proved anything.
         logged: Whether a trusted log contains the signature.
-        skipped: Why a log entry or a timestamp does not count. It is shown if a proof is missing.
+        skipped: Why a log entry or a timestamp was ignored, for the error message if a proof is missing.
         there_by: The earliest time (POSIX seconds) at which the signature existed for certain.
         tsa_chains: The certificate chains of the timestamp authorities.
-        depends_on: The keys and certificates of the logs and timestamp authorities, as in `Verified.depends_on`. If one of
-            them is revoked, the proofs do not count.
+        depends_on: The keys and certificates of the logs and timestamp authorities, as in `Verified.depends_on`. If a
+            policy revokes any of them, the proofs are void.
     """
 
     times: tuple[Time, ...] = ()
@@ -57,7 +55,10 @@ class Proofs(Struct, frozen=True):
 
     def at(self, now: float) -> tuple[Time, ...]:
         """Return the times at which certificates must be valid: the proven times, or `now` if there are none."""
-        return self.times or (validity.unproven(now, str(self.skipped or "")),)
+        if self.times:
+            return self.times
+        why_unproven = str(self.skipped) if self.skipped else ""
+        return (validity.unproven(now, why_unproven),)
 
 
 def check(
@@ -74,38 +75,23 @@ def check(
             expected = f"at most {limits.log_entries_per_bundle}"
             raise Refused(Code.LIMIT_EXCEEDED, f"too many {what}", expected=expected, found=str(len(items)))
 
-    def check_entry(entry: LogEntry) -> Inclusion:
-        transparency_log.check_records(entry, rekor_entry.read(entry.body, limits), signature)
-        return transparency_log.check(entry, root, limits, proof_required=material.proofs_required)
-
-    inclusions, unknown_log = _check_known(log_entry.entries(material, limits), check_entry)
+    inclusions, unknown_log_error = _check_log_entries(material, signature, root, limits)
     if log_required and not inclusions:
-        raise unknown_log or Refused(Code.LOG_REQUIRED, "no log entry", expected=f"one by a log of {root.title}")
+        raise unknown_log_error or Refused(Code.LOG_REQUIRED, "no log entry", expected=f"one by a log of {root.title}")
 
-    # A timestamp usually covers the signature. For a cosign `.att`, it covers the envelope's bytes as the registry stores
-    # them; only then is their hash (`stored_sha256`) known.
-    content, timestamped_message = signature.content, Message(signature.signature)
-    if isinstance(content, Envelope) and content.stored_sha256:
-        timestamped_message = Message(None, {"sha256": content.stored_sha256})
-    # Tools that sign plain files may encode their timestamps in BER, a laxer form of DER.
-    allow_ber = isinstance(content, MessageSignature) and content.by_file_tool
-
-    def check_timestamp(raw: bytes) -> VerifiedTimestamp:
-        return timestamp_authority.check(timestamp.read(raw, limits, allow_ber=allow_ber), timestamped_message, root, limits)
-
-    timestamps, unknown_tsa = _check_known(material.timestamps, check_timestamp)
+    timestamps, unknown_tsa_error = _check_timestamps(material, signature, root, limits)
     log_times = [Time(entry.time, f"log {entry.log.url}") for entry in inclusions if entry.time is not None]
     times = (*log_times, *(stamp.time for stamp in timestamps))
     if log_required and not times:
-        raise unknown_tsa or not_proven()
+        raise unknown_tsa_error or not_proven()
     log_periods = [Period(entry.log.window, f"log {entry.log.url}") for entry in inclusions]
     periods = (*log_periods, *(stamp.period for stamp in timestamps))
     validity.check(times, periods)
 
     chains = tuple(stamp.chain for stamp in timestamps)
     # Each proof gives a time by which the signature existed: for a timestamp, its time plus its inaccuracy. The earliest of
-    # them is the strongest statement, and becomes `there_by`.
-    latest_times = [time.seconds for time in log_times] + [stamp.latest for stamp in timestamps]
+    # these times is the strongest statement.
+    upper_bounds = [time.seconds for time in log_times] + [stamp.latest for stamp in timestamps]
     depends_on = revocable_ids(entry.log for entry in inclusions)
     for chain in chains:
         depends_on |= certificate_chain.revocable_ids(chain)
@@ -113,15 +99,61 @@ def check(
         times=times,
         periods=periods,
         logged=bool(inclusions),
-        skipped=unknown_tsa or unknown_log,
-        there_by=min(latest_times, default=None),
+        skipped=unknown_tsa_error or unknown_log_error,
+        there_by=min(upper_bounds, default=None),
         tsa_chains=chains,
         depends_on=depends_on,
     )
 
 
+def _check_log_entries(
+    material: Material, signature: VerifiedSignature, root: TrustedRoot, limits: Limits
+) -> tuple[list[Inclusion], Refused | None]:
+    """Return the inclusions in known logs, and the error for the first entry of an unknown log."""
+    inclusions = []
+    unknown_log_error = None
+    for entry in log_entry.entries(material, limits):
+        try:
+            transparency_log.check_records(entry, rekor_entry.read(entry.body, limits), signature)
+            inclusions.append(transparency_log.check(entry, root, limits, proof_required=material.proofs_required))
+        except Refused as error:
+            if error.reason.code not in _UNTRUSTED_CODES:
+                raise
+            if unknown_log_error is None:
+                unknown_log_error = error
+    return inclusions, unknown_log_error
+
+
+def _check_timestamps(
+    material: Material, signature: VerifiedSignature, root: TrustedRoot, limits: Limits
+) -> tuple[list[VerifiedTimestamp], Refused | None]:
+    """Return the timestamps of known authorities, and the error for the first timestamp of an unknown authority."""
+    content = signature.content
+    # A timestamp usually covers the signature. For a cosign `.att`, it covers the envelope's bytes as the registry stores
+    # them; only then is their hash (`stored_sha256`) known.
+    if isinstance(content, Envelope) and content.stored_sha256:
+        timestamped_message = Message(raw=None, digests={"sha256": content.stored_sha256})
+    else:
+        timestamped_message = Message(signature.signature)
+    # Tools that sign plain files may encode their timestamps in BER, a laxer form of DER.
+    allow_ber = isinstance(content, MessageSignature) and content.by_file_tool
+
+    timestamps = []
+    unknown_tsa_error = None
+    for raw in material.timestamps:
+        try:
+            token = timestamp.read(raw, limits, allow_ber=allow_ber)
+            timestamps.append(timestamp_authority.check(token, timestamped_message, root, limits))
+        except Refused as error:
+            if error.reason.code not in _UNTRUSTED_CODES:
+                raise
+            if unknown_tsa_error is None:
+                unknown_tsa_error = error
+    return timestamps, unknown_tsa_error
+
+
 def revocable_ids(logs: Iterable[Log]) -> frozenset[str]:
-    """Return the keys of `logs` in the form of `Verified.depends_on`. A policy can revoke each of them."""
+    """Return the keys of `logs` as the IDs by which a policy can revoke them."""
     return frozenset(f"key:sha256:{log.key.spki_sha256}" for log in logs if log.key is not None)
 
 
@@ -132,17 +164,3 @@ def not_proven() -> Refused:
         "nothing proves when this was signed",
         expected="a timestamp, or a log entry with a signed entry timestamp",
     )
-
-
-def _check_known(items: Iterable[_Item], check_one: Callable[[_Item], _T]) -> tuple[list[_T], Refused | None]:
-    """Check all items; return the valid ones, and why the first item of an unknown log or authority does not count."""
-    results: list[_T] = []
-    unknown: Refused | None = None
-    for item in items:
-        try:
-            results.append(check_one(item))
-        except Refused as error:
-            if error.reason.code not in _UNKNOWN:
-                raise
-            unknown = unknown or error
-    return results, unknown

@@ -14,6 +14,7 @@ from controller.base.settings import Limits
 from controller.verify.certificates import Certificate
 from controller.verify.keys import Message
 from controller.verify.roots import Log, TrustedRoot
+from controller.verify.roots.trusted_root import select_listing
 
 _CERTIFICATE_TIMESTAMP = 0
 _PRECERTIFICATE_ENTRY = 1
@@ -51,16 +52,16 @@ def check(certificate: Certificate, issuer: Certificate, root: TrustedRoot, limi
             found=str(len(scts)),
         )
     logs = [_check_sct(sct, certificate, issuer, root) for sct in scts]
-    known = tuple(log for log in logs if log is not None)
-    if not known:
+    known_logs = tuple(log for log in logs if log is not None)
+    if not known_logs:
         raise Refused(
             Code.SCT_INVALID,
             f"no certificate transparency log of {root.title} contains the certificate",
-            # Only two logs are shown: the last ones, which usually are the newest.
+            # Name only the last two logs, which usually are the newest.
             expected=", ".join(log.url for log in root.ct_logs[-2:]),
             found=", ".join(f"log {sct.log_id.hex()[:16]}" for sct in scts[:2]),
         )
-    return known
+    return known_logs
 
 
 def period(log: Log) -> Period:
@@ -72,16 +73,15 @@ def _check_sct(
     sct: SignedCertificateTimestamp, certificate: Certificate, issuer: Certificate, root: TrustedRoot
 ) -> Log | None:
     """Check an SCT; return its log, or None if the root does not list it."""
-    logs = [(log, log.key) for log in root.find_ct_log(sct.log_id) if log.key is not None]
-    if not logs:
+    # A root may list the same log for several periods. All these listings have the same key.
+    listings = [log for log in root.find_ct_log(sct.log_id) if log.key is not None]
+    key = listings[0].key if listings else None
+    if key is None:
         return None
-    first, key = logs[0]  # logs with the same identifier have the same key
     if not key.verifies(sct.signature, Message(_signed_bytes(sct, certificate, issuer))):
-        raise _invalid("is not a signature of the log over this certificate", f"log {first.url}")
+        raise _invalid("is not a signature of the log over this certificate", f"log {listings[0].url}")
     time = Time(sct.timestamp.replace(tzinfo=dt.UTC).timestamp(), "signed certificate timestamp")
-    # The root may list the same log for several periods. Take the one that contains the time. If none does, take the first,
-    # so that the next line refuses the SCT.
-    log = next((log for log, _ in logs if log.window.contains(time.seconds, time.seconds)), first)
+    log = select_listing(listings, time.seconds)
     validity.check((time,), (period(log),))
     return log
 

@@ -27,12 +27,12 @@ from controller.verify.roots import RootAuthority, TrustedRoot
 
 _HASHES: Final = {"sha256": hashes.SHA256(), "sha384": hashes.SHA384(), "sha512": hashes.SHA512()}
 _ECDSA: Final = {"1.2.840.10045.4.3.2": "sha256", "1.2.840.10045.4.3.3": "sha384", "1.2.840.10045.4.3.4": "sha512"}
-_RSA_HASHED: Final = {
+_RSA_WITH_HASH: Final = {
     "1.2.840.113549.1.1.11": "sha256",
     "1.2.840.113549.1.1.12": "sha384",
     "1.2.840.113549.1.1.13": "sha512",
 }
-_RSA_PLAIN: Final = "1.2.840.113549.1.1.1"  # RFC 3370 section 3.2: the digest algorithm determines the hash
+_RSA_WITHOUT_HASH: Final = "1.2.840.113549.1.1.1"  # RFC 3370 section 3.2: the digest algorithm determines the hash
 _ED25519: Final = "1.3.101.112"
 
 
@@ -41,7 +41,7 @@ class VerifiedTimestamp(Struct, frozen=True):
 
     Attributes:
         time: The time that it proves.
-        latest: The end of its accuracy (POSIX seconds). The signature existed then for certain.
+        latest: The stated time plus the stated inaccuracy (POSIX seconds). The signature existed then for certain.
         period: The validity period of the authority.
         chain: The certificate chain of the authority, which can be checked for revocation.
     """
@@ -71,15 +71,15 @@ def check(stamp: TimestampToken, message: Message, root: TrustedRoot, limits: Li
     supplied = Supplied()
     if any(authority.chain[0].is_authority for authority in root.timestamp_authorities):
         trusted = [certificate for authority in root.timestamp_authorities for certificate in authority.chain]
-        supplied = certificate_chain.read_further(stamp.certificates, "in the timestamp", trusted, limits)
-    refusal: Refused | None = None
+        supplied = certificate_chain.read_usable(stamp.certificates, "in the timestamp", trusted, limits)
+    refusals: list[Refused] = []
     for authority, chain in _find_signers(stamp, supplied.certificates, root, limits):
         try:
             return _check_signer(stamp, authority, chain)
         except Refused as error:  # the root may list the same certificate in two authorities with different periods
-            refusal = refusal or error
-    if refusal:
-        raise refusal
+            refusals.append(error)
+    if refusals:
+        raise refusals[0]
     signer = f"a signer with certificate number {stamp.signer.serial:x}"[:80]
     if stamp.signer.key_identifier:
         signer = f"a signer with key identifier {stamp.signer.key_identifier.hex()[:40]}"
@@ -91,57 +91,58 @@ def check(stamp: TimestampToken, message: Message, root: TrustedRoot, limits: Li
     )
 
 
-def _check_signer(stamp: TimestampToken, authority: RootAuthority, chain: Chain) -> VerifiedTimestamp:
-    """Check that the first certificate of `chain` signed the timestamp, and was allowed to at the stated time."""
-    end = chain[0]
-    for stated_hash in stamp.certificate_hashes:  # SHA-1 is allowed: it only identifies a certificate that is trusted anyway
-        if hashlib.new(stated_hash.algorithm, end.der).digest() != stated_hash.value:
-            raise _invalid("names another signing certificate (RFC 5035 section 5.4)", end.subject)
-    # The signed attributes are tried in DER, and also as stored if the token has them in another encoding.
-    encodings = {stamp.signed, stamp.signed_as_stored or stamp.signed}
-    if not any(_has_valid_signature(stamp, signed, end) for signed in encodings):
-        raise _invalid("is not signed by the authority", end.subject)
-    if end.usages != frozenset({TIME_STAMPING}) or not end.usages_critical:
-        raise Refused(
-            Code.CERTIFICATE_INVALID,
-            "the certificate of the timestamp authority is not for timestamps alone (RFC 3161 section 2.3)",
-            found=", ".join(sorted(end.usages or ())),
-        )
-    certificate_chain.check(chain, TIME_STAMPING, "a timestamp authority")
-    time = Time(stamp.time, f"timestamp by {authority.uri or end.subject}"[:120])
-    period = Period(authority.window, f"timestamp authority {authority.uri or end.subject}")
-    validity.check(
-        (time,), (period, *(Period(certificate.window, f"certificate {certificate.subject}") for certificate in chain))
-    )
-    return VerifiedTimestamp(time, stamp.time + stamp.accuracy, period, chain)
-
-
 def _find_signers(
     stamp: TimestampToken, supplied: Chain, root: TrustedRoot, limits: Limits
 ) -> Iterator[tuple[RootAuthority, Chain]]:
     """Yield the chains of the trusted certificates that the timestamp names as its signer.
 
-    If the trusted root lists the signing certificate, only that certificate counts: an attacker chooses the certificates
+    If the trusted root lists the signing certificate, only that certificate is used: an attacker chooses the certificates
     inside the timestamp (CVE-2026-33753). If the trusted root lists only CAs, a certificate inside the timestamp may chain
     to them.
     """
-    named_signers = tuple(certificate for certificate in supplied if _names(stamp, certificate))
+    stated_signers = tuple(certificate for certificate in supplied if _is_stated_signer(stamp, certificate))
     for authority in root.timestamp_authorities:
-        first = authority.chain[0]
-        # `is_authority` means a CA certificate here. Otherwise `first` is the signing certificate itself.
-        if first.is_authority:
-            for chain in certificate_chain.find(named_signers, authority, supplied, limit=limits.certificates_per_chain):
+        lowest_certificate = authority.chain[0]
+        lists_only_cas = lowest_certificate.is_authority
+        if lists_only_cas:
+            for chain in certificate_chain.find(stated_signers, authority, supplied, limit=limits.certificates_per_chain):
                 yield authority, chain
-        elif _names(stamp, first):
+        elif _is_stated_signer(stamp, lowest_certificate):
             yield authority, authority.chain
 
 
-def _names(stamp: TimestampToken, certificate: Certificate) -> bool:
+def _is_stated_signer(stamp: TimestampToken, certificate: Certificate) -> bool:
     """Return whether the timestamp names `certificate` as its signer (RFC 5652 section 5.3)."""
-    named, parsed = stamp.signer, certificate.parsed
-    if named.key_identifier:
-        return named.key_identifier == certificate.key_identifier
-    return named.issuer == parsed.issuer.public_bytes() and named.serial == parsed.serial_number
+    signer_id, parsed = stamp.signer, certificate.parsed
+    if signer_id.key_identifier:
+        return signer_id.key_identifier == certificate.key_identifier
+    return signer_id.issuer == parsed.issuer.public_bytes() and signer_id.serial == parsed.serial_number
+
+
+def _check_signer(stamp: TimestampToken, authority: RootAuthority, chain: Chain) -> VerifiedTimestamp:
+    """Check that the first certificate of `chain` signed the timestamp, and was allowed to at the stated time."""
+    signer = chain[0]
+    for stated_hash in stamp.certificate_hashes:  # SHA-1 is allowed: it only identifies a certificate that is trusted anyway
+        if hashlib.new(stated_hash.algorithm, signer.der).digest() != stated_hash.value:
+            raise _invalid("names another signing certificate (RFC 5035 section 5.4)", signer.subject)
+    # The signed attributes are tried in DER, and also as stored if the token has them in another encoding.
+    encodings = {stamp.signed}
+    if stamp.signed_as_stored:
+        encodings.add(stamp.signed_as_stored)
+    if not any(_has_valid_signature(stamp, signed, signer) for signed in encodings):
+        raise _invalid("is not signed by the authority", signer.subject)
+    if signer.usages != frozenset({TIME_STAMPING}) or not signer.usages_critical:
+        raise Refused(
+            Code.CERTIFICATE_INVALID,
+            "the certificate of the timestamp authority is not for timestamps alone (RFC 3161 section 2.3)",
+            found=", ".join(sorted(signer.usages or ())),
+        )
+    certificate_chain.check(chain, TIME_STAMPING, "a timestamp authority")
+    time = Time(stamp.time, f"timestamp by {authority.uri or signer.subject}"[:120])
+    period = Period(authority.window, f"timestamp authority {authority.uri or signer.subject}")
+    certificate_periods = [Period(certificate.window, f"certificate {certificate.subject}") for certificate in chain]
+    validity.check((time,), (period, *certificate_periods))
+    return VerifiedTimestamp(time=time, latest=stamp.time + stamp.accuracy, period=period, chain=chain)
 
 
 def _has_valid_signature(stamp: TimestampToken, signed: bytes, certificate: Certificate) -> bool:
@@ -150,7 +151,7 @@ def _has_valid_signature(stamp: TimestampToken, signed: bytes, certificate: Cert
     RSASSA-PSS is not supported: its parameters are not signed, but would determine how the signature is verified.
     """
     algorithm, key = stamp.signature_algorithm, certificate.parsed.public_key()
-    rsa_hashes = {**_RSA_HASHED, _RSA_PLAIN: stamp.digest_algorithm}
+    rsa_hashes = {**_RSA_WITH_HASH, _RSA_WITHOUT_HASH: stamp.digest_algorithm}
     spend_work(certificate.key.cost)
     try:
         match key:
