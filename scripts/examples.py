@@ -499,7 +499,7 @@ async def make(folder: Path, known_as: str, arrange: Callable[[ExampleBuilder], 
                     await recorder.blob(platform.repository, config, limit=config.size)
     recorder.kms_keys = bench.kms_keys
     for request, answer in bench.statuses.items():
-        recorder.status(request, answer)
+        recorder.record_status(request, answer)
     assert not recorder.unanswered, recorder.unanswered
     record = folder / "tests" / "record"
     shutil.rmtree(record, ignore_errors=True)

@@ -80,15 +80,15 @@ class PullSecretSources:
         secrets: tuple[PullSecret, ...] = ()
         for attempt_deadline in self._client.waits(deadline):
             secrets = await self._pull_secrets(workload, attempt_deadline)
-            if not any(secret.away for secret in secrets):
+            if not any(secret.read_failure for secret in secrets):
                 break
         if not secrets:
             return self._controller_source
-        if any(secret.away for secret in secrets):  # not cached, because the reason may differ next time
+        if any(secret.read_failure for secret in secrets):  # not cached, because the reason may differ next time
             return self._new_source(secrets)
         # Workloads share a source if their secrets have the same contents. Unusable secrets have no `mark`, and differ in
         # their `note`.
-        key = tuple((secret.mark, secret.note) for secret in secrets)
+        key = tuple((secret.cache_key, secret.note) for secret in secrets)
         entry = self._sources.get(key)
         if entry is None:
             # The entry needs no time: the key changes with the contents, so an entry cannot become stale.
@@ -147,7 +147,7 @@ class PullSecretSources:
                 return entry.value
             reason = Reason(error.reason.code, f"{object_name} could not be read", found=error.reason.found)
             # The content is unknown, so the `mark` names the secret instead of a hash.
-            return PullSecret(mark=f"away {object_name}", away=reason)
+            return PullSecret(cache_key=f"away {object_name}", read_failure=reason)
 
     async def _fetch(self, resource: ApiResource, namespace: str, name: str, object_name: str) -> _Object:
         """Read an object. A missing, forbidden or unusable object is returned as a `PullSecret` with a `note`.
@@ -179,7 +179,7 @@ class PullSecretSources:
             return _unusable_secret(f"{object_name} is no pull secret")
         mark = hashlib.sha256(raw).hexdigest()  # equal in all processes, for the shared evidence; never log it
         try:
-            config = DockerConfig.parse(raw, object_name, most=self._limits.logins_per_secret)
+            config = DockerConfig.parse(raw, object_name, max_entries=self._limits.logins_per_secret)
             return PullSecret(mark, config, size=len(raw))
         except Invalid as error:  # the message names entries, but contains no password
             _LOG.warning("a pull secret is ignored: %s", error.reason.message)
@@ -201,7 +201,7 @@ def docker_config(secret: Mapping[str, Any]) -> bytes | None:
 
 
 def _unusable_secret(note: str) -> PullSecret:
-    return PullSecret(mark="", note=note)
+    return PullSecret(cache_key="", note=note)
 
 
 def _size(value: _Object) -> int:

@@ -18,7 +18,7 @@ from controller.base.settings import Limits
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.responses import NOT_FOUND
-from controller.registry.replay.shared_answers import SharedAnswer
+from controller.registry.replay.answer_format import SharedAnswer
 
 Answers = dict[bytes, SharedAnswer]
 """The content of a Secret, by key."""

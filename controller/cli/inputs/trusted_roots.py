@@ -95,7 +95,7 @@ class CommandRoots:
         # The copies on this machine. After an upgrade of Sigward, the built-in copy may be newer than the cached copy.
         built_in = None if source.url else roots.builtin(name, self.limits)
         cached = saved.read_last_fetched(folder, name, self.limits) if folder else None
-        if cached and built_in and saved.newest(built_in) > saved.newest(cached.root):
+        if cached and built_in and saved.latest_validity_start(built_in) > saved.latest_validity_start(cached.root):
             cached = None
         local_copy = cached.root if cached else built_in
         age = time.time() - cached.confirmed if cached else 0.0  # the built-in copy is never too old
@@ -151,7 +151,7 @@ class CommandRoots:
                 found = f"no answer from {repository.url[:120]} within {seconds:g} s"
                 raise Undecided(Code.ROOT_UNAVAILABLE, "timed out", found=found) from None
             root = roots.parse(raw, source.name, settings.limits)
-            saved.keep(folder, raw)
+            saved.save_last_good(folder, raw)
             return root
 
 

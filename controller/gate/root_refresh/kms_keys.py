@@ -28,11 +28,18 @@ _FIRST_RETRY: Final = 1.0
 """Seconds after a failed refresh. The pause doubles with each further failure, up to `_LONGEST_RETRY`."""
 _LONGEST_RETRY: Final = 60.0
 _JITTER: Final = 0.1
+"""Each pause is shortened at random by up to this fraction, so that the replicas do not all ask at once."""
 _LOG: Final = logging.getLogger("sigward.kms")
 
 
 class _KeyState(Struct, frozen=True):
-    """The last answer of the service, and why and since when (POSIX seconds) all later refreshes have failed."""
+    """The result of the refreshes of a key.
+
+    Attributes:
+        answer: The last answer of the service; None if it has never answered.
+        failure: Why the last refresh failed; None if it succeeded.
+        failing_since: When the first refresh after `answer` failed (POSIX seconds); infinity if none has failed.
+    """
 
     answer: KmsAnswer | None = None
     failure: Reason | None = None
@@ -42,7 +49,7 @@ class _KeyState(Struct, frozen=True):
 class RefreshedKmsKeys:
     """The current public keys. `clock` returns POSIX seconds.
 
-    Refreshes are counted in the same metrics as those of trusted roots, with the key's URI in place of the root's name.
+    Refreshes are counted in the metrics for trusted roots, with the key's URI in place of the root's name.
     """
 
     def __init__(self, settings: Settings, telemetry: Telemetry, clock: Callable[[], float] = time.time) -> None:
@@ -54,26 +61,31 @@ class RefreshedKmsKeys:
         self._running: dict[KmsKeyName, asyncio.Task[None]] = {}
 
     def answers(self) -> dict[str, KmsAnswer]:
-        """Return the answers that count at this moment, by URI. Any thread may call this.
+        """Return the current answers, by URI. Any thread may call this.
 
-        While refreshes fail, the last answer still counts for `kms.maxStale`. After that, or if there never was an answer,
-        the reason of the failure takes its place. Only the answer that a key is disabled never expires.
+        While refreshes fail, the last answer stays in use for `kms.maxStale`. After that, or if there never was an answer,
+        the reason of the failure is returned instead.
         """
         answers: dict[str, KmsAnswer] = {}
         for uri, state in self._states.copy().items():
-            is_stale = self._clock() - state.failing_since >= self._settings.kms.max_stale
-            if state.failure and (state.answer is None or (is_stale and not isinstance(state.answer, DisabledKey))):
-                answers[uri] = state.failure
-            elif state.answer is not None:
+            if state.answer is not None and not self._has_expired(state):
                 answers[uri] = state.answer
+            elif state.failure:
+                answers[uri] = state.failure
         return answers
+
+    def _has_expired(self, state: _KeyState) -> bool:
+        """Whether refreshes have failed for `kms.maxStale`. The answer that a key is disabled never expires."""
+        if state.failure is None or isinstance(state.answer, DisabledKey):
+            return False
+        return self._clock() - state.failing_since >= self._settings.kms.max_stale
 
     def missing(self) -> frozenset[str]:
         """Return the URIs of the refreshed keys about which their service has never answered."""
         return frozenset(name.uri for name in self._running if self._states.get(name.uri, _KeyState()).answer is None)
 
     def set_refreshed(self, names: Iterable[KmsKeyName]) -> None:
-        """Refresh exactly these keys from now on, in the background. Other keys are forgotten."""
+        """Refresh exactly these keys from now on, in the background. All remaining keys are forgotten."""
         wanted = frozenset(names)
         for name in self._running.keys() - wanted:
             self._running.pop(name).cancel()
@@ -88,28 +100,34 @@ class RefreshedKmsKeys:
             from controller.registry.kms.client import KmsClient  # noqa: PLC0415 - needed once a policy names a key
 
             self._client = KmsClient(self._settings)
-        before = self._states.get(name.uri, _KeyState())
+        previous = self._states.get(name.uri, _KeyState())
         try:
             answer = await self._client.fetch(name)
         except Undecided as error:
-            self._states[name.uri] = _KeyState(before.answer, error.reason, min(before.failing_since, self._clock()))
+            failing_since = min(previous.failing_since, self._clock())
+            self._states[name.uri] = _KeyState(previous.answer, failure=error.reason, failing_since=failing_since)
             self._telemetry.count_root_refresh(name.uri, "failed")
             _LOG.error("key %s was not refreshed, and is tried again: %s", name, error.reason)
             return False
         self._states[name.uri] = _KeyState(answer)
-        self._telemetry.count_root_refresh(name.uri, "unchanged" if answer == before.answer else "changed")
-        if answer != before.answer:
-            _log_change(name, answer, is_first=before.answer is None)
+        self._telemetry.count_root_refresh(name.uri, "unchanged" if answer == previous.answer else "changed")
+        if answer != previous.answer:
+            _log_change(name, answer, is_first=previous.answer is None)
         return True
 
     async def _keep_fresh(self, name: KmsKeyName) -> None:
         """Refresh a key until cancelled: at the usual interval, and sooner after a failure."""
-        # `retry` is the shorter pause after a failed refresh, and 0 after a successful one.
-        interval, retry = self._settings.kms.refresh, 0.0
+        interval = self._settings.kms.refresh
+        retry_pause = _FIRST_RETRY
         while True:
-            doubled = 2 * retry or _FIRST_RETRY
-            retry = 0.0 if await self.refresh(name) else min(doubled, _LONGEST_RETRY, interval)
-            await asyncio.sleep((retry or interval) * random.uniform(1 - _JITTER, 1))
+            has_answered = await self.refresh(name)
+            if has_answered:
+                pause = interval
+                retry_pause = _FIRST_RETRY
+            else:
+                pause = min(retry_pause, _LONGEST_RETRY, interval)
+                retry_pause = 2 * pause
+            await asyncio.sleep(pause * random.uniform(1 - _JITTER, 1))
 
     async def close(self) -> None:
         """Cancel all refreshes, and close the connections."""

@@ -1,7 +1,7 @@
 """Fetch a trusted root from a TUF repository (The Update Framework, specification 1.0).
 
 Only this module uses the library `tuf`. The mirror itself is not trusted. Everything that it returns is verified with the
-built-in TUF root, or with the one that the trusted root's author gives. The calls block, so use a thread.
+built-in TUF root, or with the TUF root in the TrustRoot resource. The calls block, so use a thread.
 """
 
 import time
@@ -29,11 +29,11 @@ from controller.gate.root_refresh.source import RootSource
 from controller.verify.roots.builtin import GITHUB, PUBLIC_GOOD, shipped
 
 _OK: Final = 200
-_REDIRECTS: Final = 3
+_MAX_REDIRECTS: Final = 3
 _NOT_FOUND: Final = 404
 _MAX_SILENCE: Final = 15
 """The longest time in seconds for which a connection may deliver no data."""
-_BUILT_IN: Final = {
+_BUILT_IN_URLS: Final = {
     PUBLIC_GOOD: "https://tuf-repo-cdn.sigstore.dev",
     GITHUB: "https://tuf-repo.github.com",
 }
@@ -46,7 +46,7 @@ class Mirror(Struct, frozen=True):
         name: The name of the trusted root.
         url: An https, http or file URL.
         root: The TUF root metadata by which the repository is verified. TUF follows signed updates of it.
-        folder: The name of the folder for the metadata; by default that of the trusted root.
+        folder: The name of the folder for the metadata. If it is empty, the folder is called `name`.
         proxy: The setting `proxy`.
     """
 
@@ -63,18 +63,20 @@ class Mirror(Struct, frozen=True):
         Raises:
             Invalid: `InvalidTrustedRoot` for a name that is not built in.
         """
-        if name not in _BUILT_IN:
-            raise Invalid(Code.INVALID_ROOT, "no such root is built in", expected=" or ".join(_BUILT_IN), found=name[:80])
-        return cls(name, url or _BUILT_IN[name], shipped(name, "root"))
+        if name not in _BUILT_IN_URLS:
+            raise Invalid(
+                Code.INVALID_ROOT, "no such root is built in", expected=" or ".join(_BUILT_IN_URLS), found=name[:80]
+            )
+        return cls(name, url or _BUILT_IN_URLS[name], root=shipped(name, "root"))
 
     @classmethod
     def of(cls, source: RootSource, settings: RootSettings) -> "Mirror":
-        """Return the repository that a TrustRoot resource names, or else that of a built-in root.
+        """Return the repository of `source`: the URL from its TrustRoot resource, or else the built-in repository.
 
         The setting `roots.mirrors` may replace the URL of a built-in root.
         """
         if source.url:
-            return cls(source.name, source.url, source.root.encode(), source.folder_name)
+            return cls(source.name, source.url, root=source.root.encode(), folder=source.folder_name)
         return cls.builtin(source.name, settings.mirrors.get(source.name, ""))
 
 
@@ -94,23 +96,23 @@ def fetch(mirror: Mirror, folder: Path, timeout: float, limits: Limits) -> bytes
     """
     try:
         with closing(_Fetcher(mirror.url, timeout, mirror.proxy)) as fetcher:
-            return _fetch(mirror, folder, fetcher, limits)
+            return _update_and_download(mirror, folder, fetcher, limits)
     except (Invalid, RepositoryError, DownloadError, OSError, ValueError, KeyError, TypeError, RecursionError) as error:
         raise Undecided(
             Code.ROOT_UNAVAILABLE,
             f"trusted root {mirror.name} was not refreshed",
             source=mirror.url,
-            found=_describe(error)[:200],
+            found=_describe_error(error)[:200],
         ) from None
 
 
-def _describe(error: BaseException) -> str:
+def _describe_error(error: BaseException) -> str:
     """Return the message of an error with its causes, which the messages of `tuf` leave out."""
     message = f"{type(error).__name__}: {error}"
-    return f"{message} ({_describe(error.__cause__)})" if error.__cause__ else message
+    return f"{message} ({_describe_error(error.__cause__)})" if error.__cause__ else message
 
 
-def _fetch(mirror: Mirror, folder: Path, fetcher: "_Fetcher", limits: Limits) -> bytes:
+def _update_and_download(mirror: Mirror, folder: Path, fetcher: "_Fetcher", limits: Limits) -> bytes:
     metadata = folder / "metadata"
     metadata.mkdir(parents=True, exist_ok=True)
     config = UpdaterConfig(max_root_rotations=64, max_delegations=4, app_user_agent="sigward")
@@ -122,20 +124,20 @@ def _fetch(mirror: Mirror, folder: Path, fetcher: "_Fetcher", limits: Limits) ->
     if target.length > limits.trusted_root_bytes:
         raise RepositoryError(f"{TARGET} has {target.length} bytes, of which {limits.trusted_root_bytes} are allowed")
     path = str(folder / TARGET)  # a fixed name: the repository must not choose a path
-    stored = updater.find_cached_target(target, path) or updater.download_target(
-        target, path, f"{mirror.url.rstrip('/')}/targets/"
-    )
-    return Path(stored).read_bytes()
+    local_path = updater.find_cached_target(target, path)
+    if not local_path:
+        local_path = updater.download_target(target, path, f"{mirror.url.rstrip('/')}/targets/")
+    return Path(local_path).read_bytes()
 
 
 class _Fetcher(FetcherInterface):
-    """Reads files and HTTP URLs within a common deadline, which also limits slow mirrors."""
+    """Downloads for the library `tuf`, from file and HTTP URLs. All downloads together must end within `timeout`."""
 
-    def __init__(self, base: str, timeout: float, proxy: ProxySettings | None = None) -> None:
+    def __init__(self, mirror_url: str, timeout: float, proxy: ProxySettings | None = None) -> None:
         self._deadline = time.monotonic() + timeout
         # For a `file:` URL, the folder of the repository, outside of which nothing is read. None for HTTP.
-        self._base = Path(unquote(urlsplit(base).path)).resolve() if base.startswith("file:") else None
-        self._silence = max(1, min(int(timeout), _MAX_SILENCE))
+        self._local_folder = Path(unquote(urlsplit(mirror_url).path)).resolve() if mirror_url.startswith("file:") else None
+        self._socket_timeout = max(1, min(int(timeout), _MAX_SILENCE))
         self._proxies = Proxies(proxy)
         self._pools: dict[URL | None, urllib3.PoolManager] = {}
 
@@ -145,17 +147,23 @@ class _Fetcher(FetcherInterface):
             pool.clear()
 
     def _fetch(self, url: str) -> Iterator[bytes]:
+        """Return the content at a URL in chunks. The library `tuf` calls this method."""
         if time.monotonic() > self._deadline:
             raise SlowRetrievalError("the refresh took too long")
-        if self._base is not None:
-            return iter((self._read(url, self._base),))
+        if self._local_folder is not None:
+            return iter([self._read_file(url, self._local_folder)])
         # Redirects are followed here and not by urllib3, because the next host may need another proxy, or none.
-        for _ in range(_REDIRECTS + 1):
-            response = self._pool(url).request(
-                "GET", url, headers={"User-Agent": "sigward"}, preload_content=False, redirect=False, timeout=self._silence
+        for _ in range(_MAX_REDIRECTS + 1):
+            response = self._pool_for(url).request(
+                "GET",
+                url,
+                headers={"User-Agent": "sigward"},
+                preload_content=False,
+                redirect=False,
+                timeout=self._socket_timeout,
             )
             if response.status == _OK:
-                return self._chunks(response)
+                return self._read_chunks(response)
             response.close()
             location = response.get_redirect_location()
             if not location:
@@ -163,20 +171,21 @@ class _Fetcher(FetcherInterface):
             url = urljoin(url, location)
         raise DownloadError("too many redirects")
 
-    def _pool(self, url: str) -> urllib3.PoolManager:
-        """Return the connection pool for a URL. There is one for each proxy, and one (key None) for direct connections."""
+    def _pool_for(self, url: str) -> urllib3.PoolManager:
+        """Return the connection pool for a URL. Every proxy has a pool, and direct connections have the key None."""
         proxy = self._proxies.of(URL(url))
         if proxy not in self._pools:
-            self._pools[proxy] = self._through(proxy) if proxy else urllib3.PoolManager()
+            self._pools[proxy] = self._create_proxy_pool(proxy) if proxy else urllib3.PoolManager()
         return self._pools[proxy]
 
-    def _through(self, proxy: URL) -> urllib3.ProxyManager:
+    def _create_proxy_pool(self, proxy: URL) -> urllib3.ProxyManager:
         """Create a connection pool that sends its requests through this proxy."""
         tls = self._proxies.trust(client_context())
-        login = urllib3.make_headers(proxy_basic_auth=f"{proxy.user}:{proxy.password or ''}" if proxy.user else None)
-        return urllib3.ProxyManager(str(proxy.origin()), proxy_headers=login, ssl_context=tls, proxy_ssl_context=tls)
+        login = f"{proxy.user}:{proxy.password or ''}" if proxy.user else None
+        headers = urllib3.make_headers(proxy_basic_auth=login)
+        return urllib3.ProxyManager(str(proxy.origin()), proxy_headers=headers, ssl_context=tls, proxy_ssl_context=tls)
 
-    def _chunks(self, response: urllib3.BaseHTTPResponse) -> Iterator[bytes]:
+    def _read_chunks(self, response: urllib3.BaseHTTPResponse) -> Iterator[bytes]:
         try:
             for chunk in response.stream():
                 if time.monotonic() > self._deadline:
@@ -188,7 +197,7 @@ class _Fetcher(FetcherInterface):
             response.close()
 
     @staticmethod
-    def _read(url: str, base: Path) -> bytes:
+    def _read_file(url: str, base: Path) -> bytes:
         path = Path(unquote(urlsplit(url).path)).resolve()
         if not path.is_relative_to(base) or not path.is_file():
             raise DownloadHTTPError(f"{url} is not there", _NOT_FOUND)

@@ -1,10 +1,12 @@
-"""Refresh the trusted roots that policies name. No mirror is called for other roots.
+"""Refresh the trusted roots that policies name, and no further roots.
 
-The keeper (`keeper.py`) is loaded with the first such root, so that clusters without one do not need the TUF library.
+A root is looked up in this order:
+1. In its `RootKeeper`, which refreshes it in the background.
+2. In the folder where an earlier process saved it.
+3. Among the versions that are built into Sigward.
 
-A root comes from the first of these that has it: its keeper, which refreshes it in the background; the folder in which an
-earlier process saved it; the version that is built into Sigward. `engine.py` calls `set_refreshed` for each new snapshot of
-the policies, and compiles them again when `changes` returns another value.
+`engine.py` calls `set_refreshed` for every new snapshot of the policies, and compiles the policies again when the result of
+`changes` differs from its previous result. `RootKeeper` is imported on first use, because it needs the optional TUF library.
 """
 
 import asyncio
@@ -21,7 +23,7 @@ from controller.base.settings import Limits, RootSettings
 from controller.base.settings.registries import ProxySettings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
-from controller.gate.root_refresh.saved import StoredRoot, newest, read_stored
+from controller.gate.root_refresh.saved import StoredRoot, latest_validity_start, read_stored
 from controller.gate.root_refresh.source import RootSource, check_mirrors
 from controller.verify.roots.builtin import builtin
 from controller.verify.roots.trusted_root import TrustedRoot
@@ -32,23 +34,13 @@ if TYPE_CHECKING:
 _LOG: Final = logging.getLogger("sigward.roots")
 
 
-def _mark(root: TrustedRoot | Reason) -> str:
-    """Return a text by which `changes` compares two states of a root.
-
-    It is the fingerprint of a valid root, the reason for an invalid root, and empty for a root that is unavailable.
-    """
-    if isinstance(root, TrustedRoot):
-        return root.fingerprint
-    return str(root) if root.code is Code.INVALID_ROOT else ""
-
-
 class RefreshedRoots:
     """The current versions of the trusted roots that policies name.
 
     Args:
         settings: Interval (0: never refresh), mirrors and maximum age.
         limits: Bounds for the fetched files.
-        telemetry: Receives the result of every refresh, and the age of each root.
+        telemetry: Receives the result of every refresh, and the age of every root.
         clock: Returns POSIX seconds.
         proxy: The setting `proxy`, for the requests to mirrors.
 
@@ -70,8 +62,8 @@ class RefreshedRoots:
         self._telemetry = telemetry
         self._clock = clock
         self._proxy = proxy
-        self._shipped: dict[str, TrustedRoot] = {}  # the built-in versions that were parsed so far
-        self._read: dict[RootSource, StoredRoot | None] = {}  # what was found on disk; each folder is read once
+        self._built_in_roots: dict[str, TrustedRoot] = {}  # the built-in versions that were parsed so far
+        self._saved_roots: dict[RootSource, StoredRoot | None] = {}  # None if the folder has no valid root
         self._keepers: dict[RootSource, RootKeeper] = {}
         self._running: dict[RootSource, asyncio.Task[None]] = {}
 
@@ -87,13 +79,13 @@ class RefreshedRoots:
         return self._find(RootSource(name, url, root))
 
     def changes(self) -> tuple[tuple[str, str], ...]:
-        """Return a value that changes when a refreshed root changes. It is empty while all are the built-in versions."""
-        changed = []
+        """Return the source and the version ID of every refreshed root that differs from its built-in version."""
+        changed_roots = []
         for source in tuple(self._running):
-            mark = _mark(self._find(source))
-            if mark != _mark(self._initial(source)):
-                changed.append((str(source), mark))
-        return tuple(sorted(changed))
+            version_id = _version_id(self._find(source))
+            if version_id != _version_id(self._built_in_version(source)):
+                changed_roots.append((str(source), version_id))
+        return tuple(sorted(changed_roots))
 
     def missing(self) -> frozenset[str]:
         """Return the names of the refreshed roots that were never fetched, or were fetched too long ago."""
@@ -103,40 +95,20 @@ class RefreshedRoots:
             if not self._keepers[source].was_fetched(source.name) or isinstance(self._find(source), Reason)
         )
 
-    def set_refreshed(self, built_in: Iterable[str], own: Iterable[RootSource] = ()) -> None:
+    def set_refreshed(self, built_in: Iterable[str], mirrored: Iterable[RootSource] = ()) -> None:
         """Refresh exactly these roots from now on, in the background.
 
-        `built_in` are the names of built-in roots, and `own` the roots that have a TUF repository of their own.
+        `built_in` are the names of built-in roots, and `mirrored` the roots with a TUF repository in a TrustRoot.
         """
-        wanted = frozenset((*map(RootSource, built_in), *own)) if self._settings.refresh else frozenset()
+        wanted: set[RootSource] = set()
+        if self._settings.refresh:
+            wanted.update(RootSource(name) for name in built_in)
+            wanted.update(mirrored)
         for source in self._running.keys() - wanted:
             self._running.pop(source).cancel()
             self._telemetry.remove_root(source.name)
         for source in sorted(wanted - self._running.keys(), key=str):
-            self._start(source)
-
-    def _start(self, source: RootSource) -> None:
-        try:
-            keeper = self._keepers.get(source) or self._keeper(source)
-        except ImportError:
-            _LOG.error("trusted root %s is not refreshed: the extra `roots` (tuf) is not installed", source.name)
-            self._telemetry.count_root_refresh(source.name, "failed")
-            return
-        except Invalid as error:
-            _LOG.error("trusted root %s is not refreshed: %s", source.name, error)
-            return
-        self._keepers[source] = keeper
-        self._telemetry.set_root_age(source.name, partial(keeper.age, source.name))
-        self._running[source] = asyncio.create_task(run_with_restarts(f"trusted root {source.name}", keeper.run))
-
-    def _find(self, source: RootSource) -> TrustedRoot | Reason:
-        keeper = self._keepers.get(source)
-        try:
-            if keeper is not None:
-                return keeper.current(source.name)
-            return self._stored(source) or self._initial(source)
-        except (Undecided, Invalid) as error:
-            return error.reason
+            self._start_refreshing(source)
 
     async def close(self) -> None:
         """Cancel all refreshes without waiting for the mirrors."""
@@ -148,56 +120,48 @@ class RefreshedRoots:
                 await task
         await asyncio.gather(*(keeper.close() for keeper in self._keepers.values()))
 
-    def _initial(self, source: RootSource) -> TrustedRoot | Reason:
-        """Return the built-in version of a root. Roots with their own repository have none."""
-        if source.url:
-            message = f"trusted root {source.name} was not fetched yet"
-            return Reason(Code.ROOT_UNAVAILABLE, message, found=f"nothing from {source.url[:120]}")
-        found = self._shipped.get(source.name)
-        if found is None:
-            found = self._shipped[source.name] = builtin(source.name, self._limits)
-        return found
+    def _start_refreshing(self, source: RootSource) -> None:
+        try:
+            keeper = self._keepers.get(source) or self._create_keeper(source)
+        except ImportError:
+            _LOG.error("trusted root %s is not refreshed: the extra `roots` (tuf) is not installed", source.name)
+            self._telemetry.count_root_refresh(source.name, "failed")
+            return
+        except Invalid as error:
+            _LOG.error("trusted root %s is not refreshed: %s", source.name, error)
+            return
+        self._keepers[source] = keeper
+        self._telemetry.set_root_age(source.name, partial(keeper.age, source.name))
+        self._running[source] = asyncio.create_task(run_with_restarts(f"trusted root {source.name}", keeper.run))
 
-    def _stored(self, source: RootSource) -> TrustedRoot | None:
-        """Return the version that an earlier process saved, unless the built-in version is newer."""
-        if self._settings.folder is None:
-            return None
-        if source not in self._read:
-            self._read[source] = read_stored(source.folder(self._settings.folder), source.name, self._limits)
-        stored, built_in = self._read[source], self._initial(source)
-        # After an upgrade of Sigward, the built-in version may be the later one. `newest` gives a time by which to compare
-        # them.
-        if stored is None or (isinstance(built_in, TrustedRoot) and newest(built_in) > newest(stored.root)):
-            return None
-        return stored.root
-
-    def _keeper(self, source: RootSource) -> "RootKeeper":
-        """Create the keeper of a root. It starts with the saved version, or else with the built-in one."""
+    def _create_keeper(self, source: RootSource) -> "RootKeeper":
+        """Create the keeper of a root. It starts with the saved version, or else with the built-in version."""
         from controller.gate.root_refresh.keeper import RootKeeper  # noqa: PLC0415 - an extra, needed once a policy names a root
         from controller.gate.root_refresh.mirror import Mirror  # noqa: PLC0415 - as above
 
         mirror = Mirror.of(source, self._settings)
         _LOG.info("trusted root %s is refreshed", source.name, extra={"fields": {"root": source.name, "mirror": mirror.url}})
-        saved = self._stored(source)
-        # `_stored` has put the saved root into `_read`, together with the time of its fetch, which the keeper needs.
-        saved_with_time = self._read[source] if saved is not None else None
-        root = saved or self._initial(source)
+        saved = self._saved_version(source)
+        root = self._built_in_version(source) if saved is None else saved.root
         return RootKeeper(
             [root] if isinstance(root, TrustedRoot) else [],
             [replace(mirror, proxy=self._proxy)],
             self._settings,
             self._limits,
-            confirmed={source.name: saved_with_time.confirmed} if saved_with_time is not None else {},
-            observe=partial(self._observe, source),
+            confirmed={} if saved is None else {source.name: saved.confirmed},
+            observe=partial(self._report_refresh, source),
             clock=self._clock,
         )
 
-    def _observe(self, source: RootSource, refreshed: "Refreshed") -> None:
+    def _report_refresh(self, source: RootSource, refreshed: "Refreshed") -> None:
         """Count and log the result of a refresh."""
         failed = refreshed.failure is not None
-        outcome = "changed" if refreshed.changed else "unchanged"
         if failed:
             outcome = "failed"
+        elif refreshed.changed:
+            outcome = "changed"
+        else:
+            outcome = "unchanged"
         self._telemetry.count_root_refresh(refreshed.name, outcome)
         fields = {"fields": {"root": refreshed.name, "outcome": outcome}}
         if failed and isinstance(self._find(source), Reason):
@@ -210,3 +174,47 @@ class RefreshedRoots:
             _LOG.warning("trusted root %s changed", refreshed.name, extra=fields)
         else:
             _LOG.info("trusted root %s is confirmed", refreshed.name, extra=fields)
+
+    def _find(self, source: RootSource) -> TrustedRoot | Reason:
+        keeper = self._keepers.get(source)
+        try:
+            if keeper is not None:
+                return keeper.current(source.name)
+            saved = self._saved_version(source)
+            return self._built_in_version(source) if saved is None else saved.root
+        except (Undecided, Invalid) as error:
+            return error.reason
+
+    def _built_in_version(self, source: RootSource) -> TrustedRoot | Reason:
+        """Return the built-in version of a root. A root with a `url` has none, and gets the reason "not fetched yet"."""
+        if source.url:
+            message = f"trusted root {source.name} was not fetched yet"
+            return Reason(Code.ROOT_UNAVAILABLE, message, found=f"nothing from {source.url[:120]}")
+        root = self._built_in_roots.get(source.name)
+        if root is None:
+            root = self._built_in_roots[source.name] = builtin(source.name, self._limits)
+        return root
+
+    def _saved_version(self, source: RootSource) -> StoredRoot | None:
+        """Return the version that an earlier process saved, unless the built-in version is newer (after an upgrade)."""
+        if self._settings.folder is None:
+            return None
+        if source not in self._saved_roots:
+            self._saved_roots[source] = read_stored(source.folder(self._settings.folder), source.name, self._limits)
+        saved = self._saved_roots[source]
+        built_in = self._built_in_version(source)
+        if saved is None:
+            return None
+        if isinstance(built_in, TrustedRoot) and latest_validity_start(built_in) > latest_validity_start(saved.root):
+            return None
+        return saved
+
+
+def _version_id(root: TrustedRoot | Reason) -> str:
+    """Return a text by which `changes` compares two versions of a root.
+
+    It is the fingerprint of a valid root, the reason for an invalid root, and empty for a root that is unavailable.
+    """
+    if isinstance(root, TrustedRoot):
+        return root.fingerprint
+    return str(root) if root.code is Code.INVALID_ROOT else ""

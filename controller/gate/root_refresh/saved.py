@@ -4,7 +4,7 @@ Only the controller writes this folder. Every root in it was verified before it 
 metadata seen so far, so that a mirror cannot return to an older version.
 
 The folder holds the root in two files, which are usually equal: `TARGET`, written by the TUF library, and `_LAST_GOOD`,
-written by `keep`. The controller reads them with `read_stored`, and the command line with `read_last_fetched`.
+written by `save_last_good`.
 """
 
 import logging
@@ -42,7 +42,7 @@ def _escaped(letter: str) -> str:
     return letter if letter.isalnum() or letter in "-_" else f"%{ord(letter):x}"
 
 
-def keep(folder: Path, raw: bytes) -> None:
+def save_last_good(folder: Path, raw: bytes) -> None:
     """Save a root as `_LAST_GOOD`. Call this after every fetch that returned a valid root.
 
     If the mirror later publishes an invalid root, the TUF library overwrites `TARGET` with it, but this copy survives. If
@@ -58,10 +58,10 @@ def keep(folder: Path, raw: bytes) -> None:
 
 
 def read_stored(folder: Path, name: str, limits: Limits) -> StoredRoot | None:
-    """Return the root in `TARGET`, or else the one in `_LAST_GOOD`; None if neither file holds a valid root.
+    """Return the root in `TARGET`, or else the root in `_LAST_GOOD`; None if neither file holds a valid root.
 
-    Call this to get a root to start with, if a refresh follows in any case, as in the controller. `confirmed` may be earlier
-    than the last fetch, because the TUF library writes `TARGET` only when its content has changed.
+    The controller starts with this root, and then refreshes it. `confirmed` may be earlier than the last fetch, because the
+    TUF library writes `TARGET` only when its content has changed.
     """
     return _read(folder / TARGET, name, limits) or _read(folder / _LAST_GOOD, name, limits)
 
@@ -69,8 +69,8 @@ def read_stored(folder: Path, name: str, limits: Limits) -> StoredRoot | None:
 def read_last_fetched(folder: Path, name: str, limits: Limits) -> StoredRoot | None:
     """Return the root in `_LAST_GOOD`; None if that file is missing or invalid.
 
-    Call this to decide by the root's age whether to fetch it again, as the command line does. `keep` writes this file after
-    every successful fetch, so `confirmed` is the time of the last one.
+    The command line decides by the age of this root whether to fetch it again. `confirmed` is the time of the last
+    successful fetch, because every such fetch writes `_LAST_GOOD`.
     """
     return _read(folder / _LAST_GOOD, name, limits)
 
@@ -88,12 +88,11 @@ def _read(path: Path, name: str, limits: Limits) -> StoredRoot | None:
         return None
 
 
-def newest(root: TrustedRoot) -> float:
-    """Return a time (POSIX seconds) by which two versions of a root can be compared: the later version has the later time.
+def latest_validity_start(root: TrustedRoot) -> float:
+    """Return the latest time (POSIX seconds) at which a log or an authority of the root became valid.
 
-    Callers use it to choose between the saved root and the built-in one, which may be newer after an upgrade of Sigward. A
-    trusted root has no version number, but later versions add logs and authorities and remove none. So the result is the
-    latest time at which one of them became valid.
+    A trusted root has no version number. But later versions add logs and authorities and remove none, so this time tells
+    which of two versions is newer.
     """
     groups = (root.logs, root.ct_logs, root.authorities, root.timestamp_authorities)
     windows = (member.window for group in groups for member in group)

@@ -27,22 +27,23 @@ class RootSource:
     root: str = field(default="", repr=False)
 
     def __str__(self) -> str:
-        return self.folder_name or self.name
+        return self.folder_name
 
     @property
     def folder_name(self) -> str:
-        """The name of the folder for its TUF metadata; empty for a built-in root, whose folder is simply called `name`.
+        """The name of the folder for its TUF metadata.
 
-        It contains a hash of `url` and `root`. So if either is edited, the source starts with an empty folder, and does not
-        trust what was fetched from the previous repository.
+        For a repository at `url`, the name contains a hash of `url` and `root`. So if either is edited, the source starts
+        with an empty folder, and does not trust the metadata of the previous repository.
         """
         if not self.url:
-            return ""
-        return f"{self.name}-{hashlib.sha256(json.dumps([self.url, self.root]).encode()).hexdigest()[:16]}"
+            return self.name
+        repository_hash = hashlib.sha256(json.dumps([self.url, self.root]).encode()).hexdigest()
+        return f"{self.name}-{repository_hash[:16]}"
 
     def folder(self, base: Path) -> Path:
         """Return the path of the folder for its metadata."""
-        return folder_of(base, self.folder_name or self.name)
+        return folder_of(base, self.folder_name)
 
 
 def check_mirrors(settings: RootSettings) -> None:

@@ -3,9 +3,9 @@
 An entry holds all answers of a lookup, so no part of an image's evidence can be removed or exchanged alone. After any
 problem with the server or an entry, the replica asks the registry.
 
-- A *question* is the hash of a lookup, its credentials and the relevant settings. It determines the name of the entry.
+- A *lookup hash* covers a lookup, its credentials and the relevant settings. It determines the name of the entry.
 - An *entry* is an encrypted `Transcript`: the registry's raw answers. The lookup runs again on them, so no result is shared.
-- A *lease* is a short-lived key by which one replica says that it is asking the registry. The others wait for its entry.
+- A *lease* is a short-lived key by which a replica says that it is asking the registry. The rest wait for its entry.
 """
 
 import asyncio
@@ -13,10 +13,11 @@ import hashlib
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from enum import StrEnum
+from typing import Final, Generic, TypeVar
 
 from cachetools import LRUCache
-from msgspec import DecodeError, msgpack
+from msgspec import DecodeError, Struct, msgpack
 
 from controller import __version__
 from controller.base.concurrency.cache import current_requesters
@@ -33,136 +34,164 @@ from controller.registry.replay.shared_answers import ObservedSource
 
 T = TypeVar("T")
 
-_TIME_SHARE: Final = 1 / 8
+_MAX_WAIT_FRACTION: Final = 1 / 8
 """The part of a request's remaining time that a lookup may wait here. The registry must still be able to answer."""
-_FIRST_POLL: Final = 0.005
-_LONGEST_POLL: Final = 0.1
-_WRITE_BYTES: Final = 4 * KIB
-"""The memory of a waiting write without its entry."""
+_FIRST_POLL_PAUSE: Final = 0.005
+_LONGEST_POLL_PAUSE: Final = 0.1
+_WRITE_OVERHEAD_BYTES: Final = 4 * KIB
+"""The memory that a pending write needs in addition to its entry."""
+_LEASE_HELD_REPLIES: Final = (None, 1)
+"""While another replica holds the lease, the server answers None to `SET … NX`, and 1 to `EXISTS`."""
+
+
+class _NoEntry(StrEnum):
+    """Why there is no usable entry. The values are labels of the metric for lookups."""
+
+    MISS = "miss"
+    INVALID = "invalid"
+    TIMEOUT = "timeout"
+    UNAVAILABLE = "unavailable"
+
+
+class _ReplayResult(Struct, Generic[T], frozen=True):
+    """The result of a lookup that succeeded on recorded answers. `value` may be None."""
+
+    value: T
 
 
 class ValkeyCache:
     """The `SharedCache` on Valkey or Redis."""
 
     def __init__(
-        self, own: SharedCacheSettings, settings: Settings, telemetry: Telemetry, clock: Callable[[], float]
+        self, cache_settings: SharedCacheSettings, settings: Settings, telemetry: Telemetry, clock: Callable[[], float]
     ) -> None:
         """Read the files that the settings name. This does not connect.
 
         Raises:
             Invalid: `InvalidSettings`.
         """
-        self._settings = own
+        self._settings = cache_settings
         self._limits = settings.limits
         self._telemetry = telemetry
         self._clock = clock
-        self._keys = KeyFile(own.keys_file)
-        self._server = Connections(own, settings.limits, lambda kind: telemetry.shared_cache_errors.labels(kind).inc())
+        self._key_file = KeyFile(cache_settings.keys_file)
+        self._server = Connections(
+            cache_settings, settings.limits, lambda kind: telemetry.shared_cache_errors.labels(kind).inc()
+        )
         # Another version, mirror or limit may lead to other answers.
-        relevant = settings.model_dump(mode="json", include={"registries", "limits"})
-        self._context = hashlib.sha256(msgpack.encode((__version__, relevant), order="sorted")).digest()
-        # By question, the time of this replica's last lookup. Older entries are not accepted.
-        self._newest: LRUCache[bytes, float] = LRUCache(max(2 * settings.cache.entries, 1))  # a tag and evidence per image
+        relevant_settings = settings.model_dump(mode="json", include={"registries", "limits"})
+        self._settings_hash = hashlib.sha256(msgpack.encode((__version__, relevant_settings), order="sorted")).digest()
+        # By lookup hash, the time of this replica's last lookup. Older entries are not accepted. An image needs two lookups:
+        # for its tag and for its evidence.
+        self._last_lookup_times: LRUCache[bytes, float] = LRUCache(max(2 * settings.cache.entries, 1))
         self._writes: set[asyncio.Task[None]] = set()
-        self._buffered = 0
+        self._buffered_bytes = 0
 
     async def run(
-        self, caller: Caller, wanted: AcceptedAnswers, lookup: Callable[[Source], Awaitable[T]]
+        self, caller: Caller, accepted: AcceptedAnswers, lookup: Callable[[Source], Awaitable[T]]
     ) -> tuple[T, float | None]:
-        """Return the result of a lookup, from the answers of another replica if there are any."""
-        # Every entry is treated as `clockSkew` older than it claims, so with such a short TTL none could ever be used.
-        if wanted.ttl <= self._settings.clock_skew:
-            return await lookup(caller.source), None
-        question = hashlib.sha256(msgpack.encode((self._context, caller.source.scope, wanted.name))).digest()
-        keys = self._keys.current()
-        if wanted.not_before < math.inf:  # infinity means that the caller wants the registry's own answer
-            found = await self._find_in_time(question, keys, wanted, caller.deadline)
-            if isinstance(found, Transcript):
-                result = await self._play(found, caller.source, lookup)
-                if result and self._is_current(question, found, wanted):  # a newer lookup may have started meanwhile
-                    self._count("hit")
-                    since = self._newest[question] = self._since(found)
-                    return result[0], since
-                found = "miss"
-            self._count(found)  # here `found` is a label, such as "miss" or "timeout"
-        return await self._record(question, keys, wanted, caller.source, lookup), None
+        """Return the result of a lookup, from the answers of another replica if there are any.
 
-    async def _find_in_time(
-        self, question: bytes, keys: Sequence[SealingKey], wanted: AcceptedAnswers, deadline: float
-    ) -> Transcript | str:
-        """Return a current entry, or the metric's label for the reason why there is none."""
+        Returns:
+            The result, and the earliest time at which that replica may have asked the registry (POSIX seconds). The time is
+            None if this replica has asked the registry itself.
+        """
+        # Every entry is treated as `clockSkew` older than it claims, so with such a short TTL none could ever be used.
+        if accepted.ttl <= self._settings.clock_skew:
+            return await lookup(caller.source), None
+        lookup_hash = hashlib.sha256(msgpack.encode((self._settings_hash, caller.source.scope, accepted.name))).digest()
+        keys = self._key_file.current()
+        if accepted.not_before < math.inf:  # infinity means that the caller accepts only an answer from the registry
+            entry = await self._find_entry_in_time(lookup_hash, keys, accepted, caller.deadline)
+            if isinstance(entry, _NoEntry):
+                self._count_lookup(entry.value)
+            else:
+                replayed = await self._replay(entry, caller.source, lookup)
+                # Check the entry again: this replica may have started a newer lookup during the replay.
+                if replayed is not None and self._is_current(lookup_hash, entry, accepted):
+                    self._count_lookup("hit")
+                    started = self._earliest_start(entry)
+                    self._last_lookup_times[lookup_hash] = started
+                    return replayed.value, started
+                self._count_lookup("miss")
+        return await self._ask_registry(lookup_hash, keys, accepted, caller.source, lookup), None
+
+    async def _find_entry_in_time(
+        self, lookup_hash: bytes, keys: Sequence[SealingKey], accepted: AcceptedAnswers, deadline: float
+    ) -> Transcript | _NoEntry:
+        """Return a current entry, or the reason why there is none."""
         remaining = min(deadline - asyncio.get_running_loop().time(), self._limits.lookup_timeout)
-        seconds = min(self._settings.wait, remaining * _TIME_SHARE)
+        seconds = min(self._settings.wait, remaining * _MAX_WAIT_FRACTION)
         if seconds <= 0:
-            return "timeout"
-        # A request that ends during this wait must not count as an outage of the registry, which was not asked.
+            return _NoEntry.TIMEOUT
+        # `preparing` blames a timeout of the request on this wait, and not on the registry, which was not asked.
         with current_requesters().preparing("waiting for the shared cache"):
             try:
                 async with asyncio.timeout(seconds):
-                    return await self._find(question, keys, wanted)
+                    return await self._find_entry(lookup_hash, keys, accepted)
             except TimeoutError:
-                return "timeout"
+                return _NoEntry.TIMEOUT
             except Undecided:
-                return "unavailable"
+                return _NoEntry.UNAVAILABLE
 
-    async def _find(self, question: bytes, keys: Sequence[SealingKey], wanted: AcceptedAnswers) -> Transcript | str:
+    async def _find_entry(
+        self, lookup_hash: bytes, keys: Sequence[SealingKey], accepted: AcceptedAnswers
+    ) -> Transcript | _NoEntry:
         """Read the entry. If it is missing, take the lease, or wait while another replica has it."""
-        # GETRANGE is GET with a limit on the size. There is one read for each key, because each key gives the entry another
-        # name.
-        reads = [("GETRANGE", key.name(question), 0, self._settings.entry_bytes - 1) for key in keys]
-        found = self._open(question, keys, await self._server.send(*reads), wanted)
-        lease, pause = _lease(question, keys), 0.0
-        # The first pass tries to take the lease (SET NX). Later passes only ask whether the other replica still has it
-        # (EXISTS).
-        command: Command = ("SET", lease, "", "NX", "PX", _milliseconds(self._settings.wait))
-        while not isinstance(found, Transcript):
+        # Every key gives the entry another name, so there is a read per key. GETRANGE is GET with a limit on the size.
+        reads = [("GETRANGE", key.entry_name(lookup_hash), 0, self._settings.entry_bytes - 1) for key in keys]
+        entry = self._newest_current_entry(lookup_hash, keys, await self._server.send(*reads), accepted)
+        lease = _lease_name(lookup_hash, keys)
+        # The first pass tries to take the lease. Later passes only ask whether the other replica still holds it.
+        lease_command: Command = ("SET", lease, "", "NX", "PX", _milliseconds(self._settings.wait))
+        pause = 0.0
+        while isinstance(entry, _NoEntry):
             await asyncio.sleep(pause)
             # The lease is checked before the entry is read. Its holder writes the entry and then ends the lease, so if the
             # lease is gone, the read sees the entry.
-            reply, *entries = await self._server.send(command, *reads)
-            found = self._open(question, keys, entries, wanted)
-            # SET answers None, and EXISTS 1, while another replica has the lease. Otherwise it is ours or gone: stop
-            # waiting.
-            if reply not in (None, 1):
+            lease_reply, *sealed_entries = await self._server.send(lease_command, *reads)
+            entry = self._newest_current_entry(lookup_hash, keys, sealed_entries, accepted)
+            if lease_reply not in _LEASE_HELD_REPLIES:
                 break
-            command, pause = ("EXISTS", lease), min(_FIRST_POLL + pause * 1.5, _LONGEST_POLL)
-            del entries  # free the memory of an outdated entry, which may be large, before the pause
-        return found
+            lease_command = ("EXISTS", lease)
+            pause = min(_FIRST_POLL_PAUSE + pause * 1.5, _LONGEST_POLL_PAUSE)
+            del sealed_entries  # free the memory of an outdated entry, which may be large, before the pause
+        return entry
 
-    def _open(
-        self, question: bytes, keys: Sequence[SealingKey], entries: Sequence[object], wanted: AcceptedAnswers
-    ) -> Transcript | str:
-        """Decrypt the entries, one per key, and return the newest that is current; or else the label `miss` or `invalid`."""
-        current, problem = [], "miss"
-        for key, sealed in zip(keys, entries, strict=True):
-            if sealed and isinstance(sealed, bytes):
-                try:
-                    # `open` returns None for a forged entry. Decoding b"" then raises `DecodeError`, like any invalid
-                    # content.
-                    transcript = msgpack.decode(key.open(question, sealed) or b"", type=Transcript)
-                except DecodeError:
-                    problem = "invalid"
-                    continue
-                if self._is_current(question, transcript, wanted):
-                    current.append(transcript)
-        return max(current, key=self._since) if current else problem
+    def _newest_current_entry(
+        self, lookup_hash: bytes, keys: Sequence[SealingKey], sealed_entries: Sequence[object], accepted: AcceptedAnswers
+    ) -> Transcript | _NoEntry:
+        """Decrypt the entry of every key, and return the newest entry that is current."""
+        current_entries = []
+        has_invalid_entry = False
+        for key, sealed in zip(keys, sealed_entries, strict=True):
+            if not sealed or not isinstance(sealed, bytes):
+                continue
+            transcript = _decrypt_entry(key, lookup_hash, sealed)
+            if transcript is None:
+                has_invalid_entry = True
+            elif self._is_current(lookup_hash, transcript, accepted):
+                current_entries.append(transcript)
+        if current_entries:
+            return max(current_entries, key=self._earliest_start)
+        return _NoEntry.INVALID if has_invalid_entry else _NoEntry.MISS
 
-    def _since(self, transcript: Transcript) -> float:
+    def _earliest_start(self, transcript: Transcript) -> float:
         """Return the earliest time on this replica's clock at which the lookup may have started."""
         return transcript.started - self._settings.clock_skew
 
-    def _is_current(self, question: bytes, transcript: Transcript, wanted: AcceptedAnswers) -> bool:
-        """Return whether the entry is fresh, and not older than this replica's last lookup, even a failed one."""
-        since = self._since(transcript)
-        return 0 <= self._clock() - since < wanted.ttl and since >= max(wanted.not_before, self._newest.get(question, 0.0))
+    def _is_current(self, lookup_hash: bytes, transcript: Transcript, accepted: AcceptedAnswers) -> bool:
+        """Return whether the entry is fresh, and not older than this replica's last lookup, even if that failed."""
+        started = self._earliest_start(transcript)
+        age = self._clock() - started
+        if not 0 <= age < accepted.ttl:
+            return False
+        return started >= max(accepted.not_before, self._last_lookup_times.get(lookup_hash, 0.0))
 
-    async def _play(
+    async def _replay(
         self, transcript: Transcript, source: Source, lookup: Callable[[Source], Awaitable[T]]
-    ) -> tuple[T] | None:
-        """Run the lookup on recorded answers, and return `(result,)`, or None if that fails.
-
-        The result is wrapped in a tuple because it may itself be None.
-        """
+    ) -> _ReplayResult[T] | None:
+        """Run the lookup on recorded answers. Return None if that fails."""
         size = sum(map(len, transcript.answers.values()))
         if not self._reserve(size):
             return None
@@ -175,49 +204,51 @@ class ValkeyCache:
         except SigwardError:
             return None
         finally:
-            self._buffered -= size
-        return None if playback.has_failed else (result,)
+            self._buffered_bytes -= size
+        return None if playback.has_failed else _ReplayResult(result)
 
-    async def _record(
+    async def _ask_registry(
         self,
-        question: bytes,
+        lookup_hash: bytes,
         keys: Sequence[SealingKey],
-        wanted: AcceptedAnswers,
+        accepted: AcceptedAnswers,
         source: Source,
         lookup: Callable[[Source], Awaitable[T]],
     ) -> T:
         """Run the lookup against the registry, and publish its answers if all requests succeeded and they fit an entry."""
-        started = self._newest[question] = self._clock()
-        # `sealed` stays empty if there is nothing to store. `_publish` then only removes the old entries and the lease.
-        recording, sealed = Recording(source, self._settings.entry_bytes), b""
+        started = self._last_lookup_times[lookup_hash] = self._clock()
+        recording = Recording(source, self._settings.entry_bytes)
+        sealed: bytes | None = None
         try:
             result = await lookup(recording)
             if not recording.has_failed:
-                sealed = keys[0].seal(question, msgpack.encode(Transcript(started, self._clock(), recording.answers)))
-                if recording.room < 0 or len(sealed) > self._settings.entry_bytes:
+                transcript = Transcript(started=started, ended=self._clock(), answers=recording.answers)
+                sealed = keys[0].seal(lookup_hash, msgpack.encode(transcript))
+                if recording.is_too_large or len(sealed) > self._settings.entry_bytes:
                     self._count_write("too_large")
-                    sealed = b""
+                    sealed = None
             return result
         finally:
-            # Move the time to the end of this lookup: another replica may have started later and still have got older
-            # answers.
-            self._newest[question] = self._clock()
-            self._publish(question, keys, sealed, wanted.ttl)
+            # Accept no entry that started before the end of this lookup: a lookup of another replica that overlapped with it
+            # may have received older answers.
+            self._last_lookup_times[lookup_hash] = self._clock()
+            self._publish(lookup_hash, keys, sealed, accepted.ttl)
 
-    def _publish(self, question: bytes, keys: Sequence[SealingKey], sealed: bytes, ttl: float) -> None:
-        """In the background, remove the earlier entries, store the new entry if any, and release the lease."""
-        names = [key.name(question) for key in keys]
-        store: list[Command] = [("SET", names[0], sealed, "PX", _milliseconds(ttl))] if sealed else []
-        size = len(sealed) + _WRITE_BYTES
+    def _publish(self, lookup_hash: bytes, keys: Sequence[SealingKey], sealed: bytes | None, ttl: float) -> None:
+        """In the background, remove the earlier entries, store the new entry `sealed` if any, and release the lease."""
+        commands: list[Command] = [("DEL", key.entry_name(lookup_hash)) for key in keys]
+        size = _WRITE_OVERHEAD_BYTES
+        if sealed:
+            commands.append(("SET", keys[0].entry_name(lookup_hash), sealed, "PX", _milliseconds(ttl)))
+            size += len(sealed)
+        commands.append(("DEL", _lease_name(lookup_hash, keys)))
 
         async def write() -> None:
             replies: list[object] = []
             with suppress(Undecided):
-                replies = await self._server.send(
-                    *(("DEL", name) for name in names), *store, ("DEL", _lease(question, keys))
-                )
-            self._buffered -= size
-            if sealed:
+                replies = await self._server.send(*commands)
+            self._buffered_bytes -= size
+            if sealed:  # only SET answers "OK"
                 self._count_write("stored" if b"OK" in replies else "failed")
 
         if self._reserve(size):
@@ -228,13 +259,13 @@ class ValkeyCache:
             self._count_write("failed")
 
     def _reserve(self, size: int) -> bool:
-        """Reserve `size` bytes of `bufferBytes` if they are free. The caller subtracts them from `_buffered` afterwards."""
-        if self._buffered + size > self._settings.buffer_bytes:
+        """Reserve `size` bytes of `bufferBytes` if they are free. The caller later subtracts them from `_buffered_bytes`."""
+        if self._buffered_bytes + size > self._settings.buffer_bytes:
             return False
-        self._buffered += size
+        self._buffered_bytes += size
         return True
 
-    def _count(self, result: str) -> None:
+    def _count_lookup(self, result: str) -> None:
         self._telemetry.shared_cache_lookups.labels(result).inc()
 
     def _count_write(self, result: str) -> None:
@@ -254,8 +285,19 @@ class ValkeyCache:
         await self._server.close()
 
 
-def _lease(question: bytes, keys: Sequence[SealingKey]) -> str:
-    return f"{keys[0].name(question)}:lease"
+def _decrypt_entry(key: SealingKey, lookup_hash: bytes, sealed: bytes) -> Transcript | None:
+    """Return the content of an entry; None if it is forged or malformed."""
+    content = key.open(lookup_hash, sealed)
+    if content is None:
+        return None
+    try:
+        return msgpack.decode(content, type=Transcript)
+    except DecodeError:
+        return None
+
+
+def _lease_name(lookup_hash: bytes, keys: Sequence[SealingKey]) -> str:
+    return f"{keys[0].entry_name(lookup_hash)}:lease"
 
 
 def _milliseconds(seconds: float) -> int:

@@ -1,4 +1,4 @@
-"""Connections to Valkey or Redis. The server is not trusted, so each reply has a limit for its time and size."""
+"""Connections to Valkey or Redis. The server is not trusted, so every reply has a limit for its time and size."""
 
 import asyncio
 import logging
@@ -6,7 +6,6 @@ import socket
 import ssl
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from functools import partial
 from ipaddress import ip_address
 from typing import Final
 
@@ -17,28 +16,30 @@ from valkey.asyncio import Connection
 from controller.base.errors import Code, Invalid, Undecided
 from controller.base.net.tls import client_context
 from controller.base.settings import Limits, SharedCacheSettings
-from controller.gate.shared_cache.sealing import read_secret, stamp
+from controller.gate.shared_cache.sealing import file_version, read_secret
 from controller.registry.http.addresses import SystemResolver
 
 Command = tuple[str | bytes | int, ...]
 
 _LOG: Final = logging.getLogger("sigward")
 _LOG_INTERVAL: Final = 60.0
-_MESSAGE_CHARACTERS: Final = 300
+_MAX_MESSAGE_CHARACTERS: Final = 300
 
 
 class _BoundedParser(_AsyncRESP2Parser):
     """A parser that rejects arrays and long strings. The library's own parser would read them at any length.
 
-    No command of Sigward returns an array. `longest` is the limit for strings in bytes; `Connections` sets it in a subclass.
+    No command of Sigward returns an array. `Connections` sets `max_string_bytes` in a subclass.
     """
 
-    longest = 0
+    max_string_bytes = 0
 
     async def _readline(self) -> bytes:
         line = await super()._readline()  # asyncio limits a line to 64 KiB
         # In the protocol (RESP), `*3` announces an array of 3 items, and `$100` a string of 100 bytes.
-        if line.startswith(b"*") or (line.startswith(b"$") and int(line[1:]) > self.longest):
+        is_array = line.startswith(b"*")
+        is_long_string = line.startswith(b"$") and int(line[1:]) > self.max_string_bytes
+        if is_array or is_long_string:
             raise exceptions.InvalidResponse("the reply is an array, or longer than sharedCache.entryBytes")
         return line
 
@@ -53,18 +54,20 @@ class _Connection(Connection):
     resolver: SystemResolver
 
     async def _connect(self) -> None:
-        connect = partial(
-            asyncio.open_connection, port=self.port, ssl=self.tls, server_hostname=self.host if self.tls else None
-        )
-        # Try the addresses in turn. Only the error of the last one is raised.
-        *others, last = await self._addresses()
-        for address in others:
+        """Try the addresses of the server in turn. Only the error of the last address is raised."""
+        *first_addresses, last_address = await self._resolve_addresses()
+        for address in first_addresses:
             with suppress(OSError):
-                self._reader, self._writer = await connect(address)
+                await self._open_streams(address)
                 return
-        self._reader, self._writer = await connect(last)
+        await self._open_streams(last_address)
 
-    async def _addresses(self) -> list[str]:
+    async def _open_streams(self, address: str) -> None:
+        self._reader, self._writer = await asyncio.open_connection(
+            address, port=self.port, ssl=self.tls, server_hostname=self.host if self.tls else None
+        )
+
+    async def _resolve_addresses(self) -> list[str]:
         """Return the IP addresses of the server.
 
         asyncio's own resolver is avoided: a DNS query that hangs would occupy its default threads, which logins to
@@ -97,19 +100,20 @@ class Connections:
         """
         self._settings = settings
         self._count_error = count_error
-        # The settings name this host, so it may have a private address.
+        # The only host is the one in the settings, so it gets its own share of the resolver's threads (`named`).
         self._resolver = SystemResolver(limits, named=lambda _: True)
         # The library creates the parser itself from a class, so the limit must be an attribute of that class.
-        self._parser = type("Parser", (_BoundedParser,), {"longest": settings.entry_bytes})
+        self._parser_class = type("Parser", (_BoundedParser,), {"max_string_bytes": settings.entry_bytes})
         self._slots = asyncio.Semaphore(settings.connections)
         self._idle: list[_Connection] = []
-        # In event loop time: until when the server is not contacted, and until when no further error is logged.
-        self._paused_until = self._quiet_until = float("-inf")
-        self._tls: tuple[object, ssl.SSLContext] | None = None  # the stamps of the TLS files, and the context from them
+        self._paused_until = float("-inf")  # before this event loop time, the server is not contacted
+        self._next_log_time = float("-inf")  # before this event loop time, errors are not logged
+        self._tls_context: ssl.SSLContext | None = None
+        self._tls_file_versions: list[tuple[int, ...]] = []  # of the files from which `_tls_context` was loaded
         self._new_connection()  # the result is dropped: this only raises early if a file is invalid
 
     async def send(self, *commands: Command) -> list[object]:
-        """Return one reply per command. If the server rejects a command, its error is put in the list, and not raised.
+        """Return a reply per command. If the server rejects a command, its error is put in the list, and not raised.
 
         Raises:
             Undecided: The server is unavailable.
@@ -119,17 +123,17 @@ class Connections:
             if loop.time() >= self._paused_until:
                 try:
                     async with asyncio.timeout(self._settings.timeout):
-                        return await self._send(commands)
+                        return await self._send_on_any_connection(commands)
                 except TimeoutError:
-                    self._report("timeout", "no answer within sharedCache.timeout")
+                    self._report_error("timeout", "no answer within sharedCache.timeout")
                 except Exception as error:  # noqa: BLE001 - the library raises errors of many types for an invalid reply
-                    self._report("login" if isinstance(error, exceptions.AuthenticationError) else "connection", error)
+                    self._report_error("login" if isinstance(error, exceptions.AuthenticationError) else "connection", error)
                 self._paused_until = loop.time() + self._settings.retry_after
                 self._close_idle()
         raise Undecided(Code.UNREACHABLE, "the shared cache is unavailable")
 
-    async def _send(self, commands: Sequence[Command]) -> list[object]:
-        """Send the commands on an idle connection, or on a new one if there is none or it was closed."""
+    async def _send_on_any_connection(self, commands: Sequence[Command]) -> list[object]:
+        """Send the commands on an idle connection, or on a new connection if none is idle or the server closed it."""
         if self._idle:
             try:
                 return await self._exchange(self._idle.pop(), commands)
@@ -140,21 +144,21 @@ class Connections:
     async def _exchange(self, connection: _Connection, commands: Sequence[Command]) -> list[object]:
         try:
             await connection.send_packed_command(connection.pack_commands(commands))
-            replies = [await self._reply(connection) for _ in commands]
+            replies = [await self._read_reply(connection) for _ in commands]
         except BaseException:
             connection.abort()
             raise
         self._idle.append(connection)
         return replies
 
-    async def _reply(self, connection: _Connection) -> object:
+    async def _read_reply(self, connection: _Connection) -> object:
         try:
             return await connection.read_response()
-        # After a failover, this server is a replica. Raising closes the connection, and a new one reaches the new primary.
         except exceptions.ReadOnlyError:
+            # A failover has made this server a replica. The caller closes the connection, and the next reaches the primary.
             raise
         except exceptions.ResponseError as error:  # a full server rejects writes, but still answers reads
-            self._report("command", error)
+            self._report_error("command", error)
             return error
 
     def _new_connection(self) -> _Connection:
@@ -167,26 +171,33 @@ class Connections:
             db=settings.database,
             username=settings.username or None,
             password=password or None,
-            parser_class=self._parser,
+            parser_class=self._parser_class,
             socket_timeout=None,
             lib_name=None,
             lib_version=None,
         )
         connection.resolver = self._resolver
         if not settings.insecure:
-            stamps = [stamp(path) for path in (settings.ca_file, settings.cert_file, settings.cert_key_file) if path]
-            if self._tls is None or self._tls[0] != stamps:
-                self._tls = stamps, _tls_context(settings)
-            connection.tls = self._tls[1]
+            connection.tls = self._current_tls_context()
         return connection
 
-    def _report(self, kind: str, problem: object) -> None:
+    def _current_tls_context(self) -> ssl.SSLContext:
+        """Return the TLS context, after loading it again if its files have changed."""
+        settings = self._settings
+        versions = [file_version(path) for path in (settings.ca_file, settings.cert_file, settings.cert_key_file) if path]
+        if self._tls_context is None or versions != self._tls_file_versions:
+            self._tls_context = _load_tls_context(settings)
+            self._tls_file_versions = versions
+        return self._tls_context
+
+    def _report_error(self, kind: str, problem: object) -> None:
         """Count an error, and log it at most once in `_LOG_INTERVAL` seconds."""
         self._count_error(kind)
-        if (now := asyncio.get_running_loop().time()) >= self._quiet_until:
-            self._quiet_until = now + _LOG_INTERVAL
+        now = asyncio.get_running_loop().time()
+        if now >= self._next_log_time:
+            self._next_log_time = now + _LOG_INTERVAL
             # Cut off the arguments: a server that does not know AUTH quotes them in its error, including the password.
-            text = str(problem).partition(", with args")[0][:_MESSAGE_CHARACTERS]
+            text = str(problem).partition(", with args")[0][:_MAX_MESSAGE_CHARACTERS]
             _LOG.warning("the shared cache at %s failed, and registries are asked instead: %r", self._settings.host, text)
 
     async def close(self) -> None:
@@ -199,15 +210,19 @@ class Connections:
             self._idle.pop().abort()
 
 
-def _tls_context(settings: SharedCacheSettings) -> ssl.SSLContext:
-    # These two describe the file that is being loaded, for the error message.
-    setting, expected = "caFile", "a PEM file with certificates"
+def _load_tls_context(settings: SharedCacheSettings) -> ssl.SSLContext:
     try:
         context = client_context(cafile=settings.ca_file)
-        if settings.cert_file:
-            setting, expected = "certFile", "a PEM certificate, and its unencrypted key in certKeyFile"
-            context.load_cert_chain(settings.cert_file, settings.cert_key_file, password="")
     except OSError as error:
-        message = f"sharedCache.{setting} cannot be used"
-        raise Invalid(Code.INVALID_SETTINGS, message, expected=expected, found=str(error)) from None
+        raise _invalid_file("caFile", error, expected="a PEM file with certificates") from None
+    if settings.cert_file:
+        try:
+            context.load_cert_chain(settings.cert_file, settings.cert_key_file, password="")
+        except OSError as error:
+            expected = "a PEM certificate, and its unencrypted key in certKeyFile"
+            raise _invalid_file("certFile", error, expected=expected) from None
     return context
+
+
+def _invalid_file(setting: str, error: OSError, *, expected: str) -> Invalid:
+    return Invalid(Code.INVALID_SETTINGS, f"sharedCache.{setting} cannot be used", expected=expected, found=str(error))

@@ -15,8 +15,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from controller.base.errors import Code, Invalid
 
 _LOG: Final = logging.getLogger("sigward")
-_SHORTEST_KEY: Final = 32
-_MOST_KEYS: Final = 2
+_MIN_KEY_LENGTH: Final = 32
+_MAX_KEYS: Final = 2
 _SALT_BYTES: Final = 32
 _NONCE: Final = bytes(12)
 """A fixed nonce is safe, because each entry has its own AES key, which is derived from a random salt.
@@ -26,37 +26,38 @@ With one key and random nonces, the key would have to be rotated after 2^32 entr
 
 
 class SealingKey:
-    """A secret of the replicas, from which two keys are derived: one for the names of entries, one for their content.
+    """A secret of the replicas, from which two keys are derived: for the names of entries, and for their content.
 
-    A `question` is a hash that identifies a lookup in a registry, together with the credentials used for it.
+    A `lookup_hash` identifies a lookup in a registry, together with the credentials used for it.
     """
 
     def __init__(self, secret: bytes) -> None:
-        self._naming = hmac.digest(secret, b"sigward shared cache: names", "sha256")
-        self._sealing = hmac.digest(secret, b"sigward shared cache: entries", "sha256")
+        self._name_key = hmac.digest(secret, b"sigward shared cache: names", "sha256")
+        self._content_key = hmac.digest(secret, b"sigward shared cache: entries", "sha256")
 
-    def name(self, question: bytes) -> str:
+    def entry_name(self, lookup_hash: bytes) -> str:
         """Return the name of the entry on the server."""
-        return f"sigward:{hmac.digest(self._naming, question, 'sha256').hex()}"
+        return f"sigward:{hmac.digest(self._name_key, lookup_hash, 'sha256').hex()}"
 
-    def seal(self, question: bytes, content: bytes) -> bytes:
-        """Encrypt `content`, and bind it to `question`."""
+    def seal(self, lookup_hash: bytes, content: bytes) -> bytes:
+        """Encrypt `content`, and bind it to `lookup_hash`."""
         salt = os.urandom(_SALT_BYTES)
-        return salt + self._cipher(salt).encrypt(_NONCE, content, question)
+        return salt + self._cipher(salt).encrypt(_NONCE, content, lookup_hash)
 
-    def open(self, question: bytes, sealed: bytes) -> bytes | None:
-        """Return the content; None unless this key has sealed it for this question."""
+    def open(self, lookup_hash: bytes, sealed: bytes) -> bytes | None:
+        """Return the content; None unless this key has sealed it for this `lookup_hash`."""
+        salt, ciphertext = sealed[:_SALT_BYTES], memoryview(sealed)[_SALT_BYTES:]
         try:
-            return self._cipher(sealed[:_SALT_BYTES]).decrypt(_NONCE, memoryview(sealed)[_SALT_BYTES:], question)
+            return self._cipher(salt).decrypt(_NONCE, ciphertext, lookup_hash)
         except InvalidTag:
             return None
 
     def _cipher(self, salt: bytes) -> AESGCM:
-        return AESGCM(hmac.digest(self._sealing, salt, "sha256"))
+        return AESGCM(hmac.digest(self._content_key, salt, "sha256"))
 
 
 class KeyFile:
-    """The keys in a file, one on each line. If the file becomes invalid, the last valid keys stay in use."""
+    """The keys in a file, a key per line. If the file becomes invalid, the last valid keys stay in use."""
 
     def __init__(self, path: Path) -> None:
         """Read the file.
@@ -65,7 +66,7 @@ class KeyFile:
             Invalid: `InvalidSettings`.
         """
         self._path = path
-        self._stamp = stamp(path)
+        self._file_version = file_version(path)
         self._keys = self._load()
 
     def current(self) -> tuple[SealingKey, ...]:
@@ -73,8 +74,9 @@ class KeyFile:
 
         There are two during a rotation. Entries are read with all keys, and written with the first.
         """
-        if (present_stamp := stamp(self._path)) != self._stamp:
-            self._stamp = present_stamp
+        current_version = file_version(self._path)
+        if current_version != self._file_version:
+            self._file_version = current_version
             try:
                 self._keys = self._load()
                 _LOG.info("keys of the shared cache loaded", extra={"fields": {"keys": len(self._keys)}})
@@ -84,8 +86,8 @@ class KeyFile:
 
     def _load(self) -> tuple[SealingKey, ...]:
         secrets = [line.strip() for line in read_secret(self._path, "keysFile").splitlines() if line.strip()]
-        if not 0 < len(secrets) <= _MOST_KEYS or min(map(len, secrets)) < _SHORTEST_KEY:
-            expected = f"one or two lines of at least {_SHORTEST_KEY} characters, as from `openssl rand -base64 32`"
+        if not 0 < len(secrets) <= _MAX_KEYS or min(map(len, secrets)) < _MIN_KEY_LENGTH:
+            expected = f"one or two lines of at least {_MIN_KEY_LENGTH} characters, as from `openssl rand -base64 32`"
             raise Invalid(Code.INVALID_SETTINGS, f"sharedCache.keysFile: {self._path} is invalid", expected=expected)
         return tuple(map(SealingKey, secrets))
 
@@ -102,8 +104,8 @@ def read_secret(path: Path, setting: str) -> bytes:
         raise Invalid(Code.INVALID_SETTINGS, f"sharedCache.{setting}: cannot read {path}: {error.strerror}") from None
 
 
-def stamp(path: Path) -> tuple[int, ...]:
-    """Return a value that changes with the file."""
+def file_version(path: Path) -> tuple[int, ...]:
+    """Return inode, modification time and size, by which a change of the file is noticed; empty if it is inaccessible."""
     try:
         status = path.stat()
     except OSError:

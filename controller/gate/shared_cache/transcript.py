@@ -1,13 +1,13 @@
 """Record all answers of a lookup, and replay them in another process. Replayed answers are checked like a registry's.
 
 A lookup reads registries through a `Source`. `cache.py` gives it a `Recording` in the replica that asks the registry, and a
-`Playback` in the others. Both name each request by the same text, such as `referrers REPOSITORY DIGEST`.
+`Playback` in the remaining replicas. Both name a request by the same text, such as `referrers REPOSITORY DIGEST`.
 """
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import partial
-from typing import TypeVar
+from typing import Final, TypeVar
 
 import msgspec
 from msgspec import msgpack
@@ -20,6 +20,9 @@ from controller.registry.manifests import read_listing, read_manifest
 from controller.registry.replay.recorder import write_listing
 
 T = TypeVar("T")
+
+_NO_MANIFEST: Final = b""
+"""The recorded answer for a manifest that does not exist."""
 
 
 class Transcript(msgspec.Struct, frozen=True, array_like=True):
@@ -42,71 +45,77 @@ class _Store(msgspec.Struct, frozen=True):
 
 
 class Recording:
-    """A `Source` that forwards requests, and keeps up to `room` bytes of answers.
+    """A `Source` that forwards requests, and keeps up to `max_bytes` of answers.
 
     Attributes:
         answers: The answers by request.
-        has_failed: Whether a request has failed.
-        room: The bytes that are left for further answers. Negative if the answers do not fit, and some were not kept.
+        has_failed: Whether a request has failed, so that the answers must not be shared.
     """
 
-    def __init__(self, source: Source, room: int) -> None:
+    def __init__(self, source: Source, max_bytes: int) -> None:
         self.scope = source.scope
         self.answers: dict[str, bytes] = {}
         self.has_failed = False
-        self.room = room
+        self._free_bytes = max_bytes
         self._source = source
+
+    @property
+    def is_too_large(self) -> bool:
+        """Whether the answers exceed `max_bytes`, so that some are missing in `answers`."""
+        return self._free_bytes < 0
 
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""
-        return await self._keep(_image(reference), self._source.resolve(reference), _write)
+        return await self._record(_image_request(reference), self._source.resolve(reference), _encode_manifest_answer)
 
     async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
         """Return the manifest of a tag, or only its announced digest."""
-        return await self._keep(_image(reference), self._source.resolve_tag(reference), _write)
+        return await self._record(_image_request(reference), self._source.resolve_tag(reference), _encode_manifest_answer)
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
         """Return a manifest that may hold evidence, or None if it does not exist."""
-        found = await self._keep(f"manifest {repository} {name}", self._source.manifest(repository, name), _write)
+        pending_answer = self._source.manifest(repository, name)
+        manifest = await self._record(f"manifest {repository} {name}", pending_answer, _encode_manifest_answer)
         # A manifest is requested by digest only because a listing names it. If it is missing, it may appear at any moment,
         # so this answer must not be shared.
-        if found is None and isinstance(name, Digest):
+        if manifest is None and isinstance(name, Digest):
             self.has_failed = True
-        return found
+        return manifest
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
-        return await self._keep(_blob(repository, descriptor), self._source.blob(repository, descriptor, limit=limit), bytes)
+        pending_answer = self._source.blob(repository, descriptor, limit=limit)
+        return await self._record(_blob_request(repository, descriptor), pending_answer, encode=bytes)
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
-        answer = self._source.referrers(repository, digest)
-        return await self._keep(f"referrers {repository} {digest}", answer, write_listing)
+        pending_answer = self._source.referrers(repository, digest)
+        return await self._record(f"referrers {repository} {digest}", pending_answer, write_listing)
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository.
 
-        Their answers are recorded under the position of the store (`number`), because stores on one host have the same name.
+        Answers are recorded under the position of their store, because stores on the same host have the same name.
         """
 
-        async def read(number: int, store: SignatureStore, digest: Digest) -> tuple[StoredSignature, ...]:
-            return await self._keep(f"store {number} {repository} {digest}", store.signatures(digest), msgpack.encode)
+        async def read(position: int, store: SignatureStore, digest: Digest) -> tuple[StoredSignature, ...]:
+            return await self._record(f"store {position} {repository} {digest}", store.signatures(digest), msgpack.encode)
 
         stores = enumerate(self._source.signature_stores(repository))
-        return tuple(_Store(store.name, partial(read, number, store)) for number, store in stores)
+        return tuple(_Store(store.name, partial(read, position, store)) for position, store in stores)
 
-    async def _keep(self, request: str, answer: Awaitable[T], write: Callable[[T], bytes]) -> T:
-        """Await the answer to a request, and store it as the bytes that `write` makes of it."""
+    async def _record(self, request: str, pending_answer: Awaitable[T], encode: Callable[[T], bytes]) -> T:
+        """Await the answer to a request, and store it as the bytes that `encode` makes of it."""
         try:
-            found = await answer
+            answer = await pending_answer
         except BaseException:
             self.has_failed = True
             raise
-        raw = write(found)
-        self.room -= len(raw)
-        if self.room >= 0:
+        raw = encode(answer)
+        self._free_bytes -= len(raw)
+        if not self.is_too_large:
             self.answers[request] = raw
-        return found
+        return answer
 
 
 class Playback:
@@ -124,22 +133,30 @@ class Playback:
         self._limits = limits
 
     async def resolve(self, reference: Reference) -> Manifest:
-        """Return the manifest of an image. A digest that the registry only announced is not enough here."""
-        return self._repeat(_image(reference), lambda raw: self._manifest(raw, reference.digest))
+        """Return the manifest of an image. The playback fails if only a digest was recorded."""
+        return self._replay(_image_request(reference), lambda raw: self._decode_manifest(raw, reference.digest))
 
     async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
         """Return the manifest of a tag, or only its announced digest."""
 
         def read(raw: bytes) -> Manifest | Digest:
-            found = msgpack.decode(raw)
-            return Digest.parse(found) if isinstance(found, str) else self._manifest(raw, None)
+            answer = msgpack.decode(raw)
+            if isinstance(answer, str):
+                return Digest.parse(answer)
+            return self._decode_manifest(raw, expected=None)
 
-        return self._repeat(_image(reference), read)
+        return self._replay(_image_request(reference), read)
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
         """Return a manifest that may hold evidence, or None if it does not exist."""
         expected = name if isinstance(name, Digest) else None
-        return self._repeat(f"manifest {repository} {name}", lambda raw: self._manifest(raw, expected) if raw else None)
+
+        def read(raw: bytes) -> Manifest | None:
+            if raw == _NO_MANIFEST:
+                return None
+            return self._decode_manifest(raw, expected)
+
+        return self._replay(f"manifest {repository} {name}", read)
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
@@ -150,45 +167,46 @@ class Playback:
             descriptor.digest.check(blob, "blob")
             return blob
 
-        return self._repeat(_blob(repository, descriptor), read)
+        return self._replay(_blob_request(repository, descriptor), read)
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
-        return self._repeat(f"referrers {repository} {digest}", lambda raw: read_listing(raw, self._limits))
+        return self._replay(f"referrers {repository} {digest}", lambda raw: read_listing(raw, self._limits))
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository."""
 
-        async def read(number: int, digest: Digest) -> tuple[StoredSignature, ...]:
-            request = f"store {number} {repository} {digest}"
-            return self._repeat(request, lambda raw: msgpack.decode(raw, type=tuple[StoredSignature, ...]))
+        async def read(position: int, digest: Digest) -> tuple[StoredSignature, ...]:
+            request = f"store {position} {repository} {digest}"
+            return self._replay(request, lambda raw: msgpack.decode(raw, type=tuple[StoredSignature, ...]))
 
         stores = enumerate(self._source.signature_stores(repository))
-        return tuple(_Store(store.name, partial(read, number)) for number, store in stores)
+        return tuple(_Store(store.name, partial(read, position)) for position, store in stores)
 
-    def _manifest(self, stored: bytes, expected: Digest | None) -> Manifest:
+    def _decode_manifest(self, stored: bytes, expected: Digest | None) -> Manifest:
         media_type, raw = msgpack.decode(stored, type=tuple[str, bytes])
         return read_manifest(raw, self._limits, content_type=media_type, expected=expected)
 
-    def _repeat(self, request: str, read: Callable[[bytes], T]) -> T:
-        """Return the stored answer to a request, decoded by `read`. A missing or invalid one fails the playback."""
+    def _replay(self, request: str, decode: Callable[[bytes], T]) -> T:
+        """Return the stored answer to a request, decoded by `decode`. A missing or invalid answer fails the playback."""
         if request in self._answers:
             with suppress(msgspec.DecodeError, Refused):
-                return read(self._answers[request])
+                return decode(self._answers[request])
         self.has_failed = True
         raise Undecided(Code.NOT_RECORDED, "the entry of the shared cache lacks an answer")
 
 
-def _image(reference: Reference) -> str:
+def _image_request(reference: Reference) -> str:
     return f"image {reference.repository} {reference.digest or reference.wanted_tag}"
 
 
-def _blob(repository: Repository, descriptor: Descriptor) -> str:
+def _blob_request(repository: Repository, descriptor: Descriptor) -> str:
     return f"blob {repository} {descriptor.digest} {descriptor.size}"
 
 
-def _write(found: Manifest | Digest | None) -> bytes:
-    """Encode an answer: no bytes for "does not exist", a string for a digest, and (media type, bytes) for a manifest."""
-    if found is None:
-        return b""
-    return msgpack.encode(str(found) if isinstance(found, Digest) else (found.media_type, found.raw))
+def _encode_manifest_answer(answer: Manifest | Digest | None) -> bytes:
+    if answer is None:
+        return _NO_MANIFEST
+    if isinstance(answer, Digest):
+        return msgpack.encode(str(answer))
+    return msgpack.encode((answer.media_type, answer.raw))

@@ -21,7 +21,8 @@ from controller.base.units import KIB
 from controller.kube import resources
 from controller.kube.shared_evidence import EVIDENCE_SECRETS, Answers, EvidenceSecrets, secret_of
 from controller.kube.writer import Writer
-from controller.registry.replay.shared_answers import CLOCK_DIFFERENCE, AnswerContent, SeenAnswers, SharedAnswer, fingerprint
+from controller.registry.replay.answer_format import CLOCK_DIFFERENCE, AnswerContent, SharedAnswer, fingerprint
+from controller.registry.replay.shared_answers import SeenAnswers
 
 _RETRY: Final = 30.0
 """Seconds after which a failed request is repeated."""

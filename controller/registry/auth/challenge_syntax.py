@@ -10,14 +10,13 @@ from typing import Final
 
 from msgspec import Struct
 
-_PARAMETER_CHARACTERS: Final = 1024
-"""The longest `scope` or `service` that `challenges.py` passes on to a token service."""
-
 _WORD: Final = r"[!#$%&'*+.^_`|~0-9A-Za-z-]+"
 _SEPARATOR: Final = re.compile(r"[\s,]*")
 _SCHEME: Final = re.compile(rf"({_WORD})(?=[\s,]|$)[ \t]*")
-# `name="quoted value"` or `name=word`. The groups are the name, the quoted value and the plain value.
-_PARAMETER: Final = re.compile(rf'({_WORD})[ \t]*=[ \t]*(?:"((?:[^"\\]|\\.)*)"|({_WORD}))[ \t]*(?=,|$)', re.DOTALL)
+# `name="quoted value"` or `name=word`.
+_PARAMETER: Final = re.compile(
+    rf'(?P<name>{_WORD})[ \t]*=[ \t]*(?:"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<plain>{_WORD}))[ \t]*(?=,|$)', re.DOTALL
+)
 # A single base64-like value in place of parameters, as in `Negotiate YII=`. The RFC calls it token68.
 _TOKEN68: Final = re.compile(r"[A-Za-z0-9._~+/-]+=*[ \t]*(?=,|$)")
 _ESCAPED: Final = re.compile(r"\\(.)", re.DOTALL)
@@ -32,7 +31,9 @@ class Challenge(Struct, frozen=True):
     @property
     def token_service(self) -> tuple[str, ...]:
         """Realm and service of a Bearer challenge; empty for Basic."""
-        return tuple(self.parameters.get(name, "") for name in ("realm", "service") if self.scheme == "bearer")
+        if self.scheme != "bearer":
+            return ()
+        return self.parameters.get("realm", ""), self.parameters.get("service", "")
 
 
 def parse_challenges(fields: Iterable[str]) -> tuple[Challenge, ...]:
@@ -41,31 +42,31 @@ def parse_challenges(fields: Iterable[str]) -> tuple[Challenge, ...]:
     The rest of a field after an unreadable part is ignored. A challenge with a duplicate parameter is ignored, too: it is
     unclear which of two realms is meant.
     """
-    return tuple(challenge for field in fields for challenge in _challenges(field))
+    return tuple(challenge for field in fields for challenge in _parse_field(field))
 
 
-def _challenges(field: str) -> Iterator[Challenge]:
-    """Yield the challenges of one header field. Each is a scheme, followed by a single token or by parameters."""
-    position = _end(_SEPARATOR, field, 0)
+def _parse_field(field: str) -> Iterator[Challenge]:
+    """Yield the challenges of a header field. A challenge is a scheme, followed by a single token or by parameters."""
+    position = _skip_separators(field, 0)
     while match := _SCHEME.match(field, position):
         scheme, position = match[1].lower(), match.end()
         if token68 := _TOKEN68.match(field, position):
-            position = _end(_SEPARATOR, field, token68.end())
+            position = _skip_separators(field, token68.end())
             yield Challenge(scheme, {})
             continue
-        position = _end(_SEPARATOR, field, position)
+        position = _skip_separators(field, position)
         parameters, has_duplicate = {}, False
         while parameter := _PARAMETER.match(field, position):
-            name = parameter[1].lower()
+            name = parameter["name"].lower()
             has_duplicate = has_duplicate or name in parameters
-            quoted_value, plain_value = parameter[2], parameter[3]
+            quoted_value, plain_value = parameter["quoted"], parameter["plain"]
             parameters[name] = plain_value if quoted_value is None else _ESCAPED.sub(r"\1", quoted_value)
-            position = _end(_SEPARATOR, field, parameter.end())
+            position = _skip_separators(field, parameter.end())
         if not has_duplicate:
             yield Challenge(scheme, parameters)
 
 
-def _end(pattern: re.Pattern[str], field: str, position: int) -> int:
-    """Return the position after the match of `pattern` at `position`."""
-    match = pattern.match(field, position)
+def _skip_separators(field: str, position: int) -> int:
+    """Return the position after the spaces and commas at `position`."""
+    match = _SEPARATOR.match(field, position)
     return match.end() if match else position

@@ -3,15 +3,15 @@
 See `config.go` and `keyring.go` in https://github.com/kubernetes/kubernetes/tree/master/pkg/credentialprovider.
 
 `DockerConfig` is a parsed file or pull secret. Its entry `registry.example.com/team` gives a login for the repositories of
-that host whose path begins with `team`. `DockerConfigFile` is the controller's own file. A *login* is a `Credential`, or
-None for a request without one; `Logins` lists those to try for a repository.
+that host with a path that begins with `team`. `DockerConfigFile` is the controller's own file. A *login* is a `Credential`,
+or None for an anonymous request. `Logins` lists the logins to try for a repository.
 """
 
 import base64
 import fnmatch
 import json
 import logging
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final, Protocol, cast
 
@@ -24,7 +24,7 @@ from controller.base.parsing import strict_json, text_files
 from controller.base.structs import replace
 from controller.registry.http.endpoints import Credential, Login
 
-_LONGEST_FILE: Final = 1024 * 1024
+_MAX_FILE_BYTES: Final = 1024 * 1024
 """Bytes. A Kubernetes Secret cannot be larger."""
 _API_VERSIONS: Final = frozenset({"v1", "v2"})
 _log: Final = logging.getLogger("controller.registry.credentials")
@@ -52,9 +52,10 @@ class Logins(Struct, frozen=True):
     """The logins for a repository, in the order in which they are tried.
 
     Attributes:
-        tried: The logins, without duplicates.
+        tried: The logins to try, without duplicates.
         left_out: The number of matching logins from pull secrets that are not tried.
-        away: Why the pull secret after `tried` could not be read this time. Its logins and all later logins are unknown.
+        away: The error if the API server did not answer for a pull secret. `tried` then has only the logins from the
+            secrets before that secret.
     """
 
     tried: tuple[Login, ...]
@@ -66,7 +67,7 @@ class SeveralCredentials(Protocol):
     """`Credentials` that may have several logins for a repository."""
 
     async def logins(self, repository: Repository) -> Logins:
-        """Return all logins for a repository; the request without a login is the last one."""
+        """Return all logins for a repository; the last login is None, for an anonymous request."""
 
 
 async def logins_of(credentials: Credentials, repository: Repository) -> Logins:
@@ -86,11 +87,11 @@ class Anonymous:
 
     scope: Final = "anonymous"
 
-    async def find(self, repository: Repository) -> Credential | None:  # noqa: ARG002 - the protocol's
+    async def find(self, repository: Repository) -> Credential | None:  # noqa: ARG002 - set by `Credentials`
         """Return no credential."""
         return None
 
-    def note(self, repository: Repository) -> str:  # noqa: ARG002 - the protocol's
+    def note(self, repository: Repository) -> str:  # noqa: ARG002 - set by `Credentials`
         """Return no explanation, because no login was expected."""
         return ""
 
@@ -110,10 +111,10 @@ class _Entry(Struct, frozen=True):
         """As for the kubelet, the prefix may end inside a name: `team` matches `team-a/web`, and `team/` does not."""
         return f"{repository.path}/".startswith(self.path) and _host_matches(self.host, repository.registry)
 
-    @property
-    def rank(self) -> tuple[int, bool]:
-        """The sort key: longer paths first, then literal hosts before globs."""
-        return (-len(self.path), "*" in self.host)
+
+def _most_specific_first(entries: Iterable[_Entry]) -> tuple[_Entry, ...]:
+    """Sort entries: longer paths first, then literal hosts before globs."""
+    return tuple(sorted(entries, key=lambda entry: (-len(entry.path), "*" in entry.host)))
 
 
 class DockerConfig(Struct, frozen=True):
@@ -129,43 +130,41 @@ class DockerConfig(Struct, frozen=True):
     helpers: Mapping[str, str] = msgspec.field(default_factory=dict)
 
     @classmethod
-    def parse(cls, raw: bytes, name: str = "docker config", *, most: int = 0) -> "DockerConfig":
-        """Read the file's bytes. `most` limits the number of entries; 0 for no limit. An invalid entry gives no login.
+    def parse(cls, raw: bytes, name: str = "docker config", *, max_entries: int = 0) -> "DockerConfig":
+        """Read the file's bytes. `max_entries` is 0 for no limit. An invalid entry gives no login.
 
         Raises:
             Invalid: `InvalidSettings`: the file as a whole cannot be read.
         """
         try:
-            document = _members(_read_json(raw, name), name)
+            document = _lowercase_members(_read_json(raw, name), name)
             auths = strict_json.object_member(document, "auths", name)
             helpers = strict_json.object_member(document, "credhelpers", name)
         except (Invalid, Refused) as error:
             raise Invalid(Code.INVALID_SETTINGS, str(error.reason)) from None
-        if most and len(auths) > most:
-            raise Invalid(Code.INVALID_SETTINGS, f"{name}: auths", expected=f"at most {most} entries", found=str(len(auths)))
-        entries = (
-            _entry(key, value, f"{name}: entry {number} of auths") for number, (key, value) in enumerate(auths.items(), 1)
-        )
-        ranked_entries = sorted(entries, key=lambda entry: entry.rank)
-        default_helper = document.get("credsstore")
+        if max_entries and len(auths) > max_entries:
+            raise Invalid(
+                Code.INVALID_SETTINGS, f"{name}: auths", expected=f"at most {max_entries} entries", found=str(len(auths))
+            )
+        entries = [
+            _read_entry(key, value, f"{name}: entry {number} of auths")
+            for number, (key, value) in enumerate(auths.items(), 1)
+        ]
         helpers_by_host = {_host_of(key): str(helper) for key, helper in helpers.items()}
-        return cls(
-            tuple(ranked_entries), {**helpers_by_host, "*": str(default_helper)} if default_helper else helpers_by_host
-        )
+        if default_helper := document.get("credsstore"):
+            helpers_by_host["*"] = str(default_helper)
+        return cls(_most_specific_first(entries), helpers_by_host)
 
     def find(self, repository: Repository) -> Credential | None:
         """Return the credential of the most specific entry that matches."""
         return next(self.matching(repository), None)
 
-    def after(self, earlier: "DockerConfig") -> "DockerConfig":
-        """Return this config, which replaces `earlier` after the file has changed.
-
-        If an entry was valid in `earlier` and is invalid here, its earlier login is kept.
-        """
-        valid = {(entry.host, entry.path) for entry in self.entries if not entry.problem}
-        invalid = {(entry.host, entry.path) for entry in self.entries} - valid
-        earlier_logins = (entry for entry in earlier.entries if entry.credential and (entry.host, entry.path) in invalid)
-        return replace(self, entries=tuple(sorted((*self.entries, *earlier_logins), key=lambda entry: entry.rank)))
+    def with_fallback(self, previous: "DockerConfig") -> "DockerConfig":
+        """Return this config, with the logins of `previous` for the entries that are invalid here."""
+        valid_keys = {(entry.host, entry.path) for entry in self.entries if not entry.problem}
+        invalid_keys = {(entry.host, entry.path) for entry in self.entries} - valid_keys
+        fallbacks = [entry for entry in previous.entries if entry.credential and (entry.host, entry.path) in invalid_keys]
+        return replace(self, entries=_most_specific_first((*self.entries, *fallbacks)))
 
     def matching(self, repository: Repository) -> Iterator[Credential]:
         """Return the credentials of all entries that match, the most specific entry first."""
@@ -177,14 +176,21 @@ class DockerConfig(Struct, frozen=True):
 
     def note(self, repository: Repository) -> str:
         """Explain a missing login: an invalid entry, or a credential helper that is configured and not run."""
-        helper = "a credential helper is configured for it and is never run" if self.helper(repository) else ""
-        return self.problem(repository) or helper
+        if problem := self.problem(repository):
+            return problem
+        if self.helper(repository):
+            return "a credential helper is configured for it and is never run"
+        return ""
 
     def problem(self, repository: Repository) -> str:
         """Describe the first invalid entry that may be meant for the repository; empty if there is none."""
-        invalid = (entry for entry in self.entries if entry.problem)
-        # An entry without a host has an unreadable key, so it may have been meant for any repository.
-        return next((entry.problem for entry in invalid if not entry.host or entry.matches(repository)), "")
+        for entry in self.entries:
+            if not entry.problem:
+                continue
+            # An entry without a host has an unreadable key, so it may have been meant for any repository.
+            if not entry.host or entry.matches(repository):
+                return entry.problem
+        return ""
 
 
 class DockerConfigFile:
@@ -201,8 +207,8 @@ class DockerConfigFile:
             Invalid: `InvalidSettings`.
         """
         self._path = path
-        self._state = _state(path)
-        self._config = _load(path)
+        self._loaded_version = _file_version(path)
+        self._config = _load_config(path)
 
     @property
     def scope(self) -> str:
@@ -211,11 +217,11 @@ class DockerConfigFile:
 
     async def find(self, repository: Repository) -> Credential | None:
         """Return the credential for a repository, or None."""
-        return self._current().find(repository)
+        return self._current_config().find(repository)
 
     async def logins(self, repository: Repository) -> Logins:
         """Return all logins for a repository."""
-        return Logins((*dict.fromkeys(self._current().matching(repository)), None))
+        return Logins((*dict.fromkeys(self._current_config().matching(repository)), None))
 
     def helper(self, repository: Repository) -> str:
         """Return the credential helper that the file names for a repository."""
@@ -229,21 +235,21 @@ class DockerConfigFile:
         """Describe an invalid entry of the file."""
         return self._config.problem(repository)
 
-    def _current(self) -> DockerConfig:
+    def _current_config(self) -> DockerConfig:
         """Return the config, and read the file again first if it has changed."""
-        state = _state(self._path)
-        if state != self._state:
-            self._state = state
+        version = _file_version(self._path)
+        if version != self._loaded_version:
+            self._loaded_version = version
             try:
-                self._config = _load(self._path).after(self._config)
+                self._config = _load_config(self._path).with_fallback(self._config)
             except Invalid as error:
                 _log.warning("registry credentials are kept as they were: %s", error.reason)
         return self._config
 
 
 def _read_json(raw: bytes, name: str) -> Any:
-    """Read JSON as the kubelet does: of two equal names, the last one counts."""
-    text = text_files.decode(raw, name, _LONGEST_FILE)
+    """Read JSON as the kubelet does: if a name occurs twice in an object, its last value is used."""
+    text = text_files.decode(raw, name, _MAX_FILE_BYTES)
     strict_json.check_depth(text.encode(), name, strict_json.MAX_DEPTH)
     try:
         return json.loads(text)
@@ -252,34 +258,34 @@ def _read_json(raw: bytes, name: str) -> Any:
         raise Invalid(Code.INVALID_SETTINGS, f"{name} is not JSON", found=found) from None
 
 
-def _members(value: Any, what: str) -> dict[str, Any]:
+def _lowercase_members(value: Any, what: str) -> dict[str, Any]:
     """Return the members of an object with names in lower case: Go's decoder ignores their case."""
     if not isinstance(value, dict):
         raise Invalid(Code.INVALID_SETTINGS, f"{what} is not a JSON object", found=strict_json.json_type(value))
     return {name.lower(): member for name, member in value.items()}
 
 
-def _entry(key: str, value: Any, what: str) -> _Entry:
-    """Read an entry. Its problem appears in denials, so it quotes nothing of the secret."""
+def _read_entry(key: str, value: Any, what: str) -> _Entry:
+    """Read an entry. `problem` appears in denial messages, so it quotes nothing from the secret."""
     try:
-        host, path = _split(key, what)
+        host, path = _split_key(key, what)
     except Invalid:
-        return _Entry("", "", None, f"{what} is ignored: its key is not a registry host")
+        return _Entry(host="", path="", credential=None, problem=f"{what} is ignored: its key is not a registry host")
     try:
-        return _Entry(host, path, None if value is None else _credential(value, "login"))
+        return _Entry(host, path, None if value is None else _read_credential(value, "login"))
     except (Invalid, Refused) as error:
-        return _Entry(host, path, None, f"{what} is ignored: {error.reason.message}")
+        return _Entry(host, path, credential=None, problem=f"{what} is ignored: {error.reason.message}")
 
 
-def _credential(value: Any, what: str) -> Credential | None:
+def _read_credential(value: Any, what: str) -> Credential | None:
     """Read a login; None if it is empty, as `docker login` with a credential store leaves it."""
-    members = _members(value, what)
+    members = _lowercase_members(value, what)
     username, password, auth, identity_token, registry_token = (
         strict_json.optional_string_member(members, name, what)
         for name in ("username", "password", "auth", "identitytoken", "registrytoken")
     )
     if auth:
-        username, password = _decode(auth, what)
+        username, password = _decode_auth(auth, what)
     if not (registry_token.isascii() and registry_token.isprintable()):
         raise Invalid(Code.INVALID_SETTINGS, f"{what}.registrytoken is no token")
     try:
@@ -290,7 +296,8 @@ def _credential(value: Any, what: str) -> Credential | None:
     return None if credential == Credential() else credential
 
 
-def _decode(auth: str, what: str) -> tuple[str, str]:
+def _decode_auth(auth: str, what: str) -> tuple[str, str]:
+    """Return the user name and the password in the member `auth`."""
     auth = auth.replace("\n", "").replace("\r", "")  # the kubelet accepts line breaks and missing padding
     padding = "" if auth.endswith("=") else "=" * (-len(auth) % 4)
     try:
@@ -304,25 +311,29 @@ def _decode(auth: str, what: str) -> tuple[str, str]:
     return username, password.strip("\x00")
 
 
-def _split(key: str, what: str) -> tuple[str, str]:
+def _split_key(key: str, what: str) -> tuple[str, str]:
     """Return host and path of a key: `registry.example.com/team`, `https://index.docker.io/v1/`, `*.example.com`."""
     text = key.removeprefix("https://").removeprefix("http://")
     host, _, path = text.partition("/")
-    version, _, rest = path.partition("/")
+    first_segment, _, rest = path.partition("/")
     # A leading `v1/` or `v2/` is the version of the API, and not a part of the repository's path.
-    path = (rest if version in _API_VERSIONS else path).lstrip("/")
+    if first_segment in _API_VERSIONS:
+        path = rest
+    path = path.lstrip("/")
     if "*" in host:
         return host.lower().removesuffix(":443"), path
     # `registry_name` rejects a bare name such as `myregistry`, which in an image reference would be a path. Here it is a
     # host, so add the default port, which `registry_name` removes again. It also maps `index.docker.io` to `docker.io`.
-    host = host if "." in host or ":" in host or host == "localhost" else f"{host}:443"
+    is_bare_name = "." not in host and ":" not in host and host != "localhost"
+    if is_bare_name:
+        host = f"{host}:443"
     return registry_name(host, what), path
 
 
 def _host_of(key: str) -> str:
     """Return the registry that a key of `credHelpers` names. A key that is not a host stays as it is and never matches."""
     try:
-        return _split(key, "credHelpers")[0]
+        return _split_key(key, "credHelpers")[0]
     except Invalid:
         return key
 
@@ -337,10 +348,10 @@ def _host_matches(pattern: str, registry: str) -> bool:
     )
 
 
-def _load(path: Path) -> DockerConfig:
+def _load_config(path: Path) -> DockerConfig:
     try:
         with path.open("rb") as stream:
-            raw = stream.read(_LONGEST_FILE + 1)
+            raw = stream.read(_MAX_FILE_BYTES + 1)
     except OSError as error:
         raise Invalid(Code.INVALID_SETTINGS, f"{path.name} cannot be read: {error.strerror}", field="dockerConfig") from None
     config = DockerConfig.parse(raw, path.name)
@@ -350,7 +361,7 @@ def _load(path: Path) -> DockerConfig:
     return config
 
 
-def _state(path: Path) -> tuple[int, int, int]:
+def _file_version(path: Path) -> tuple[int, int, int]:
     """Return inode, size and modification time, by which a change of the file is noticed."""
     try:
         status = path.stat()

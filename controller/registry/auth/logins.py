@@ -6,8 +6,8 @@ finally sends the request without a login. So a wrong pull secret cannot hide ev
 that secret.
 
 `client.py` calls `AcceptedLogins.try_logins`. The difficulty is that "not found" is ambiguous: some registries answer 404 to
-a login without rights. So a login is *accepted* (or *proven*) only after it has read content of the repository, and only its
-"not found" ends the search at once. A login is a `Credential`, or None for the request without one.
+a login without rights. So a login is *accepted* only after it has read content of the repository. Only the "not found" of
+an accepted login ends the search at once. A login is a `Credential`, or None for the anonymous request.
 """
 
 import asyncio
@@ -30,15 +30,15 @@ from controller.registry.http.endpoints import Login
 
 T = TypeVar("T")
 
-_REMEMBERED: Final = 600.0
-"""Seconds for which a login counts as able to read a repository, from its last answer with content.
+_ACCEPTED_SECONDS: Final = 600.0
+"""Seconds for which a login stays accepted after its last answer with content.
 
 GitHub answers 404 to a login that has lost its rights. Within this time, such a 404 still counts as the absence of
 evidence."""
-_REFUSALS: Final = frozenset({Code.UNAUTHORIZED, Code.RATE_LIMITED})
+_REJECTION_CODES: Final = frozenset({Code.UNAUTHORIZED, Code.RATE_LIMITED})
 """Codes for an answer in which the registry rejects or limits the login."""
-_SAME_FOR_ALL: Final = frozenset({Code.BUSY, Code.ADDRESS_NOT_ALLOWED, Code.BLOCKED})
-"""Codes that no other login may change: the request was not sent, or the registry blocks the content."""
+_LOGIN_INDEPENDENT_CODES: Final = frozenset({Code.BUSY, Code.ADDRESS_NOT_ALLOWED, Code.BLOCKED})
+"""Codes that would be the same with any login: the request was not sent, or the registry blocks the content."""
 
 
 class RepositoryAccess(NamedTuple):
@@ -49,19 +49,18 @@ class RepositoryAccess(NamedTuple):
 
 
 class AcceptedLogins:
-    """Remembers which login can read a repository. A transport has one object of this class, shared by all clients."""
+    """Remembers which login can read a repository. All clients of a transport share the same object."""
 
     def __init__(self, limits: Limits) -> None:
         """Remember as many logins as `limits.tokens`."""
         self._limits = limits
-        # The login is wrapped in a tuple, because None is a login, too.
-        self._accepted: TTLCache[RepositoryAccess, tuple[Login]] = TTLCache(limits.tokens, _REMEMBERED)
+        # The value is `(login,)`, so that a missing entry differs from the anonymous login None.
+        self._accepted: TTLCache[RepositoryAccess, tuple[Login]] = TTLCache(limits.tokens, _ACCEPTED_SECONDS)
         self._searches: dict[RepositoryAccess, _Search] = {}
 
     def known(self, access: RepositoryAccess, logins: Logins) -> tuple[Login, ...]:
-        """Return the accepted login of the repository if `logins` contains it, else an empty tuple."""
-        accepted = self._accepted.get(access, ())
-        return accepted if set(accepted) & set(logins.tried) else ()
+        """Return `(login,)` if a login among `logins` is accepted for the repository, else an empty tuple."""
+        return tuple(login for login in self._accepted.get(access, ()) if login in logins.tried)
 
     def is_accepted(self, access: RepositoryAccess, login: Login) -> bool:
         """Return whether `login` is known to read the repository."""
@@ -79,19 +78,19 @@ class AcceptedLogins:
     async def try_logins(
         self, access: RepositoryAccess, logins: Logins, read: Callable[[Login], Awaitable[T | None]], *, search: bool
     ) -> T | None:
-        """Call `read` with the accepted login, then with the remaining logins, until an answer counts.
+        """Call `read` with the accepted login, then with the remaining logins, until an answer is conclusive.
 
-        1. An answer with content proves that the login can read the repository. The login is remembered.
-        2. An answer without content (None or empty) counts if the login is proven. It also counts if every remaining login
-           gets no content either, or is rejected.
-        3. After a rejection the next login is tried. The same applies to any failure of a login that is not proven: a tenant
-           can write a login that makes the registry fail.
+        1. An answer with content is conclusive, and its login becomes the accepted login.
+        2. An answer without content (None or empty) is conclusive if its login is accepted. It is also conclusive if every
+           remaining login gets no content either, or is rejected.
+        3. After a rejection the next login is tried. The same applies to any failure of a login that is not accepted: a
+           tenant can write a login that makes the registry fail.
 
         With `search`, a single request at a time searches for the login of a repository. Concurrent requests for the
         repository wait for the result, so that they try a wrong login only once.
 
         Raises:
-            Undecided: No answer counts. The message gives the number of logins that were tried.
+            Undecided: No answer is conclusive. The message gives the number of logins that were tried.
             Refused: For the reasons that `read` lists.
         """
         attempt = _Attempt(self, access, logins, read, self._limits.lookup_timeout)
@@ -99,21 +98,21 @@ class AcceptedLogins:
             return attempt.answer
         # Another request is already searching for this repository's login. Wait for it, and try the login that it found.
         if search and access in self._searches:
-            await self._wait(self._searches[access], access)
+            await self._wait_for_search(self._searches[access], access)
             if await attempt.try_accepted():
                 return attempt.answer
         # If yet another search has started during the wait, do not wait again: try the logins alongside it.
         if not search or access in self._searches:
             return await attempt.try_remaining()
         # Register our own search, so that concurrent requests wait for it.
-        own_search = self._searches[access] = _Search(current_requesters())
+        new_search = self._searches[access] = _Search(current_requesters())
         try:
             return await attempt.try_remaining()
         finally:
             del self._searches[access]
-            own_search.ended.set()
+            new_search.ended.set()
 
-    async def _wait(self, search: "_Search", access: RepositoryAccess) -> None:
+    async def _wait_for_search(self, search: "_Search", access: RepositoryAccess) -> None:
         """Wait for the search that a concurrent request has started, at most until the deadline of the current lookup."""
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting(access.repository.registry):
             lookup.requesters.depend_on(search.requesters)
@@ -124,126 +123,131 @@ class AcceptedLogins:
 
 @dataclass(slots=True, eq=False)
 class _Search:
-    """A running search for the login of a repository."""
+    """A running search for the login of a repository.
+
+    `why` and `join` implement the protocol `Delay`. With it, a lookup that times out while it waits for the search can tell
+    whether Sigward or the registry was slow.
+    """
 
     requesters: Requesters
     ended: asyncio.Event = field(default_factory=asyncio.Event)
-    is_examined: bool = False  # set while `why` runs
+    is_why_running: bool = False
 
     def why(self) -> str:
         """Return why Sigward itself delays the search; empty while the search waits for the registry."""
-        if self.is_examined:  # two lookups may wait for each other's searches: end the recursion
+        if self.is_why_running:  # two lookups may wait for each other's searches: end the recursion
             return ""
-        self.is_examined = True
+        self.is_why_running = True
         try:
             return self.requesters.delay
         finally:
-            self.is_examined = False
+            self.is_why_running = False
 
     def join(self, namespace: str) -> None:
-        """Do nothing: `Requesters.depend_on` has added the namespace to the search."""
+        """Do nothing: `_wait_for_search` adds the waiting namespaces to the search with `depend_on`."""
 
 
 class _Attempt(Struct, Generic[T]):
-    """A call of `read` that is repeated with further logins until an answer counts (see `try_logins`).
+    """A call of `read` that is repeated with further logins until an answer is conclusive (see `try_logins`).
 
     Attributes:
-        accepted: The memory of accepted logins.
+        accepted_logins: The memory of accepted logins.
         access: The repository.
         logins: The logins to try.
         read: Sends the request with a login.
         timeout: The seconds for a lookup.
         answer: The latest answer.
-        nothing: The empty answers to logins that are not proven.
-        failures: The error for each login that has failed.
+        empty_answers: The answers without content to logins that are not accepted.
+        failures: The error for every login that has failed.
     """
 
-    accepted: AcceptedLogins
+    accepted_logins: AcceptedLogins
     access: RepositoryAccess
     logins: Logins
     read: Callable[[Login], Awaitable[T | None]]
     timeout: float
     answer: T | None = None
-    nothing: list[T | None] = msgspec.field(default_factory=list)
+    empty_answers: list[T | None] = msgspec.field(default_factory=list)
     failures: dict[Login, SigwardError] = msgspec.field(default_factory=dict)
 
     async def try_accepted(self) -> bool:
-        """Try the accepted login, if there is any; return whether its answer counts."""
-        for login in self.accepted.known(self.access, self.logins):
+        """Try the accepted login, if there is any; return whether its answer is conclusive."""
+        for login in self.accepted_logins.known(self.access, self.logins):
             if login not in self.failures:
-                return await self._try(login)
+                return await self._try_login(login)
         return False
 
     async def try_remaining(self) -> T | None:
-        """Try all logins that have not failed yet; return the answer that counts."""
+        """Try all logins that have not failed yet; return the conclusive answer."""
         for login in self.logins.tried:
-            if login not in self.failures and await self._try(login):
+            if login not in self.failures and await self._try_login(login):
                 return self.answer
         if self.logins.away:  # a pull secret could not be read, and may have the right login
             raise self.logins.away
-        # No login got content. "Absent" is believed only if every other login was plainly rejected: after any other failure,
-        # such as a timeout, that login might have seen content.
-        if self.nothing and all(error.reason.code is Code.UNAUTHORIZED for error in self.failures.values()):
-            return self.nothing[0]
-        raise self._summary()
+        # No login got content. The content is absent only if all failures are rejections: a login that failed in another
+        # way, such as by a timeout, might have seen content.
+        if self.empty_answers and all(error.reason.code is Code.UNAUTHORIZED for error in self.failures.values()):
+            return self.empty_answers[0]
+        raise self._most_helpful_error()
 
-    async def _try(self, login: Login) -> bool:
-        """Call `read` with a login; return whether its answer counts. Record the login's success or failure."""
-        proven = self.accepted.is_accepted(self.access, login)
+    async def _try_login(self, login: Login) -> bool:
+        """Call `read` with a login; return whether its answer is conclusive. Record the login's success or failure."""
+        was_accepted = self.accepted_logins.is_accepted(self.access, login)
         try:
-            with self._our_time():
+            with self._count_as_internal_delay():
                 self.answer = await self.read(login)
         except SigwardError as error:
-            if self._is_final(error, proven=proven):
+            if self._ends_search(error, was_accepted=was_accepted):
                 raise
             self.failures[login] = error
             return False
         if self.answer:
-            self.accepted.accept(self.access, login)
-        # "Not found" for an unproven login may only mean that it lacks rights. Note the answer, and try the next login.
-        elif not self.accepted.is_accepted(self.access, login):
-            self.nothing.append(self.answer)
-            return False
-        return True
+            self.accepted_logins.accept(self.access, login)
+            return True
+        if self.accepted_logins.is_accepted(self.access, login):  # a concurrent request may have changed this meanwhile
+            return True
+        # "Not found" may only mean that this login lacks rights.
+        self.empty_answers.append(self.answer)
+        return False
 
-    def _is_final(self, error: SigwardError, *, proven: bool) -> bool:
-        """Return whether to try no further login.
-
-        That is so if every login would fail in the same way, if the time is over, and if a proven login fails without a
-        rejection.
-        """
+    def _ends_search(self, error: SigwardError, *, was_accepted: bool) -> bool:
+        """Return whether to try no further login after this error."""
         code = error.reason.code
         with current_lookup(self.timeout) as lookup:
-            return code in _SAME_FOR_ALL or lookup.remaining <= 0 or (proven and code not in _REFUSALS)
+            if code in _LOGIN_INDEPENDENT_CODES or lookup.remaining <= 0:
+                return True
+            return was_accepted and code not in _REJECTION_CODES
 
-    def _our_time(self) -> AbstractContextManager[None]:
+    def _count_as_internal_delay(self) -> AbstractContextManager[None]:
         """Count the time after a rejected login as a delay by Sigward, because the registry does answer.
 
         Otherwise a tenant could use up the time of an admission with wrong logins. The registry would count as unavailable,
         and `onUnavailable: Warn` would admit the image.
         """
-        refusals = sum(error.reason.code in _REFUSALS for error in self.failures.values())
+        refusals = sum(error.reason.code in _REJECTION_CODES for error in self.failures.values())
         if not refusals:
             return nullcontext()
         return current_requesters().waiting(
             InternalDelay(f"{refusals} of the logins were refused, and others are being tried")
         )
 
-    def _summary(self) -> SigwardError:
-        """Return the failure that helps most to find the cause.
+    def _most_helpful_error(self) -> SigwardError:
+        """Return the failure that helps most to find the cause, with the number of logins that were tried.
 
-        A failure that is not `Unauthorized` comes first, then a failure with a login, then the latest failure.
+        Prefer a failure that is not `Unauthorized`, then a failure with a credential, then the latest failure.
         """
-        ranks = [
-            (error.reason.code is not Code.UNAUTHORIZED, login is not None, number)
-            for number, (login, error) in enumerate(self.failures.items())
-        ]
-        _, _, best_number = max(ranks)
-        error = list(self.failures.values())[best_number]
+        failed_logins = list(self.failures)
+        not_rejected = [login for login in failed_logins if self.failures[login].reason.code is not Code.UNAUTHORIZED]
+        candidates = not_rejected or failed_logins
+        with_credential: list[Login] = [login for login in candidates if login is not None]
+        candidates = with_credential or candidates
+        error = self.failures[candidates[-1]]
         if not isinstance(error, Undecided):
             return error
-        count, reason = sum(login is not None for login in self.logins.tried), error.reason
-        message = f"{reason.message}; tried {count} login{'' if count == 1 else 's'}, and the request without one"
+        reason = error.reason
+        count = len([login for login in self.logins.tried if login is not None])
+        noun = "login" if count == 1 else "logins"
+        message = f"{reason.message}; tried {count} {noun}, and the request without one"
         if self.logins.left_out:
             message += f"; {self.logins.left_out} further logins in the pull secrets were not tried"
         return Undecided(reason.code, message, source=error.source, expected=reason.expected, found=reason.found)

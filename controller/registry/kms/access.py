@@ -1,4 +1,4 @@
-"""What the clients of all key management services share."""
+"""The context, constants and PEM encoding for the clients of all key management services."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -26,8 +26,10 @@ _FINAL_ERRORS: Final[dict[str, KmsAnswer]] = {
 async def fetch_from_aws(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     """Fetch a key from the region in its ARN, or else from the region of this process."""
     account = AwsAccount(access.environment, access.services)
-    region = name.place or account.own_region
-    url, body = account.url("kms", region), json.dumps({"KeyId": name.key}).encode()
+    region_in_arn = name.place
+    region = region_in_arn or account.own_region
+    url = account.url("kms", region)
+    body = json.dumps({"KeyId": name.key}).encode()
     headers = await account.sign(url, _HEADERS, body, service="kms", region=region, tokens=access.tokens)
     answer = await access.services.ask(url, headers=headers, body=body, what=WHAT)
     for error in error_names(answer):

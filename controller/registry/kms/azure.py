@@ -19,8 +19,8 @@ from controller.registry.auth.cloud.azure_account import AUTHORITY, AzureAccount
 from controller.registry.auth.cloud.services import check, error_names, misconfigured
 from controller.registry.kms.access import NO_SUCH_KEY, NOT_FOR_SIGNING, WHAT, KmsAccess, to_pem
 
-_DOMAINS: Final = {"": ".azure.net", "cn": ".azure.cn", "us": ".usgovcloudapi.net"}
-"""The domain of vaults, by the national cloud of the identity."""
+_VAULT_DOMAINS: Final = {"": ".azure.net", "cn": ".azure.cn", "us": ".usgovcloudapi.net"}
+"""The domain of vaults, by the national cloud of the identity. The empty key is the public cloud."""
 _CURVES: Final = {"P-256": ec.SECP256R1(), "P-384": ec.SECP384R1(), "P-521": ec.SECP521R1(), "P-256K": ec.SECP256K1()}
 
 
@@ -29,15 +29,16 @@ async def fetch_from_azure(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     account = AzureAccount(access.environment, access.services)
     if problem := account.missing():
         raise misconfigured(problem)
-    domain = _DOMAINS[account.country()]
-    if not name.place.endswith(domain):
+    vault_host = name.place
+    domain = _VAULT_DOMAINS[account.country()]
+    if not vault_host.endswith(domain):
         raise misconfigured(f"the Azure identity is for vaults in {domain[1:]} (see {AUTHORITY})")
     # The audience of the token is the vault's domain: `shop.vault.azure.net` gives `https://vault.azure.net`. Azure's SDKs
     # take it from the server's 401 instead, but then the server could choose what the token opens.
-    resource = f"https://{name.place.partition('.')[2]}"
+    resource = f"https://{vault_host.partition('.')[2]}"
     token = await access.tokens.get(resource, partial(account.token, resource))
 
-    url = URL.build(scheme="https", host=name.place, path=f"/keys/{name.key}/{name.version}", query={"api-version": "7.4"})
+    url = URL.build(scheme="https", host=vault_host, path=f"/keys/{name.key}/{name.version}", query={"api-version": "7.4"})
     answer = await access.services.ask(url, headers={"Authorization": f"Bearer {token}"}, what=WHAT)
     if answer.status == HTTPStatus.NOT_FOUND:
         return NO_SUCH_KEY

@@ -17,13 +17,13 @@ from controller.registry.kms.azure import fetch_from_azure
 from controller.registry.kms.google import fetch_from_google
 from controller.registry.kms.vault import fetch_from_vault
 
-_SERVICES: Final = {
+_FETCHERS_BY_SCHEME: Final = {
     "awskms": fetch_from_aws,
     "gcpkms": fetch_from_google,
     "azurekms": fetch_from_azure,
     "hashivault": fetch_from_vault,
 }
-_AT_ONCE: Final = 8
+_MAX_CONCURRENT_FETCHES: Final = 8
 _GIVE_ACCESS: Final = "ask the platform team to let Sigward read this key"
 _TRY_AGAIN: Final = "try again; if it fails again, ask the platform team whether Sigward can reach the key's service"
 
@@ -33,25 +33,25 @@ class KmsClient:
 
     def __init__(self, settings: Settings) -> None:
         self._access = KmsAccess(os.environ, settings.kms, IdentityServices(settings), Tokens(settings.limits))
-        self._queue = asyncio.Semaphore(_AT_ONCE)
+        self._queue = asyncio.Semaphore(_MAX_CONCURRENT_FETCHES)
 
     async def fetch(self, name: KmsKeyName) -> KmsAnswer:
         """Return the answer of the key's service: the key as PEM, `DisabledKey`, or the reason why there is no usable key.
 
-        All three are definite, so the caller replaces its cached key by them. After an exception it may keep that key.
+        The caller replaces its cached key with any of these answers. After an exception, it may keep the cached key.
 
         Raises:
             Undecided: `KeyUnavailable` if the service said nothing about the key.
         """
         try:
             async with self._queue:
-                return await _SERVICES[name.scheme](name, self._access)
+                return await _FETCHERS_BY_SCHEME[name.scheme](name, self._access)
         except Undecided as error:
             reason = error.reason
             failure = Undecided(Code.KEY_UNAVAILABLE, reason.message, expected=reason.expected, found=reason.found)
             raise failure.advising(_GIVE_ACCESS if reason.code is Code.UNAUTHORIZED else _TRY_AGAIN) from None
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError, UnsupportedAlgorithm):
-            # The functions in `_SERVICES` read the JSON of an answer without checking its form.
+            # The functions in `_FETCHERS_BY_SCHEME` read the JSON of an answer without checking its form.
             failure = Undecided(Code.KEY_UNAVAILABLE, "the answer of its service has no valid key")
             raise failure.advising(_TRY_AGAIN) from None
 

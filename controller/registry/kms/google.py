@@ -1,6 +1,6 @@
 """Google Cloud KMS.
 
-If the key's name has no version, the newest enabled version is fetched, because cosign signs with that one:
+If the key's name has no version, the newest enabled version is fetched, because cosign signs with that version:
 https://github.com/sigstore/sigstore/blob/12d61b6e/pkg/signature/kms/gcp/client.go.
 """
 
@@ -18,26 +18,27 @@ from controller.registry.kms.access import NO_SUCH_KEY, NOT_FOR_SIGNING, WHAT, K
 
 _API: Final = URL("https://cloudkms.googleapis.com/v1")
 _NEWEST_FIRST: Final = {"filter": "state=ENABLED", "orderBy": "name desc", "pageSize": "50"}
-_OWN_TOKEN: Final = "CLOUDSDK_AUTH_ACCESS_TOKEN"  # noqa: S105 - the name of gcloud's variable
+_TOKEN_VARIABLE: Final = "CLOUDSDK_AUTH_ACCESS_TOKEN"  # noqa: S105 - the name of gcloud's variable
 
 
 async def fetch_from_google(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     """Fetch the named version of a key, or else its newest enabled version."""
     headers = {"Authorization": f"Bearer {await _token(access)}"}
-    versions, version = _API / name.key / "cryptoKeyVersions", name.version
+    versions_url = _API / name.key / "cryptoKeyVersions"
+    version = name.version
     if not version:
-        answer = await access.services.ask(versions.with_query(_NEWEST_FIRST), headers=headers, what=WHAT)
+        answer = await access.services.ask(versions_url.with_query(_NEWEST_FIRST), headers=headers, what=WHAT)
         if answer.status == HTTPStatus.NOT_FOUND:
             return NO_SUCH_KEY
         listing = json.loads(check(answer, "roles/cloudkms.viewer on the key, or a version in its name", WHAT))
-        # The key has no enabled version. An empty page with a next page does not prove that: it raises a `LookupError`
-        # below, which the caller reports as an invalid answer.
-        if not listing.get("cryptoKeyVersions") and not listing.get("nextPageToken"):
+        enabled_versions = listing.get("cryptoKeyVersions")
+        if not enabled_versions and not listing.get("nextPageToken"):
             return DisabledKey()
-        # The name of a version ends with `/cryptoKeyVersions/NUMBER`.
-        version = str(int(listing["cryptoKeyVersions"][0]["name"].rpartition("/")[2]))
+        # An empty page that has a next page raises a `LookupError` here, which `KmsClient` reports as an invalid answer.
+        newest_name = listing["cryptoKeyVersions"][0]["name"]  # ends with `/cryptoKeyVersions/NUMBER`
+        version = str(int(newest_name.rpartition("/")[2]))
 
-    answer = await access.services.ask(versions / version / "publicKey", headers=headers, what=WHAT)
+    answer = await access.services.ask(versions_url / version / "publicKey", headers=headers, what=WHAT)
     if answer.status == HTTPStatus.NOT_FOUND:
         return NO_SUCH_KEY
     # This error has two causes. For a disabled or destroyed version, its text says "… is not enabled". Otherwise the key is
@@ -49,8 +50,10 @@ async def fetch_from_google(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
 
 
 async def _token(access: KmsAccess) -> str:
-    if token_from_environment := access.environment.get(_OWN_TOKEN):
+    if token_from_environment := access.environment.get(_TOKEN_VARIABLE):
         return token_from_environment.strip()
     if not has_metadata_server(access.environment):
-        raise misconfigured("no Google identity", f"Workload Identity (see {METADATA_HOST}), or a token in {_OWN_TOKEN}")
+        raise misconfigured(
+            "no Google identity", f"Workload Identity (see {METADATA_HOST}), or a token in {_TOKEN_VARIABLE}"
+        )
     return await access.tokens.get("Google", partial(google_token, access.environment, access.services))

@@ -46,45 +46,48 @@ async def fetch_from_vault(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     """Fetch the named version of a key, or else its latest version."""
     environment, settings = access.environment, access.settings.vault
     if environment.get("VAULT_ADDR") and environment.get("VAULT_TOKEN"):
-        return await _with_own_token(name, access)
+        return await _fetch_with_environment_token(name, access)
     if settings is None or settings.token_file is None:
         expected = "the setting kms.vault in a cluster, or VAULT_ADDR and VAULT_TOKEN"
         raise Undecided(Code.UNAUTHORIZED, "no login for Vault", expected=expected)
     server = _VaultServer(
         access.services, service_url(settings.address, "kms.vault"), settings.namespace, settings.ca_bundle
     )
-    token = await _log_in(server, settings, _read(settings.token_file, "kms.vault.tokenFile"))
+    token = await _log_in(server, settings, _read_file(settings.token_file, "kms.vault.tokenFile"))
     try:
-        return await _fetch(name, server, settings.mount, token)
+        return await _fetch_key(name, server, settings.mount, token)
     finally:
         # Revoke the token of this login. Otherwise each refresh of the key would leave one in Vault, by default for 32 days.
         with suppress(Undecided):
-            await server.ask("auth/token/revoke-self", token, {})
+            await server.ask("auth/token/revoke-self", token, body={})
 
 
-async def _with_own_token(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
+async def _fetch_with_environment_token(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     """Fetch a key with `VAULT_ADDR` and `VAULT_TOKEN` from the environment, as on a user's machine."""
     environment, settings = access.environment, access.settings.vault
-    mount, namespace = (settings.mount, settings.namespace) if settings else ("transit", None)
+    default_mount = settings.mount if settings else "transit"
+    default_namespace = settings.namespace if settings else None
     ca_file = environment.get("VAULT_CACERT")
     server = _VaultServer(
         access.services,
-        service_url(environment["VAULT_ADDR"], "VAULT_ADDR"),
-        environment.get("VAULT_NAMESPACE") or namespace,
-        _read(Path(ca_file), "VAULT_CACERT") if ca_file else None,
+        address=service_url(environment["VAULT_ADDR"], "VAULT_ADDR"),
+        namespace=environment.get("VAULT_NAMESPACE") or default_namespace,
+        ca_bundle=_read_file(Path(ca_file), "VAULT_CACERT") if ca_file else None,
     )
-    mount = environment.get("TRANSIT_SECRET_ENGINE_PATH", "").strip("/") or mount
-    return await _fetch(name, server, mount, environment["VAULT_TOKEN"].strip())
+    mount = environment.get("TRANSIT_SECRET_ENGINE_PATH", "").strip("/") or default_mount
+    return await _fetch_key(name, server, mount, environment["VAULT_TOKEN"].strip())
 
 
-async def _log_in(server: _VaultServer, settings: VaultSettings, proof: str) -> str:
-    """Exchange the ServiceAccount's token (`proof`) for a token of Vault."""
-    answer = await server.ask(f"auth/{settings.auth_mount}/login", body={"role": settings.role, "jwt": proof})
+async def _log_in(server: _VaultServer, settings: VaultSettings, service_account_token: str) -> str:
+    """Exchange the ServiceAccount's token for a token of Vault."""
+    answer = await server.ask(
+        f"auth/{settings.auth_mount}/login", body={"role": settings.role, "jwt": service_account_token}
+    )
     advice = f"the role {settings.role} in auth/{settings.auth_mount}, for Sigward's ServiceAccounts and the audience vault"
     return secret(json.loads(check(answer, advice, "login at Vault"))["auth"]["client_token"])
 
 
-async def _fetch(name: KmsKeyName, server: _VaultServer, mount: str, token: str) -> KmsAnswer:
+async def _fetch_key(name: KmsKeyName, server: _VaultServer, mount: str, token: str) -> KmsAnswer:
     """Read a key of the transit engine at `mount`, and return the public key of the wanted version as PEM."""
     path = f"{mount}/keys/{name.key}"
     answer = await server.ask(path, token)
@@ -99,12 +102,14 @@ async def _fetch(name: KmsKeyName, server: _VaultServer, mount: str, token: str)
         return DisabledKey()
     if str(version) not in key["keys"]:
         return NO_SUCH_KEY
-    public = str(key["keys"][str(version)]["public_key"])
+    public_key = str(key["keys"][str(version)]["public_key"])
     # Vault gives an Ed25519 key as base64 of its raw bytes, and every other key as PEM.
-    return to_pem(Ed25519PublicKey.from_public_bytes(base64.b64decode(public))) if key["type"] == "ed25519" else public
+    if key["type"] == "ed25519":
+        return to_pem(Ed25519PublicKey.from_public_bytes(base64.b64decode(public_key)))
+    return public_key
 
 
-def _read(path: Path, what: str) -> str:
+def _read_file(path: Path, what: str) -> str:
     try:
         return path.read_text(encoding="utf-8").strip()
     except (OSError, ValueError):

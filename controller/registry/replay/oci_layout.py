@@ -1,6 +1,6 @@
 """A `Source` that reads from an OCI image layout directory (image specification, "OCI Image Layout").
 
-The content is not trusted, as that of a registry: digests are checked, and documents are read strictly. The directory may
+The content is not trusted: digests are checked, and documents are read strictly. The directory may
 come from an untrusted archive. So only regular files are read, and no symbolic link below the root is followed.
 """
 
@@ -23,7 +23,7 @@ REF_NAME: Final = "org.opencontainers.image.ref.name"
 """The annotation in index.json with the tag of an entry, or with its whole reference if the layout holds several images."""
 _CONTAINERD_NAME: Final = "io.containerd.image.name"
 _VERSION: Final = "1.0.0"
-_MARK_BYTES: Final = 1024
+_MAX_MARKER_BYTES: Final = 1024
 """The size limit for the file `oci-layout`, which marks a directory as a layout."""
 
 
@@ -39,12 +39,12 @@ class LayoutSource:
         self._root = root.absolute()
         self._limits = limits
         try:
-            mark = self._read(("oci-layout",), _MARK_BYTES, "limits.manifestBytes")
-            document = strict_json.read_object(mark or b"", "oci-layout", limit=_MARK_BYTES)
+            marker = self._read(("oci-layout",), _MAX_MARKER_BYTES, "limits.manifestBytes")
+            document = strict_json.read_object(marker or b"", "oci-layout", limit=_MAX_MARKER_BYTES)
             version = strict_json.string_member(document, "imageLayoutVersion", "oci-layout")
         except (Refused, Undecided) as error:
-            why = str(error.reason) if (self._root / "oci-layout").exists() else "it has no file oci-layout"
-            raise Invalid(Code.INVALID_FILE, f"{root} is not an OCI image layout: {why}") from None
+            problem = str(error.reason) if (self._root / "oci-layout").exists() else "it has no file oci-layout"
+            raise Invalid(Code.INVALID_FILE, f"{root} is not an OCI image layout: {problem}") from None
         if version != _VERSION:
             raise Invalid(
                 Code.INVALID_FILE,
@@ -55,7 +55,7 @@ class LayoutSource:
 
     @property
     def scope(self) -> str:
-        """Identifies the logins or the folder behind the answers."""
+        """Identifies the folder. Only sources with equal scopes share cached answers."""
         return f"layout:{self._root}"
 
     async def resolve(self, reference: Reference) -> Manifest:
@@ -74,14 +74,16 @@ class LayoutSource:
         """Return a manifest that may hold evidence, or None if it does not exist."""
         return await asyncio.to_thread(self._manifest, repository, name)
 
-    async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:  # noqa: ARG002 - one for all
+    async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
+        del repository  # all repositories of a layout share the folder `blobs/`
         return await asyncio.to_thread(self._blob, descriptor, limit)
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest.
 
-        These are the entries of the fallback tag, and the entries of index.json with this subject.
+        These are the entries of the index under the fallback tag `sha256-HEX`, and the entries of index.json that have the
+        digest as their subject.
         """
         return await asyncio.to_thread(self._referrers, repository, digest)
 
@@ -94,10 +96,10 @@ class LayoutSource:
         if isinstance(name, Digest):
             raw = self._read_blob(name, self._limits.manifest_bytes, "limits.manifestBytes")
             return None if raw is None else read_manifest(raw, self._limits, expected=name)
-        entry = self._tagged(self._index(), repository, name)
-        return None if entry is None else self._listed(entry)
+        entry = self._find_tagged_entry(self._index(), repository, name)
+        return None if entry is None else self._read_listed_manifest(entry)
 
-    def _listed(self, entry: Descriptor) -> Manifest:
+    def _read_listed_manifest(self, entry: Descriptor) -> Manifest:
         """Read the manifest of an entry of index.json."""
         raw = self._read_blob(entry.digest, self._limits.manifest_bytes, "limits.manifestBytes")
         if raw is None:
@@ -119,7 +121,7 @@ class LayoutSource:
     def _referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         index = self._index()
         referrers: dict[Digest, Descriptor] = {}
-        fallback = self._tagged(index, repository, fallback_tag(digest))
+        fallback = self._find_tagged_entry(index, repository, fallback_tag(digest))
         if fallback is not None:
             raw = self._read_blob(fallback.digest, self._limits.manifest_bytes, "limits.manifestBytes") or b""
             fallback.digest.check(raw, "fallback tag")
@@ -128,7 +130,7 @@ class LayoutSource:
             # Only image and artifact manifests can be referrers. Indexes are not even read: a fallback tag is an index that
             # anybody may have filled, and a malformed one would fail this whole search.
             if entry.media_type in media_types.REFERRERS:
-                manifest = self._listed(entry)
+                manifest = self._read_listed_manifest(entry)
                 if manifest.subject and manifest.subject.digest == digest:
                     referrers[entry.digest] = _as_referrer(manifest)
         return tuple(referrers.values())
@@ -139,7 +141,7 @@ class LayoutSource:
             raise Refused(Code.MALFORMED, f"{self._root.name} has no index.json")
         return read_listing(raw, self._limits, "index.json")
 
-    def _tagged(self, index: tuple[Descriptor, ...], repository: Repository, tag: str) -> Descriptor | None:
+    def _find_tagged_entry(self, index: tuple[Descriptor, ...], repository: Repository, tag: str) -> Descriptor | None:
         """Find an entry by its whole reference, or else by its tag alone, as in a layout with a single repository."""
         reference = str(Reference(repository, tag))
 

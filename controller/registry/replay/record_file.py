@@ -1,7 +1,7 @@
 """The file `record.json`: the requests about an image and their results, next to an OCI layout with the content.
 
-A layout alone shows only which content exists. With the record, content that did not exist differs from content that was
-never requested.
+A layout alone shows only which content exists. For content that the layout lacks, the record tells whether the registry
+did not have it, or whether it was never requested.
 """
 
 import base64
@@ -88,7 +88,7 @@ class RecordedAnswer(_Model):
 class RecordedSignature(_Model):
     """An OpenPGP signature from a signature store."""
 
-    place: str
+    place: str  # where the store had the signature, for messages
     content: Binary
 
 
@@ -161,10 +161,10 @@ def read_record(folder: Path, limits: Limits) -> RecordFile:
         return RecordFile.model_validate(document, by_alias=True, by_name=False)
     except ValidationError as error:
         # `Problems.check` raises one `Invalid` that describes the wrong fields. It is caught to add the file's path.
-        found_problems = Problems()
-        found_problems.extend(problems_of(error, RecordFile))
+        problems = Problems()
+        problems.extend(problems_of(error, RecordFile))
         try:
-            found_problems.check()
-        except Invalid as wrong:
-            raise Invalid(Code.INVALID_FILE, f"{path}: {wrong.reason}", field=wrong.field) from None
+            problems.check()
+        except Invalid as invalid:
+            raise Invalid(Code.INVALID_FILE, f"{path}: {invalid.reason}", field=invalid.field) from None
         raise AssertionError from error  # a validation error names at least one problem

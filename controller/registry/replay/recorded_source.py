@@ -1,9 +1,9 @@
 """A `Source` that repeats recorded answers without a network.
 
-Content that was not requested while recording is undecided, and not absent: nobody knows what the registry had.
+Content that was not requested while recording is undecided, and not absent: the registry may have had it.
 
 `sigward test` uses it to evaluate policies against a folder that `sigward record` wrote. The content is in an OCI layout,
-and `record.json` says what each request was answered with.
+and `record.json` has the answer to every request.
 """
 
 import asyncio
@@ -51,21 +51,26 @@ class RecordedSource(LayoutSource):
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
-        answer = self._answer("referrers", repository, digest, f"referrers of {digest.short} in {repository}")
-        listed = await asyncio.to_thread(self._stored, Digest.parse(answer.digest), "referrers listing")
-        return read_listing(listed, self._limits)
+        answer = self._recorded_answer("referrers", repository, digest, f"referrers of {digest.short} in {repository}")
+        listing = await asyncio.to_thread(self._read_recorded_blob, Digest.parse(answer.digest), "referrers listing")
+        return read_listing(listing, self._limits)
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository.
 
-        If none was recorded, return one empty store, whose every answer is "not recorded". With no store at all, the image
+        If none was recorded, return an empty store, which always answers "not recorded". With no store at all, the image
         would seem to have no OpenPGP signatures.
         """
-        stores = [store for store in self.record.stores if store.repository == str(repository)]
-        names = list(dict.fromkeys(store.store for store in stores)) or [f"signature store of {repository}"]
-        return tuple(_Store(name, [store for store in stores if store.store == name]) for name in names)
+        answers_by_store: dict[str, list[RecordedStore]] = {}
+        for answer in self.record.stores:
+            if answer.repository == str(repository):
+                answers_by_store.setdefault(answer.store, []).append(answer)
+        if not answers_by_store:
+            return (_Store(f"signature store of {repository}", answers=[]),)
+        return tuple(_Store(name, answers) for name, answers in answers_by_store.items())
 
     def _manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
+        """Return the recorded manifest. `LayoutSource.manifest` calls this method in a thread."""
         what = f"manifest {name.short if isinstance(name, Digest) else name} of {repository}"
         is_recorded = ("manifest", str(repository), str(name)) in self._answers
         # This digest was never requested while recording. The layout may still have its manifest, from a request by tag.
@@ -74,25 +79,25 @@ class RecordedSource(LayoutSource):
             if manifest is None:
                 raise self._not_recorded(what)
             return manifest
-        answer = self._answer("manifest", repository, name, what)
+        answer = self._recorded_answer("manifest", repository, name, what)
         if not answer.digest:  # the registry answered that the manifest does not exist
             return None
         digest = Digest.parse(answer.digest)
         # index.json has the media type that the registry sent, which is needed for a manifest without `mediaType`.
         entry = next((entry for entry in self._index() if entry.digest == digest), None)
-        raw = self._stored(digest, what)
+        raw = self._read_recorded_blob(digest, what)
         return read_manifest(raw, self._limits, content_type=entry.media_type if entry else "", expected=digest)
 
-    def _answer(self, ask: RequestKind, repository: Repository, name: Digest | str, what: str) -> RecordedAnswer:
+    def _recorded_answer(self, kind: RequestKind, repository: Repository, name: Digest | str, what: str) -> RecordedAnswer:
         """Return the recorded answer to a request. Raise its recorded refusal, or `Undecided` if it was not recorded."""
-        answer = self._answers.get((ask, str(repository), str(name)))
+        answer = self._answers.get((kind, str(repository), str(name)))
         if answer is None:
             raise self._not_recorded(what)
         if answer.refused:
             raise answer.refused.error()
         return answer
 
-    def _stored(self, digest: Digest, what: str) -> bytes:
+    def _read_recorded_blob(self, digest: Digest, what: str) -> bytes:
         """Return the bytes that a recorded answer names by their digest."""
         raw = self._read_blob(digest, self._limits.manifest_bytes, "limits.manifestBytes")
         if raw is None:
@@ -109,13 +114,13 @@ class _Store:
 
     def __init__(self, name: str, answers: list[RecordedStore]) -> None:
         self.name = name
-        self._answers = {answer.name: answer for answer in answers}
+        self._answers_by_digest = {answer.name: answer for answer in answers}
 
     async def signatures(self, digest: Digest) -> tuple[StoredSignature, ...]:
         """Return the OpenPGP signatures that are stored for a digest."""
-        answer = self._answers.get(str(digest))
+        answer = self._answers_by_digest.get(str(digest))
         if answer is None:
-            raise _not_recorded(f"{self.name}, image {digest.short},", "")
+            raise _not_recorded(f"{self.name}, image {digest.short},", source="")
         if answer.refused:
             raise answer.refused.error()
         return tuple(StoredSignature(signature.place, signature.content) for signature in answer.signatures)
@@ -136,7 +141,7 @@ class RecordedStatuses:
         return answer
 
     async def close(self) -> None:
-        """Release the connections."""
+        """Do nothing: there are no connections."""
 
 
 def _not_recorded(what: str, source: str) -> Undecided:

@@ -31,7 +31,7 @@ from controller.registry.replay.record_file import (
     RequestKind,
 )
 
-_MARK: Final = '{"imageLayoutVersion":"1.0.0"}'
+_LAYOUT_MARKER: Final = '{"imageLayoutVersion":"1.0.0"}'
 """The content of the file `oci-layout`, which marks a folder as a layout."""
 
 
@@ -39,6 +39,7 @@ class Recorder:
     """A `Source` that forwards requests to another source and records the answers.
 
     Attributes:
+        kms_keys: The public keys (PEM) from key management services, by URI; None if disabled. The caller fills it.
         unanswered: Error messages for requests to registries without an answer. With any of them, the record is incomplete.
         unanswered_stores: Error messages for requests to signature stores without an answer. Few policies use these stores,
             and some registries deny access to them.
@@ -58,7 +59,7 @@ class Recorder:
 
     @property
     def scope(self) -> str:
-        """Identifies the logins or the folder behind the answers."""
+        """The scope of the wrapped source, which identifies its credentials or its folder."""
         return self._source.scope
 
     async def resolve(self, reference: Reference) -> Manifest:
@@ -80,9 +81,9 @@ class Recorder:
         try:
             manifest = await self._source.manifest(repository, name)
         except SigwardError as error:
-            self._failed("manifest", repository, str(name), error)
+            self._record_failure("manifest", repository, str(name), error)
             raise
-        self._answered("manifest", repository, str(name), digest=str(manifest.digest) if manifest else "")
+        self._record_answer("manifest", repository, str(name), digest=str(manifest.digest) if manifest else "")
         if manifest is not None:
             self._blobs[manifest.digest] = manifest.raw
             self._manifests[manifest.digest] = Descriptor(manifest.media_type, manifest.digest, len(manifest.raw))
@@ -93,7 +94,7 @@ class Recorder:
         try:
             content = await self._source.blob(repository, descriptor, limit=limit)
         except SigwardError as error:
-            self._failed("blob", repository, str(descriptor.digest), error)
+            self._record_failure("blob", repository, str(descriptor.digest), error)
             raise
         self._blobs[descriptor.digest] = content
         return content
@@ -103,22 +104,22 @@ class Recorder:
         try:
             referrers = await self._source.referrers(repository, digest)
         except SigwardError as error:
-            self._failed("referrers", repository, str(digest), error)
+            self._record_failure("referrers", repository, str(digest), error)
             raise
         listing = write_listing(referrers)
         self._blobs[Digest.of(listing)] = listing
-        self._answered("referrers", repository, str(digest), digest=str(Digest.of(listing)))
+        self._record_answer("referrers", repository, str(digest), digest=str(Digest.of(listing)))
         return referrers
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository."""
-        return tuple(_RecordedStore(self, repository, store) for store in self._source.signature_stores(repository))
+        return tuple(_RecordingStore(self, repository, store) for store in self._source.signature_stores(repository))
 
-    def stored(self, answer: RecordedStore) -> None:
+    def record_store_answer(self, answer: RecordedStore) -> None:
         """Record the answer of a signature store."""
         self._stores[answer.repository, answer.name, answer.store] = answer
 
-    def status(self, request: StatusRequest, answer: bytes) -> None:
+    def record_status(self, request: StatusRequest, answer: bytes) -> None:
         """Record an answer about the status of a certificate."""
         status = RecordedStatus(url=request.url, request=request.body, answer=answer)
         self._statuses[request.url, request.body] = status
@@ -156,55 +157,58 @@ class Recorder:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
         folder.mkdir(parents=True, exist_ok=True)
-        (folder / "oci-layout").write_text(_MARK, encoding="utf-8")
-        index = {"schemaVersion": 2, "mediaType": media_types.OCI_INDEX, "manifests": list(self._entries())}
+        (folder / "oci-layout").write_text(_LAYOUT_MARKER, encoding="utf-8")
+        index = {"schemaVersion": 2, "mediaType": media_types.OCI_INDEX, "manifests": self._index_entries()}
         (folder / "index.json").write_text(json.dumps(index, indent=1) + "\n", encoding="utf-8")
 
-    def _entries(self) -> list[dict[str, Any]]:
+    def _index_entries(self) -> list[dict[str, Any]]:
         """Return the entries of index.json: manifests by requested tag, and listings of referrers by fallback tag."""
         entries = []
         for (kind, repository, name), answer in sorted(self._answers.items()):
             if not answer.digest or kind == "blob":
                 continue
             digest = Digest.parse(answer.digest)
-            entry = self._manifests[digest] if kind == "manifest" else _descriptor_of(digest, self._blobs[digest])
-            # `name` is a digest if it has a colon. A manifest that was requested by digest gets no name in the index.
-            is_tag = kind == "referrers" or ":" not in name
-            tag = fallback_tag(Digest.parse(name)) if kind == "referrers" else name
-            annotations = {"annotations": {REF_NAME: f"{repository}:{tag}"}} if is_tag else {}
-            entries.append({**_written(entry), **annotations})
+            if kind == "referrers":
+                entry = _descriptor_json(Descriptor(media_types.OCI_INDEX, digest, len(self._blobs[digest])))
+                entry["annotations"] = {REF_NAME: f"{repository}:{fallback_tag(Digest.parse(name))}"}
+            else:
+                entry = _descriptor_json(self._manifests[digest])
+                is_tag = ":" not in name  # a digest has a colon
+                if is_tag:
+                    entry["annotations"] = {REF_NAME: f"{repository}:{name}"}
+            entries.append(entry)
         return entries
 
-    def _answered(self, ask: RequestKind, repository: Repository, name: str, **result: Any) -> None:
+    def _record_answer(self, kind: RequestKind, repository: Repository, name: str, **result: Any) -> None:
         """Record an answer. A repeated request replaces the earlier answer."""
-        answer = RecordedAnswer(ask=ask, repository=str(repository), name=name, **result)
-        self._answers[ask, answer.repository, name] = answer
+        answer = RecordedAnswer(ask=kind, repository=str(repository), name=name, **result)
+        self._answers[kind, answer.repository, name] = answer
 
-    def _failed(self, ask: RequestKind, repository: Repository, name: str, error: SigwardError) -> None:
+    def _record_failure(self, kind: RequestKind, repository: Repository, name: str, error: SigwardError) -> None:
         """Record a refusal, which is a final answer. Any other error makes the record incomplete."""
         if isinstance(error, Refused):
-            self._answered(ask, repository, name, refused=RefusedAnswer.of(error))
+            self._record_answer(kind, repository, name, refused=RefusedAnswer.of(error))
         else:
             self.unanswered.append(str(error))
 
 
 def check_empty(folder: Path) -> None:
-    """Check that `folder` is new or empty, so that no file is overwritten, such as a record for tests.
+    """Check that `folder` is new or empty, so that no earlier record or other file is overwritten.
 
     Raises:
         Invalid: `InvalidFile` if it is not empty, or not a folder.
     """
     try:
-        empty = not folder.exists() or not any(folder.iterdir())
+        is_empty = not folder.exists() or not any(folder.iterdir())
     except OSError as error:
         found = error.strerror or str(error)
         raise Invalid(Code.INVALID_FILE, f"{folder} cannot be written", found=found) from None
-    if not empty:
+    if not is_empty:
         found = "a record: to record again, remove the folder first" if (folder / FILE).is_file() else ""
         raise Invalid(Code.INVALID_FILE, f"{folder} is not empty", expected="a new or empty folder", found=found)
 
 
-class _RecordedStore:
+class _RecordingStore:
     """A signature store that forwards requests, and records the answers."""
 
     def __init__(self, recorder: Recorder, repository: Repository, store: SignatureStore) -> None:
@@ -215,18 +219,18 @@ class _RecordedStore:
 
     async def signatures(self, digest: Digest) -> tuple[StoredSignature, ...]:
         """Return the OpenPGP signatures that are stored for a digest."""
-        place: dict[str, Any] = {"repository": str(self._repository), "name": str(digest), "store": self.name}
+        request_fields: dict[str, Any] = {"repository": str(self._repository), "name": str(digest), "store": self.name}
         try:
-            found = await self._store.signatures(digest)
+            stored_signatures = await self._store.signatures(digest)
         except Refused as error:
-            self._recorder.stored(RecordedStore(**place, refused=RefusedAnswer.of(error)))
+            self._recorder.record_store_answer(RecordedStore(**request_fields, refused=RefusedAnswer.of(error)))
             raise
         except Undecided as error:
             self._recorder.unanswered_stores.append(str(error))
             raise
-        signatures = tuple(RecordedSignature(place=stored.place, content=stored.content) for stored in found)
-        self._recorder.stored(RecordedStore(**place, signatures=signatures))
-        return found
+        signatures = tuple(RecordedSignature(place=stored.place, content=stored.content) for stored in stored_signatures)
+        self._recorder.record_store_answer(RecordedStore(**request_fields, signatures=signatures))
+        return stored_signatures
 
 
 class StatusRecorder:
@@ -244,7 +248,7 @@ class StatusRecorder:
     async def fetch(self, request: StatusRequest) -> bytes:
         """Return the OCSP response or the CRL for a request."""
         answer = await self._source.fetch(request)
-        self._recorder.status(request, answer)
+        self._recorder.record_status(request, answer)
         return answer
 
     async def close(self) -> None:
@@ -252,21 +256,21 @@ class StatusRecorder:
         await self._source.close()
 
 
-def write_listing(found: Sequence[Descriptor]) -> bytes:
+def write_listing(referrers: Sequence[Descriptor]) -> bytes:
     """Return a listing of referrers that `read_listing` reads."""
-    document = {"schemaVersion": 2, "mediaType": media_types.OCI_INDEX, "manifests": [_written(entry) for entry in found]}
+    document = {
+        "schemaVersion": 2,
+        "mediaType": media_types.OCI_INDEX,
+        "manifests": [_descriptor_json(entry) for entry in referrers],
+    }
     return json.dumps(document).encode()
 
 
-def _descriptor_of(digest: Digest, content: bytes) -> Descriptor:
-    return Descriptor(media_types.OCI_INDEX, digest, len(content))
-
-
-def _written(entry: Descriptor) -> dict[str, Any]:
+def _descriptor_json(entry: Descriptor) -> dict[str, Any]:
     """Return a descriptor as JSON."""
-    written: dict[str, Any] = {"mediaType": entry.media_type, "digest": str(entry.digest), "size": entry.size}
+    document: dict[str, Any] = {"mediaType": entry.media_type, "digest": str(entry.digest), "size": entry.size}
     if entry.artifact_type:
-        written["artifactType"] = entry.artifact_type
+        document["artifactType"] = entry.artifact_type
     if entry.annotations:
-        written["annotations"] = dict(entry.annotations)
-    return written
+        document["annotations"] = dict(entry.annotations)
+    return document

@@ -120,7 +120,7 @@ async def test_a_cancelled_request_does_not_cancel_the_shared_token_request(
     async with transport(token_registry) as connections:
         client = RegistryClient(connections, _alice(token_registry))
         first = asyncio.ensure_future(client.resolve(image.reference))
-        await until(lambda: connections.authenticator._requests)
+        await until(lambda: connections.authenticator._tokens._requests)
         second = asyncio.ensure_future(client.resolve(image.reference))
         await settled()
         first.cancel()

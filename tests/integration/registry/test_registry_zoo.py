@@ -8,7 +8,7 @@ import pytest
 from yarl import URL
 
 from controller.base.model.reference import Digest
-from controller.registry.auth.challenges import is_trusted
+from controller.registry.auth.bearer_tokens import is_trusted
 from controller.registry.http.endpoints import Endpoints
 from controller.tools.demo import predicates
 from controller.tools.demo.images import ImageBuilder

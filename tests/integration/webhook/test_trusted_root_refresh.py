@@ -142,7 +142,7 @@ async def test_a_hanging_mirror_does_not_delay_the_stop(cluster: Cluster, monkey
         await asyncio.sleep(3600)
         raise web.HTTPNotFound
 
-    monkeypatch.setattr("controller.gate.root_refresh.keeper._CLOSING", 0.05)
+    monkeypatch.setattr("controller.gate.root_refresh.keeper._CLOSE_TIMEOUT", 0.05)
     monkeypatch.setattr("controller.gate.root_refresh.mirror._MAX_SILENCE", 3600)
     application = web.Application()
     application.router.add_get("/{path:.*}", hang)

@@ -11,7 +11,7 @@ import pytest
 from bench import replicas
 from controller.registry.auth.credentials import Anonymous, DockerConfig
 from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
-from controller.registry.replay.shared_answers import AnswerContent, SharedAnswer, fingerprint
+from controller.registry.replay.answer_format import AnswerContent, SharedAnswer, fingerprint
 from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from tests.interop.shared_cache.fleet import KEY, POLICY, REVIEWED, Fleet, Member

@@ -197,7 +197,7 @@ async def test_pull_secrets_are_used_in_order_before_the_controllers_own_credent
 
 
 async def test_an_unavailable_pull_secret_is_not_skipped() -> None:
-    away = PullSecret("away", away=Reason(Code.UNREACHABLE, "the API server did not answer"))
+    away = PullSecret("away", read_failure=Reason(Code.UNREACHABLE, "the API server did not answer"))
     with pytest.raises(Undecided) as caught:
         await PullSecrets([away, _secret("1", _config({"a.io": _auth("one")}))], Anonymous(), 16).find(
             Repository("a.io", "x")

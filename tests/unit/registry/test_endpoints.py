@@ -7,7 +7,7 @@ from yarl import URL
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import RegistrySettings
-from controller.registry.auth.challenges import is_trusted
+from controller.registry.auth.bearer_tokens import is_trusted
 from controller.registry.http.endpoints import Endpoints, host_and_port
 
 

@@ -1,6 +1,6 @@
 """Amazon ECR, private and public.
 
-See https://docs.aws.amazon.com/AmazonECR/latest/APIReference/API_GetAuthorizationToken.html. The hosts are those of the
+See https://docs.aws.amazon.com/AmazonECR/latest/APIReference/API_GetAuthorizationToken.html. The host names follow the
 kubelet's provider: https://github.com/kubernetes/cloud-provider-aws/blob/63ec440c/cmd/ecr-credential-provider/main.go.
 
 `Aws` exchanges the AWS identity of this process (`aws_account.py`) for the password of a registry such as
@@ -21,42 +21,49 @@ from controller.registry.auth.cloud.services import reading, service_url, token
 from controller.registry.auth.cloud.tokens import Token
 from controller.registry.http.endpoints import Endpoint
 
-_PUBLIC: Final = ("public.ecr.aws", "ecr-public.aws.com")
+_PUBLIC_HOSTS: Final = ("public.ecr.aws", "ecr-public.aws.com")
 
 
-def _hosts() -> re.Pattern[str]:
+def _hosts_pattern() -> re.Pattern[str]:
     """Return the pattern of all hosts. For a private registry, the only group that matches is the region."""
-    forms = [re.escape(host) for host in _PUBLIC]
+    alternatives = [re.escape(host) for host in _PUBLIC_HOSTS]
     for partition in PARTITIONS:
-        forms.append(rf"[0-9]{{12}}\.dkr\.ecr(?:-fips)?\.({partition.regions})\.{re.escape(partition.domain)}")
+        alternatives.append(rf"[0-9]{{12}}\.dkr\.ecr(?:-fips)?\.({partition.regions})\.{re.escape(partition.domain)}")
         if partition.registry_domain:
-            forms.append(rf"[0-9]{{12}}\.dkr-ecr(?:-fips)?\.({partition.regions})\.{re.escape(partition.registry_domain)}")
-    return re.compile("|".join(forms))
+            alternatives.append(
+                rf"[0-9]{{12}}\.dkr-ecr(?:-fips)?\.({partition.regions})\.{re.escape(partition.registry_domain)}"
+            )
+    return re.compile("|".join(alternatives))
 
 
 class Aws(CloudIdentity):
     """The AWS identity, as it is used for a registry of ECR."""
 
-    hosts = _hosts()
+    hosts = _hosts_pattern()
     username = "AWS"
     expiry_statuses = frozenset({400, 401, 403})
 
     def __init__(self, context: Context, endpoint: Endpoint) -> None:
         super().__init__(context, endpoint)
         self._account = AwsAccount(self.environment, context.services)
-        match = self.hosts.fullmatch(self.host)
-        if match:
-            # The pattern has one group for each form of a private host. The one that matched is the region. The public
-            # registry has no group, and its API is in us-east-1.
-            self._region = next(filter(None, match.groups()), "us-east-1")
-        else:  # the settings give the AWS identity to a host with another name
-            self._region = self._account.own_region
-        self._is_public = self.host in _PUBLIC
+        self._region = self._find_region()
+        self._is_public = self.host in _PUBLIC_HOSTS
         self._service = "ecr-public" if self._is_public else "ecr"
+
+    def _find_region(self) -> str:
+        """Return the region of the registry's API."""
+        if self.host in _PUBLIC_HOSTS:
+            return "us-east-1"
+        match = self.hosts.fullmatch(self.host)
+        if match is None:  # the setting `cloudIdentity` gives the AWS identity to a host with another name
+            return self._account.own_region
+        return next(region for region in match.groups() if region)
 
     def missing(self) -> str:
         """Say how to set up the identity; empty if there is one for the registry's partition."""
-        return self._account.missing(self._region, f"set registries.{self.endpoint.name}.cloudHost or AWS_REGION")
+        return self._account.missing(
+            self._region, region_advice=f"set registries.{self.endpoint.name}.cloudHost or AWS_REGION"
+        )
 
     def permissions(self) -> str:
         """Name the permissions that the identity needs to read images; empty for the public registry, which needs none."""
@@ -78,19 +85,22 @@ class Aws(CloudIdentity):
 
     async def request(self) -> Token:
         """Request the password for the registry."""
-        url, is_public = service_url(self.api(), endpoint_variable(self._service)), self._is_public
+        url = service_url(self.api(), endpoint_variable(self._service))
         # AWS's internal names for the two APIs.
-        target = "SpencerFrontendService" if is_public else "AmazonEC2ContainerRegistry_V20150921"
+        target = "SpencerFrontendService" if self._is_public else "AmazonEC2ContainerRegistry_V20150921"
         headers = {"content-type": "application/x-amz-json-1.1", "x-amz-target": f"{target}.GetAuthorizationToken"}
         key = await self._account.access_key(self._region)
         headers = signed_headers(key, url, headers, b"{}", region=self._region, service=self._service, now=time.time())
-        needed_permissions = f"{self._service}:GetAuthorizationToken{' and sts:GetServiceBearerToken' if is_public else ''}"
+        needed_permissions = f"{self._service}:GetAuthorizationToken"
+        if self._is_public:
+            needed_permissions += " and sts:GetServiceBearerToken"
         body = await self.context.services.call(
             url, f"{needed_permissions} for {self._account.name}", headers=headers, body=b"{}"
         )
         with reading(url):
             data = json.loads(body)["authorizationData"]
-            data = data if is_public else data[0]  # the private API returns a list of one entry, the public API an object
+            if not self._is_public:  # the private API wraps the object in a list
+                data = data[0]
             # The token is the base64 of `AWS:PASSWORD`.
             password = base64.b64decode(data["authorizationToken"]).decode().partition(":")[2]
-            return token(password, data["expiresAt"] - time.time())
+            return token(password, lifetime=data["expiresAt"] - time.time())

@@ -17,16 +17,16 @@ from xml.etree import ElementTree as ET
 from yarl import URL
 
 from controller.base.net.proxies import is_listed
-from controller.registry.auth.cloud.aws_endpoints import PARTITIONS, endpoint_variable, partition_of, service_address
+from controller.registry.auth.cloud.aws_endpoints import DEFAULT_PARTITION, endpoint_variable, partition_of, service_address
 from controller.registry.auth.cloud.aws_signature import AccessKey, signed_headers
 from controller.registry.auth.cloud.services import IdentityServices, misconfigured, reading, secret, service_url, token_file
 from controller.registry.auth.cloud.tokens import Token, Tokens
 
-_AGENT: Final = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
-_ECS_PATH: Final = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
+_AGENT_URL_VARIABLE: Final = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
+_ECS_PATH_VARIABLE: Final = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
 _AGENT_HOSTS: Final = ("localhost", "127.0.0.0/8", "::1", "169.254.170.2", "169.254.170.23", "fd00:ec2::23")
 """The hosts to which the SDKs send the Pod's token without TLS."""
-_KEY_KEPT: Final = 300.0
+_KEY_CACHE_SECONDS: Final = 300.0
 """Seconds for which `sign` uses a temporary key again. AWS issues none for less than 15 minutes."""
 
 
@@ -41,34 +41,44 @@ class AwsAccount:
     def __init__(self, environment: Mapping[str, str], services: IdentityServices) -> None:
         self._environment = environment
         self._services = services
-        get = environment.get
-        self._has_key = bool(get("AWS_ACCESS_KEY_ID") and get("AWS_SECRET_ACCESS_KEY"))
-        # The role for IRSA. It stays empty if the environment has a key, because that comes first.
-        self._role = get("AWS_ROLE_ARN", "") if get("AWS_WEB_IDENTITY_TOKEN_FILE") and not self._has_key else ""
-        self.own_region = get("AWS_REGION") or get("AWS_DEFAULT_REGION", "")
-        self.name = self._role or ("the key in AWS_ACCESS_KEY_ID" if self._has_key else "the role of the Pod Identity")
+        self._has_key = bool(environment.get("AWS_ACCESS_KEY_ID") and environment.get("AWS_SECRET_ACCESS_KEY"))
+        self._role = ""  # the ARN of the role for IRSA; empty if IRSA is not used
+        if not self._has_key and environment.get("AWS_WEB_IDENTITY_TOKEN_FILE"):
+            self._role = environment.get("AWS_ROLE_ARN", "")
+        self.own_region = environment.get("AWS_REGION") or environment.get("AWS_DEFAULT_REGION", "")
+        if self._has_key:
+            self.name = "the key in AWS_ACCESS_KEY_ID"
+        elif self._role:
+            self.name = self._role
+        else:
+            self.name = "the role of the Pod Identity"
 
-    def missing(self, region: str, without_region: str = "set AWS_REGION") -> str:
+    def missing(self, region: str, region_advice: str = "set AWS_REGION") -> str:
         """Say why the identity cannot be used in `region`; empty if it can. This sends no request.
 
-        `without_region` is the advice to give if `region` is empty.
+        `region_advice` is the advice to give if `region` is empty.
         """
         if not (self._has_key or self._role or self.agent()):
             return "no AWS identity: Sigward's ServiceAccounts need eks.amazonaws.com/role-arn or a Pod Identity association"
         if not region:
-            return f"the AWS region is unknown: {without_region}"
+            return f"the AWS region is unknown: {region_advice}"
         wanted_partition = partition_of(region)
-        # A region that `PARTITIONS` does not know is accepted only if this process runs in it: it may be a new one.
+        # A region without a known partition is accepted only if this process runs in it: it may be a new one.
         if wanted_partition is None and region != self.own_region:
             return f"{region} is not a region of AWS"
-        role_partition = self._role.partition(":")[2].partition(":")[0]  # of `arn:PARTITION:iam::…`
-        # The identity's partition is that of its role, or else of its region, or else the ordinary partition `aws`.
-        own_partition = role_partition or (partition_of(self.own_region) or PARTITIONS[0]).name
+        identity_partition = self._identity_partition()
         # A tenant chooses the region through the image name. Other companies operate some partitions, such as China, so our
         # token must never be sent to a partition other than its own.
-        if wanted_partition is not None and own_partition != wanted_partition.name:
-            return f"the AWS identity is for the partition {own_partition} (see AWS_REGION)"
+        if wanted_partition is not None and identity_partition != wanted_partition.name:
+            return f"the AWS identity is for the partition {identity_partition} (see AWS_REGION)"
         return ""
+
+    def _identity_partition(self) -> str:
+        """Return the name of the partition of the role, or else of this process's region, or else the default `aws`."""
+        role_partition = self._role.partition(":")[2].partition(":")[0]  # the role is `arn:PARTITION:iam::…`
+        if role_partition:
+            return role_partition
+        return (partition_of(self.own_region) or DEFAULT_PARTITION).name
 
     def sts(self, region: str) -> str:
         """Return the address of the Security Token Service, in the process's own region if that is known."""
@@ -76,9 +86,9 @@ class AwsAccount:
 
     def agent(self) -> str:
         """Return the address of the agent that has the credentials of a container; empty if there is none."""
-        if path := self._environment.get(_ECS_PATH):
+        if path := self._environment.get(_ECS_PATH_VARIABLE):
             return f"http://169.254.170.2/{path.lstrip('/')}"
-        return self._environment.get(_AGENT, "")
+        return self._environment.get(_AGENT_URL_VARIABLE, "")
 
     def url(self, service: str, region: str) -> URL:
         """Return the address of a service.
@@ -99,10 +109,12 @@ class AwsAccount:
             Undecided: The login failed.
         """
 
-        async def request() -> Token:  # `tokens` holds texts, so the three parts of the key are stored as JSON
-            return Token(json.dumps(astuple(await self.access_key(region))), _KEY_KEPT)
+        async def request_key_as_json() -> Token:  # `tokens` holds only text
+            new_key = await self.access_key(region)
+            return Token(json.dumps(astuple(new_key)), lifetime=_KEY_CACHE_SECONDS)
 
-        key = AccessKey(*json.loads(await tokens.get("AWS access key", request)))
+        key_as_json = await tokens.get("AWS access key", request_key_as_json)
+        key = AccessKey(*json.loads(key_as_json))
         return signed_headers(key, url, headers, body, region=region, service=service, now=time.time())
 
     async def access_key(self, region: str) -> AccessKey:
@@ -114,7 +126,9 @@ class AwsAccount:
         if self._has_key:
             names = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
             return AccessKey(*(self._environment.get(name, "").strip() for name in names))
-        return await (self._assume_role(region) if self._role else self._ask_agent())
+        if self._role:
+            return await self._assume_role(region)
+        return await self._ask_agent()
 
     async def _assume_role(self, region: str) -> AccessKey:
         """Exchange the ServiceAccount's token for a temporary key of the role (IRSA)."""
@@ -131,15 +145,20 @@ class AwsAccount:
         with reading(url):
             document = ET.fromstring(body)  # noqa: S314 - a short answer of the cloud; expat limits the expansion of entities
             names = ("AccessKeyId", "SecretAccessKey", "SessionToken")
-            return AccessKey(*(secret(document.findtext(f".//{{*}}{name}", "").strip()) for name in names))
+            # `.//{*}NAME` finds the element at any depth and in any XML namespace.
+            values = [document.findtext(f".//{{*}}{name}", "").strip() for name in names]
+            return AccessKey(*map(secret, values))
 
     async def _ask_agent(self) -> AccessKey:
         """Get a temporary key from the agent of EKS Pod Identity or ECS."""
-        url, environment = service_url(self.agent(), _AGENT), self._environment
+        url = service_url(self.agent(), _AGENT_URL_VARIABLE)
         if url.scheme == "http" and not is_listed(url, _AGENT_HOSTS):
-            raise misconfigured(f"{_AGENT} is invalid", "https, loopback or the address of the Pod Identity agent")
-        name = "AWS_CONTAINER_AUTHORIZATION_TOKEN"
-        agent_token = token_file(environment, f"{name}_FILE") if environment.get(f"{name}_FILE") else environment.get(name)
+            raise misconfigured(
+                f"{_AGENT_URL_VARIABLE} is invalid", "https, loopback or the address of the Pod Identity agent"
+            )
+        agent_token = self._environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN")
+        if self._environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"):
+            agent_token = token_file(self._environment, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
         advice = "a Pod Identity association for Sigward's ServiceAccounts, with a role that trusts pods.eks.amazonaws.com"
         body = await self._services.call(
             url, advice, headers={"Authorization": agent_token} if agent_token else {}, local=True

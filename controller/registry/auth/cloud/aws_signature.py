@@ -15,7 +15,7 @@ from yarl import URL
 
 @dataclass(frozen=True, slots=True)
 class AccessKey:
-    """Credentials of AWS. Only temporary ones have a `session` token."""
+    """Credentials of AWS. Only temporary credentials have a `session` token."""
 
     id: str
     secret: str = field(repr=False)
@@ -25,12 +25,12 @@ class AccessKey:
 def signed_headers(
     key: AccessKey, url: URL, headers: Mapping[str, str], body: bytes, *, region: str, service: str, now: float
 ) -> dict[str, str]:
-    """Return `headers`, whose names must be in lower case, with those of the signature.
+    """Return `headers` together with the signature headers. The names in `headers` must be in lower case.
 
     The request is a POST of `body`, or a GET if that is empty. `now` is in POSIX seconds.
     """
-    stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(now))
-    all_headers = {**headers, "host": url.host_port_subcomponent or "", "x-amz-date": stamp}
+    timestamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(now))
+    all_headers = {**headers, "host": url.host_port_subcomponent or "", "x-amz-date": timestamp}
     if key.session:
         all_headers["x-amz-security-token"] = key.session
     header_names = ";".join(sorted(all_headers))
@@ -41,8 +41,9 @@ def signed_headers(
     canonical_request = (
         f"{method}\n{quote(url.raw_path)}\n{query}\n{header_lines}\n{header_names}\n{hashlib.sha256(body).hexdigest()}"
     )
-    scope = f"{stamp[:8]}/{region}/{service}/aws4_request"
-    string_to_sign = f"AWS4-HMAC-SHA256\n{stamp}\n{scope}\n{hashlib.sha256(canonical_request.encode()).hexdigest()}"
+    date = timestamp[:8]
+    scope = f"{date}/{region}/{service}/aws4_request"
+    string_to_sign = f"AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{hashlib.sha256(canonical_request.encode()).hexdigest()}"
     # A chain of HMACs over date, region, service and `aws4_request` derives the signing key. The last HMAC is the signature.
     mac = f"AWS4{key.secret}".encode()
     for part in (*scope.split("/"), string_to_sign):

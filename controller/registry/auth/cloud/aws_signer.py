@@ -30,7 +30,7 @@ class AwsSignerClient:
         self._account = AwsAccount(os.environ, self._services)
 
     async def fetch(self, request: AwsSignerRequest) -> bytes:
-        """Return the answer.
+        """Return the body of the answer of AWS Signer.
 
         The request has the form `aws://signer.REGION/revocations?QUERY`. Its query is sent unchanged to the real address of
         the service in that region.
@@ -40,9 +40,13 @@ class AwsSignerClient:
         """
         request_url = URL(request.url)
         region = (request_url.host or "").removeprefix("signer.")
+        _, _, raw_query = request.url.partition("?")
         try:
-            url = URL(f"{self._account.url('signer', region) / 'revocations'}?{request.url.partition('?')[2]}", encoded=True)
-            headers = await self._account.sign(url, {}, b"", service="signer", region=region, tokens=self._tokens)
+            revocations_url = self._account.url("signer", region) / "revocations"
+            url = URL(f"{revocations_url}?{raw_query}", encoded=True)
+            headers = await self._account.sign(
+                url, headers={}, body=b"", service="signer", region=region, tokens=self._tokens
+            )
             answer = await self._services.ask(url, headers=headers, what=_WHAT)
             return check(answer, f"signer:GetRevocationStatus for {self._account.name}", _WHAT)
         except Undecided as error:

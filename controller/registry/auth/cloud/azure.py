@@ -16,7 +16,7 @@ from controller.registry.auth.cloud.tokens import Token
 from controller.registry.http.endpoints import Call, Endpoint
 
 _RESOURCE: Final = "https://containerregistry.azure.net"
-"""A token for this audience opens registries only, unlike one for the management API."""
+"""A token for this audience opens registries only, unlike a token for the management API."""
 _LIFETIME: Final = 3 * 3600.0
 """Seconds for which a registry's refresh token is valid. The answer does not state it."""
 
@@ -34,8 +34,8 @@ class Azure(CloudIdentity):
 
     def missing(self) -> str:
         """Say how to set up the identity; empty if there is one for the registry's cloud."""
-        # The settings choose Azure for this registry. Trust them: a node's managed identity leaves no trace in the
-        # environment.
+        # If the setting `cloudIdentity` chooses Azure, assume that there is an identity: the managed identity of a node sets
+        # no environment variable that could be checked.
         if self.endpoint.settings.cloud_identity:
             return ""
         if problem := self.account.missing():
@@ -63,11 +63,14 @@ class Azure(CloudIdentity):
         form = {"grant_type": "access_token", "service": self.host, "access_token": entra_token}
         if tenant := self.environment.get("AZURE_TENANT_ID"):
             form["tenant"] = tenant
-        call = Call(self.endpoint, url, WHAT, context.limits.token_bytes, "limits.tokenBytes", form=form)
+        call = Call(
+            self.endpoint, url, what=WHAT, limit=context.limits.token_bytes, limit_name="limits.tokenBytes", form=form
+        )
         try:
             answer = await context.fetch(call)
-        except Refused as error:  # says nothing about the image, so it must not be cached as a refusal of the image
+        except Refused as error:
+            # A malformed answer to a login says nothing about the image, so it must not be cached as a refusal of the image.
             raise Undecided(Code.UNAUTHORIZED, error.reason.message, source=self.endpoint.name) from None
-        body = check(answer, "an identity in the registry's tenant")
+        body = check(answer, advice="an identity in the registry's tenant")
         with reading(url):
             return token(json.loads(body)["refresh_token"], _LIFETIME)

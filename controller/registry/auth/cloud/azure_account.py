@@ -8,7 +8,9 @@ from controller.registry.auth.cloud.tokens import Token
 from controller.registry.http.endpoints import read_url
 
 AUTHORITY: Final = "AZURE_AUTHORITY_HOST"
-_METADATA: Final = "AZURE_POD_IDENTITY_AUTHORITY_HOST"
+_METADATA_HOST_VARIABLE: Final = "AZURE_POD_IDENTITY_AUTHORITY_HOST"
+_WORKLOAD_IDENTITY_VARIABLES: Final = ("AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE")
+"""Azure's webhook sets them in a Pod with a workload identity. Without them, a managed identity is used."""
 
 
 class AzureAccount:
@@ -17,13 +19,12 @@ class AzureAccount:
     def __init__(self, environment: Mapping[str, str], services: IdentityServices) -> None:
         self._environment = environment
         self._services = services
-        # "Federated" is a workload identity, whose webhook sets these three variables. Otherwise it is a managed identity.
-        self._is_federated = all(map(environment.get, ("AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE")))
+        self._is_workload_identity = all(environment.get(name) for name in _WORKLOAD_IDENTITY_VARIABLES)
         self.name = f"the identity {environment.get('AZURE_CLIENT_ID') or 'of the node'}"
 
     def missing(self) -> str:
-        """Say how to set up the identity; empty if the environment shows one. This sends no request."""
-        if self._is_federated or self._environment.get(_METADATA):
+        """Say how to set up the identity; empty if the environment has an identity. This sends no request."""
+        if self._is_workload_identity or self._environment.get(_METADATA_HOST_VARIABLE):
             return ""
         return (
             "no Azure identity: Sigward's Pods need the label azure.workload.identity/use, "
@@ -34,17 +35,19 @@ class AzureAccount:
         """Return `cn` or `us` for an identity in a national cloud, which has another operator; otherwise an empty text."""
         authority = read_url(self.authority())
         # The top-level domain of the login host: `cn` for `login.chinacloudapi.cn`, `com` for the public cloud.
-        ending = (authority.host or "").rpartition(".")[2] if authority else ""
-        return ending if ending in {"cn", "us"} else ""
+        top_level_domain = (authority.host or "").rpartition(".")[2] if authority else ""
+        return top_level_domain if top_level_domain in {"cn", "us"} else ""
 
     def authority(self) -> str:
         """Return the address at which a workload identity gets its token."""
         host = (self._environment.get(AUTHORITY) or "login.microsoftonline.com").rstrip("/")
-        return f"{'' if '://' in host else 'https://'}{host}/{self._environment.get('AZURE_TENANT_ID')}/oauth2/v2.0/token"
+        origin = host if "://" in host else f"https://{host}"
+        return f"{origin}/{self._environment.get('AZURE_TENANT_ID')}/oauth2/v2.0/token"
 
     def metadata(self) -> str:
         """Return the address at which a managed identity gets its token."""
-        return f"{(self._environment.get(_METADATA) or 'http://169.254.169.254').rstrip('/')}/metadata/identity/oauth2/token"
+        origin = self._environment.get(_METADATA_HOST_VARIABLE) or "http://169.254.169.254"
+        return f"{origin.rstrip('/')}/metadata/identity/oauth2/token"
 
     async def token(self, resource: str) -> Token:
         """Request a token that only the service `resource` accepts.
@@ -52,26 +55,29 @@ class AzureAccount:
         Raises:
             Undecided: Microsoft Entra gave none.
         """
-        return await (self._federated(resource) if self._is_federated else self._managed(resource))
+        if self._is_workload_identity:
+            return await self._workload_identity_token(resource)
+        return await self._managed_identity_token(resource)
 
-    async def _federated(self, resource: str) -> Token:
-        """Exchange the ServiceAccount's token for one of Microsoft Entra (workload identity)."""
-        url, client = service_url(self.authority(), AUTHORITY, ("https",)), self._environment["AZURE_CLIENT_ID"]
+    async def _workload_identity_token(self, resource: str) -> Token:
+        """Exchange the ServiceAccount's token for a token of Microsoft Entra."""
+        url = service_url(self.authority(), AUTHORITY, schemes=("https",))
+        client_id = self._environment["AZURE_CLIENT_ID"]
         form = {
             "grant_type": "client_credentials",
-            "client_id": client,
+            "client_id": client_id,
             "client_assertion_type": "urn:ietf:params:oauth:client-assertion-type:jwt-bearer",
             "client_assertion": token_file(self._environment, "AZURE_FEDERATED_TOKEN_FILE"),
             "scope": f"{resource}/.default",
         }
-        advice = f"a federated credential of the identity {client} for each of Sigward's ServiceAccounts"
+        advice = f"a federated credential of the identity {client_id} for each of Sigward's ServiceAccounts"
         return access_token(await self._services.call(url, advice, body=form), url)
 
-    async def _managed(self, resource: str) -> Token:
+    async def _managed_identity_token(self, resource: str) -> Token:
         """Get the token of a managed identity from the node's metadata server."""
         query = {"api-version": "2018-02-01", "resource": resource}
-        if client := self._environment.get("AZURE_CLIENT_ID"):
-            query["client_id"] = client
-        url = service_url(self.metadata(), _METADATA).with_query(query)
+        if client_id := self._environment.get("AZURE_CLIENT_ID"):
+            query["client_id"] = client_id
+        url = service_url(self.metadata(), _METADATA_HOST_VARIABLE).with_query(query)
         advice = "a managed identity of the node in AZURE_CLIENT_ID, or the label azure.workload.identity/use on the Pod"
         return access_token(await self._services.call(url, advice, headers={"Metadata": "true"}, local=True), url)

@@ -28,8 +28,8 @@ class CloudIdentity(ABC):
 
     Attributes:
         hosts: Matches the host names of the cloud's registries. These hosts receive our token, so the pattern must not
-            match a host whose server a customer of the cloud controls, such as a storage bucket.
-        username: The user whose password is the token.
+            match a host that a customer of the cloud controls, such as a storage bucket.
+        username: The user name to send with the token as password.
         expiry_statuses: The statuses with which the registry answers an expired token.
         host: The cloud's own name for the registry. That is the host in the image name, unless the image uses an alias and
             the setting `cloudHost` gives the real name.
@@ -47,7 +47,7 @@ class CloudIdentity(ABC):
 
     @abstractmethod
     def missing(self) -> str:
-        """Say how to set up the identity; empty if there is one. This sends no request."""
+        """Return advice on setting up the identity if it is missing, else an empty text. This sends no request."""
 
     @abstractmethod
     def permissions(self) -> str:

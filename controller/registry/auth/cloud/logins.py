@@ -2,10 +2,10 @@
 
 A *cloud login* uses the identity of this process in AWS, Google Cloud or Azure to get a short-lived password for the cloud's
 registry. For each repository, the client tries a list of logins: pull secrets, the controller's own credentials, and last
-the request without a login (None). `CloudLogins.add` inserts the cloud login before that last one.
+the request without a login (None). `CloudLogins.add` inserts the cloud login before that last request.
 
 In the list, a cloud login is a `Credential` without a password. The password is requested only when this login is tried and
-the registry demands one. So a cloud's outage delays no pull secret, and an invented host causes no login.
+the registry demands it. So a cloud's outage delays no pull secret, and an invented host causes no login.
 """
 
 import os
@@ -38,9 +38,11 @@ class CloudLogins:
 
     def identity(self, endpoint: Endpoint) -> CloudIdentity | None:
         """Return the identity in the cloud that the settings name for the host, or else in the cloud that owns the host."""
-        chosen = endpoint.settings.cloud_identity
-        for name, cloud in _CLOUDS.items():
-            if name == chosen or (not chosen and cloud.hosts.fullmatch(endpoint.name)):
+        if configured_cloud := endpoint.settings.cloud_identity:
+            cloud = _CLOUDS.get(configured_cloud)
+            return cloud(self._context, endpoint) if cloud else None
+        for cloud in _CLOUDS.values():
+            if cloud.hosts.fullmatch(endpoint.name):
                 return cloud(self._context, endpoint)
         return None
 
@@ -50,12 +52,11 @@ class CloudLogins:
         # `away` means that a pull secret could not be read. No login after that secret is tried, so none is added.
         if identity is None or logins.away:
             return logins, note
-        missing = identity.missing()
-        if not missing:
-            login = Credential(identity.username, cloud=_Login(endpoint.name, identity))
-            # `filter` removes the None at the end, which is then put back after the new login.
-            logins = replace(logins, tried=(*filter(None, logins.tried), login, None))
-        return logins, "; ".join(filter(None, (note, missing or identity.permissions())))
+        if setup_advice := identity.missing():
+            return logins, _join_notes(note, setup_advice)
+        cloud_login = Credential(identity.username, cloud=_Login(endpoint.name, identity))
+        credentials = [login for login in logins.tried if login is not None]
+        return replace(logins, tried=(*credentials, cloud_login, None)), _join_notes(note, identity.permissions())
 
     async def close(self) -> None:
         """Cancel all logins, and close their connections."""
@@ -63,12 +64,16 @@ class CloudLogins:
         await self._context.services.close()
 
 
+def _join_notes(*notes: str) -> str:
+    return "; ".join(note for note in notes if note)
+
+
 @dataclass(frozen=True, slots=True)
 class _Login:
     """The short-lived password of a registry.
 
-    Two objects for the same registry compare equal, whatever their current password. So the client, which remembers the
-    login that worked, still recognises this one after the password was renewed.
+    Two objects for the same registry compare equal, even with different passwords. So the client, which remembers the
+    login that worked, still recognises the login after the password was renewed.
     """
 
     registry: str
@@ -77,25 +82,27 @@ class _Login:
     async def authorize(self, realm: str, header: Callable[[Credential], Awaitable[str]]) -> str:
         """Call `header` with the current password, and return the `Authorization` header that it makes.
 
-        If the token service `realm` rejects the password, try once more with a new one.
+        If the token service `realm` rejects the password, try once more with a new password.
         """
         self._check_realm(realm)
-        credential = await self._credential()
+        credential = await self._current_credential()
         try:
             return await header(credential)
         except Undecided as error:
             if error.reason.code is not Code.UNAUTHORIZED:
                 raise
-            await self._replace()
-            if (renewed := await self._credential()) == credential:
+            await self._renew_password()
+            renewed = await self._current_credential()
+            if renewed == credential:
                 raise
         return await header(renewed)
 
     async def repeat_if_expired(self, answer: Answer, what: str, repeat: Callable[[], Awaitable[Answer | None]]) -> Answer:
         """If the answer may mean that the password has expired, renew it and call `repeat`. Return the last answer."""
-        if answer.status not in self.identity.expiry_statuses or answer.host != answer.sent_as.host:
+        was_redirected = answer.host != answer.sent_as.host  # then the host that answered has not seen the password
+        if answer.status not in self.identity.expiry_statuses or was_redirected:
             return answer
-        await self._replace()
+        await self._renew_password()
         answer = await repeat() or answer
         if answer.status == HTTPStatus.BAD_REQUEST and any(word in answer.body for word in (b"DENIED", b"expired")):
             # ECR rejects a login with 400. If we returned that answer, the reader of referrers would take the 400 for "this
@@ -106,21 +113,24 @@ class _Login:
     def _check_realm(self, realm: str) -> None:
         """Check that the token service `realm` belongs to the registry or its cloud, or is listed in the settings.
 
-        This is stricter than `challenges.is_trusted`, which accepts every host in the registry's domain. A cloud's token can
-        open more than the registry.
+        This is stricter than `bearer_tokens.is_trusted`, which accepts every host in the registry's domain, because a
+        cloud's token may also give access to services besides the registry.
         """
         url, endpoint = read_url(realm), self.identity.endpoint
         if url is None:  # nothing to check: Basic has no token service, and `challenges.py` refuses an invalid address
             return
-        host, listed_realms = host_and_port(url), {name.lower() for name in endpoint.settings.token_realms}
-        is_own = host == host_and_port(endpoint.url) or self.identity.hosts.fullmatch(host)
-        if not is_own and host not in endpoint.settings.hosts and not listed_realms & {host, url.raw_host}:
+        host = host_and_port(url)
+        belongs_to_cloud = host == host_and_port(endpoint.url) or self.identity.hosts.fullmatch(host)
+        listed_realms = {name.lower() for name in endpoint.settings.token_realms}
+        is_listed = host in endpoint.settings.hosts or host in listed_realms or url.raw_host in listed_realms
+        if not belongs_to_cloud and not is_listed:
             expected = f"the registry's own token service, or one in the setting registries.{self.registry}.tokenRealms"
             raise misconfigured(f"the token for {self.registry} is not sent to {host}", expected)
 
-    async def _credential(self) -> Credential:
+    async def _current_credential(self) -> Credential:
         identity = self.identity
-        return Credential(identity.username, await identity.context.tokens.get(identity.issuer(), identity.request))
+        password = await identity.context.tokens.get(identity.issuer(), identity.request)
+        return Credential(identity.username, password)
 
-    async def _replace(self) -> None:
+    async def _renew_password(self) -> None:
         await self.identity.context.tokens.replace(self.identity.issuer(), self.identity.request)

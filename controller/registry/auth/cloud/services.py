@@ -1,6 +1,6 @@
-"""Requests to the identity and key services of clouds. No other module may call a cloud's metadata address.
+"""Requests to the identity and key services of clouds. Only this module may call a cloud's metadata address.
 
-The addresses are those of a cloud, or come from the environment or the settings of the process. Redirects are not followed.
+The addresses belong to a cloud, or come from the environment or the settings of the process. Redirects are not followed.
 
 `IdentityServices` sends the requests. The functions below it read the answers, and turn failures into `Undecided` errors
 that quote no token: tenants read these messages.
@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 from xml.etree.ElementTree import ParseError
 
 from aiohttp import ClientError, ClientHttpProxyError, ClientSession, ClientTimeout, DummyCookieJar, TCPConnector
@@ -33,7 +33,7 @@ from controller.registry.http.endpoints import Answer, host_and_port, read_body,
 
 WHAT: Final = "cloud login"
 _LONGEST_LIFETIME: Final = 12 * 3600.0
-_SECRET: Final = re.compile(r"[\x21-\x7e]+")
+_SECRET_PATTERN: Final = re.compile(r"[\x21-\x7e]+")
 # Finds the name of an error in XML (`<Code>AccessDenied<`) or JSON (`"__type": "NotFoundException"`). The digits are for
 # Microsoft Entra, whose descriptions begin like `AADSTS700213:`.
 _ERROR_NAME: Final = re.compile(
@@ -45,16 +45,22 @@ _TEMPORARY_STATUSES: Final = frozenset({HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.G
 """google-auth repeats 408. Azure's metadata server answers 410 during its own update."""
 
 
+class _NoAnswer(NamedTuple):
+    """Why a request got no answer."""
+
+    reason: str
+
+
 class IdentityServices:
-    """Connections to identity services, which no registry shares."""
+    """Sends requests to identity and key services, on connections that are separate from the connections to registries."""
 
     def __init__(self, settings: Settings) -> None:
         self._limits = settings.limits
         self._proxies = Proxies(settings.proxy or ProxySettings())
         # All hosts here come from the configuration, so each gets its own share of the resolver's threads.
-        self._resolver = SystemResolver(self._limits, lambda _: True)
+        self._resolver = SystemResolver(self._limits, lambda _host: True)
         self._session: ClientSession | None = None
-        self._contexts: dict[tuple[bool, str | None], ssl.SSLContext] = {}
+        self._tls_contexts: dict[tuple[bool, str | None], ssl.SSLContext] = {}
 
     async def call(
         self,
@@ -97,27 +103,27 @@ class IdentityServices:
         Raises:
             Undecided: `Unreachable`, or `Unauthorized` for an answer that is too long.
         """
-        limits, proxy = self._limits, None if local else self._proxies.of(url)
-        # `answer` is a text while there is no answer, and then says why. This first text remains if the time runs out during
-        # the first attempt.
-        answer: Answer | str = "no answer in time; a NetworkPolicy or firewall must allow this address"
+        limits = self._limits
+        proxy = None if local else self._proxies.of(url)
+        # The outcome of the last attempt that has ended. This value remains if the time runs out during the first attempt.
+        answer: Answer | _NoAnswer = _NoAnswer("no answer in time; a NetworkPolicy or firewall must allow this address")
         with current_lookup(limits.cloud_login_timeout) as lookup, suppress(TimeoutError):
             async with asyncio.timeout_at(lookup.deadline):
                 for attempt in range(limits.retries + 1):
-                    if attempt:
+                    if attempt > 0:
                         await asyncio.sleep(limits.retry_base * 2**attempt)
                     answer = await self._send(url, headers, body, proxy, ca_bundle)
                     if isinstance(answer, Answer) and not _is_worth_repeating(answer, local=local):
                         break
-        if isinstance(answer, str):
-            raise unreachable(what, host_and_port(url), answer)
+        if isinstance(answer, _NoAnswer):
+            raise unreachable(what, host_and_port(url), answer.reason)
         if len(answer.body) > limits.token_bytes:
             raise Undecided(Code.UNAUTHORIZED, f"{what}: the answer of {answer.host} is over limits.tokenBytes")
         return answer
 
     async def _send(
         self, url: URL, headers: Mapping[str, str] | None, body: object, proxy: URL | None, ca_bundle: str | None
-    ) -> Answer | str:
+    ) -> Answer | _NoAnswer:
         """Return the answer, or the reason why the connection failed."""
         self._session = self._session or ClientSession(
             connector=TCPConnector(resolver=self._resolver, force_close=True),
@@ -127,26 +133,28 @@ class IdentityServices:
             auto_decompress=False,
         )
         try:
-            tls = self._tls(ca_bundle, proxied=bool(proxy)) if url.scheme == "https" or proxy else True
+            tls: ssl.SSLContext | bool = True  # aiohttp's default, which plain HTTP does not use
+            if url.scheme == "https" or proxy:
+                tls = self._tls_context(ca_bundle, proxied=bool(proxy))
             async with self._session.request(
                 "POST" if body else "GET", url, headers=headers, data=body, proxy=proxy, ssl=tls, allow_redirects=False
             ) as response:
                 return Answer(response.status, response.headers, await read_body(response, self._limits.token_bytes), url)
-        except TimeoutError:
+        except TimeoutError:  # a subclass of `OSError`, but `ask` handles it
             raise
         except ClientHttpProxyError as error:
-            return f"HTTP {error.status} from the proxy"
+            return _NoAnswer(f"HTTP {error.status} from the proxy")
         except OSError as error:
-            return str(error)[:200]
+            return _NoAnswer(str(error)[:200])
         except (ClientError, ValueError) as error:  # their texts may quote a header
-            return type(error).__name__
+            return _NoAnswer(type(error).__name__)
 
-    def _tls(self, ca_bundle: str | None, *, proxied: bool) -> ssl.SSLContext:
+    def _tls_context(self, ca_bundle: str | None, *, proxied: bool) -> ssl.SSLContext:
         """Return a cached TLS context that trusts `ca_bundle` or else the system's CAs; with `proxied`, also the proxy's."""
-        if (proxied, ca_bundle) not in self._contexts:
+        if (proxied, ca_bundle) not in self._tls_contexts:
             context = client_context(cadata=ca_bundle)
-            self._contexts[proxied, ca_bundle] = self._proxies.trust(context) if proxied else context
-        return self._contexts[proxied, ca_bundle]
+            self._tls_contexts[proxied, ca_bundle] = self._proxies.trust(context) if proxied else context
+        return self._tls_contexts[proxied, ca_bundle]
 
     async def close(self) -> None:
         """Close all connections."""
@@ -167,7 +175,7 @@ def _is_throttled(answer: Answer) -> bool:
     return answer.status == HTTPStatus.TOO_MANY_REQUESTS or any("Throttl" in name for name in error_names(answer))
 
 
-def _has_failed(answer: Answer) -> bool:
+def _is_temporary_failure(answer: Answer) -> bool:
     """Whether the answer is a temporary failure of the service, and not a refusal."""
     if answer.status >= HTTPStatus.INTERNAL_SERVER_ERROR or answer.status in _TEMPORARY_STATUSES:
         return True
@@ -175,12 +183,15 @@ def _has_failed(answer: Answer) -> bool:
 
 
 def _is_worth_repeating(answer: Answer, *, local: bool) -> bool:
-    """Whether to try again. Azure's metadata server also answers 404 for a moment, which azure-identity repeats."""
-    return _has_failed(answer) or _is_throttled(answer) or (local and answer.status == HTTPStatus.NOT_FOUND)
+    if local and answer.status == HTTPStatus.NOT_FOUND:
+        return True  # Azure's metadata server may answer 404 for a moment; azure-identity also repeats the request
+    return _is_temporary_failure(answer) or _is_throttled(answer)
 
 
 def check(answer: Answer, advice: str, what: str = WHAT) -> bytes:
-    """Return the body of a good answer. `advice` names the cure for a refusal, and `what` the purpose of the request.
+    """Return the body of a good answer.
+
+    For error messages, `advice` names the permission that the request needs, and `what` the purpose of the request.
 
     Raises:
         Undecided: `Unauthorized`, `RateLimited` or `RegistryError`. Tenants read the message, and an error text may quote
@@ -193,7 +204,7 @@ def check(answer: Answer, advice: str, what: str = WHAT) -> bytes:
         raise Undecided(
             Code.RATE_LIMITED, f"{what}: {answer.host} limits the rate of requests", source=answer.host, found=found
         )
-    if _has_failed(answer):
+    if _is_temporary_failure(answer):
         raise Undecided(Code.REGISTRY_ERROR, f"{what}: {answer.host} has failed", source=answer.host, found=found)
     raise Undecided(Code.UNAUTHORIZED, f"{what}: refused by {answer.host}", source=answer.host, expected=advice, found=found)
 
@@ -213,13 +224,13 @@ def secret(value: Any) -> str:
 
     Inside `reading`, that error becomes a message that does not quote the value.
     """
-    if not _SECRET.fullmatch(value):
+    if not _SECRET_PATTERN.fullmatch(value):
         raise ValueError
     return str(value)
 
 
 def token(value: Any, lifetime: Any) -> Token:
-    """Return the token from two members of an answer. Call this inside `reading`."""
+    """Return a `Token` from the unchecked JSON values of an answer. `lifetime` is in seconds. Call this inside `reading`."""
     return Token(secret(value), min(_LONGEST_LIFETIME, float(lifetime)))
 
 

@@ -10,7 +10,7 @@ import logging
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from cachetools import LRUCache, TTLCache
 from msgspec import Struct
@@ -21,8 +21,8 @@ from controller.base.errors import Code, Undecided
 from controller.base.settings import Limits
 from controller.base.structs import replace
 
-_RENEWED_AFTER: Final = 0.75
-_USED_UNTIL: Final = 0.98
+_RENEW_AFTER_FRACTION: Final = 0.75
+_USE_UNTIL_FRACTION: Final = 0.98
 """A token is renewed in the background after 75 % of its lifetime, and is not used after 98 % of it."""
 _LOG: Final = logging.getLogger("sigward.cloud")
 
@@ -35,14 +35,24 @@ class Token:
     lifetime: float
 
 
+class _CachedToken(NamedTuple):
+    token: Token
+    requested_at: float
+
+
 Request = Callable[[], Awaitable[Token]]
 
 
 class _Running(Struct, frozen=True):
-    """A running request for a token. `why` and `join` are the `Delay` protocol, by which a lookup says what it waits for.
+    """A running request for a token.
 
-    `why` says whether the request waits in one of Sigward's own queues. A caller that times out then reports that Sigward
-    was busy, and not that the cloud is unavailable. `earlier_delay` is such a delay that the caller had before.
+    `why` and `join` implement the protocol `Delay`. With it, a caller that times out can tell whether the time was spent in
+    Sigward's own queues. It then reports that Sigward was busy, and not that the cloud is unavailable.
+
+    Attributes:
+        task: Requests the token.
+        requesters: The namespaces that wait for the token.
+        earlier_delay: Describes a queue in which the caller had already waited before this request; may be empty.
     """
 
     task: asyncio.Task[str]
@@ -50,10 +60,11 @@ class _Running(Struct, frozen=True):
     earlier_delay: str = ""
 
     def why(self) -> str:
+        """Return why Sigward itself has delayed the caller; empty if it has not."""
         return self.requesters.delay or self.earlier_delay
 
     def join(self, namespace: str) -> None:
-        """Do nothing: `Requesters.depend_on` has added the namespace."""
+        """Do nothing: `Tokens` adds the waiting namespaces to `requesters` with `depend_on`."""
 
 
 class Tokens:
@@ -62,10 +73,9 @@ class Tokens:
     def __init__(self, limits: Limits, clock: Callable[[], float] = time.monotonic) -> None:
         self._limits = limits
         self._clock = clock
-        self._tokens: LRUCache[str, tuple[Token, float]] = LRUCache(limits.tokens)  # with the time of the request
+        self._tokens: LRUCache[str, _CachedToken] = LRUCache(limits.tokens)
         self._failures: TTLCache[str, Undecided] = TTLCache(limits.tokens, limits.cloud_login_pause, clock)
-        # The issuers whose token `replace` has just renewed.
-        self._replaced: TTLCache[str, bool] = TTLCache(limits.tokens, limits.cloud_login_pause, clock)
+        self._recently_replaced: TTLCache[str, bool] = TTLCache(limits.tokens, limits.cloud_login_pause, clock)
         self._running: dict[str, _Running] = {}
 
     async def get(self, issuer: str, request: Request) -> str:
@@ -75,13 +85,13 @@ class Tokens:
             Undecided: There is no valid token, and the issuer gave none.
         """
         if cached := self._tokens.get(issuer):
-            token, requested_at = cached
-            age = self._clock() - requested_at
-            if age < token.lifetime * _USED_UNTIL:
-                if age >= token.lifetime * _RENEWED_AFTER and issuer not in self._failures:
-                    self._start(issuer, request)
+            token = cached.token
+            age = self._clock() - cached.requested_at
+            if age < token.lifetime * _USE_UNTIL_FRACTION:
+                if age >= token.lifetime * _RENEW_AFTER_FRACTION and issuer not in self._failures:
+                    self._ensure_request(issuer, request)
                 return token.value
-        return await self._wait(issuer, request)
+        return await self._wait_for_new_token(issuer, request)
 
     async def replace(self, issuer: str, request: Request) -> None:
         """Request a new token after a registry's refusal, unless that has just been done.
@@ -92,9 +102,9 @@ class Tokens:
         Raises:
             Undecided: The issuer gave no token.
         """
-        if issuer not in self._replaced:
-            await self._wait(issuer, request)
-            self._replaced[issuer] = True
+        if issuer not in self._recently_replaced:
+            await self._wait_for_new_token(issuer, request)
+            self._recently_replaced[issuer] = True
 
     async def close(self) -> None:
         """Cancel all requests."""
@@ -103,27 +113,26 @@ class Tokens:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _wait(self, issuer: str, request: Request) -> str:
+    async def _wait_for_new_token(self, issuer: str, request: Request) -> str:
         """Start or join a request for a new token, and wait for it. A recent failure is raised again instead."""
         if failure := self._failures.get(issuer):
             raise failure.with_traceback(None)
-        running = self._start(issuer, request)
+        running = self._ensure_request(issuer, request)
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting("the cloud's login service"):
             lookup.requesters.depend_on(running.requesters)
-            # If the caller has already lost time in Sigward's queues, carry that over: the next line starts a new wait,
-            # which replaces the record of the previous one.
-            earlier = lookup.requesters.delay_within(self._limits.lookup_timeout)
-            with lookup.requesters.waiting(replace(running, earlier_delay=earlier)):
+            # If the caller has already lost time in Sigward's queues, carry that over: `waiting` overwrites the
+            # description of the caller's last delay.
+            earlier_delay = lookup.requesters.delay_within(self._limits.lookup_timeout)
+            with lookup.requesters.waiting(replace(running, earlier_delay=earlier_delay)):
                 return await asyncio.shield(running.task)
 
-    def _start(self, issuer: str, request: Request) -> _Running:
+    def _ensure_request(self, issuer: str, request: Request) -> _Running:
         """Return the running request for the issuer, or start one in the background."""
         if issuer not in self._running:
             requesters = Requesters()
             # The empty context: the deadline of the first caller must not end a login that other namespaces wait for.
             task = asyncio.create_task(self._request(issuer, request, requesters), context=contextvars.Context())
-            # Retrieve the exception even if no caller is left: asyncio would log it otherwise.
-            task.add_done_callback(lambda done: done.cancelled() or done.exception())
+            task.add_done_callback(_retrieve_exception)
             self._running[issuer] = _Running(task, requesters)
         return self._running[issuer]
 
@@ -140,5 +149,11 @@ class Tokens:
             raise
         finally:
             del self._running[issuer]
-        self._tokens[issuer] = (token, started)
+        self._tokens[issuer] = _CachedToken(token, requested_at=started)
         return token.value
+
+
+def _retrieve_exception(task: asyncio.Task[str]) -> None:
+    """Keep asyncio from logging the exception of a task for which no caller waits any more."""
+    if not task.cancelled():
+        task.exception()

@@ -1,0 +1,77 @@
+"""The format and the keys of the registry answers that replicas share for outages (ADR 0023).
+
+A key is a hash of the request and the *scope*, which identifies the credentials. `shared_answers.py` writes and reads the
+answers.
+"""
+
+import hashlib
+from typing import Final, NamedTuple
+
+import msgspec
+
+from controller.base.model.reference import Digest, Repository
+from controller.base.model.source import Descriptor
+
+CLOCK_DIFFERENCE: Final = 60.0
+"""Seconds by which the clock of the process that stored an answer may be ahead."""
+
+
+class SharedAnswer(msgspec.Struct, frozen=True, array_like=True):
+    """An answer in the storage.
+
+    Attributes:
+        time: When the registry was asked (POSIX seconds).
+        packed: The content, compressed with zlib.
+        fingerprint: Equal for equal contents.
+        needs: The keys of related answers, which the storage keeps as long as this answer.
+            - For an image: first its own manifest by digest, then its child manifests and its config blob.
+            - For a manifest with evidence: its layers.
+            - For referrers or a signature store: the manifest of the image, and the listed manifests.
+            - For a blob: the `absence_key` of every later answer that reported the blob as missing.
+        namespace: The namespace that is charged for the storage of the answer.
+    """
+
+    time: float
+    packed: bytes
+    fingerprint: bytes
+    needs: tuple[bytes, ...]
+    namespace: str
+
+
+class AnswerContent(NamedTuple):
+    """The bytes of an answer, and `SharedAnswer.needs`."""
+
+    raw: bytes
+    needs: tuple[bytes, ...] = ()
+
+
+ABSENT: Final = AnswerContent(b"")
+"""The answer that a manifest or a blob does not exist."""
+PRESENT: Final = AnswerContent(b"present")
+"""The answer that a blob exists. It is remembered under the `absence_key`, where it contradicts a stored `ABSENT`."""
+
+
+def fingerprint(raw: bytes) -> bytes:
+    """Return the SHA-256 of `raw`."""
+    return hashlib.sha256(raw).digest()
+
+
+def answer_key(scope: str, kind: str, repository: Repository, name: Digest | str) -> bytes:
+    """Return the key of an answer. `kind` is `manifest` or `referrers`, for example, and `name` a tag or digest."""
+    return fingerprint(msgspec.msgpack.encode((scope, kind, str(repository), str(name))))
+
+
+def blob_key(repository: Repository, descriptor: Descriptor) -> bytes:
+    """Return the key of a blob.
+
+    All scopes share a blob, because a reader learns its digest only from a manifest that its own scope could read.
+    """
+    return answer_key(scope="", kind="blob", repository=repository, name=descriptor.digest)
+
+
+def absence_key(scope: str, repository: Repository, descriptor: Descriptor) -> bytes:
+    """Return the key of the answer that a blob does not exist.
+
+    This key has a scope, because a registry may also answer 404 to a login that only lacks rights.
+    """
+    return answer_key(scope, "absent blob", repository, descriptor.digest)
