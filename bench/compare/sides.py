@@ -70,14 +70,41 @@ class Running:
         return self.webhook.name
 
     def cpu(self) -> float:
-        """Return the processor time of all its threads in seconds; NaN if the process is unknown."""
+        """Return the processor time of all its threads and child processes in seconds; NaN if it is unknown."""
+        if not self.pid:
+            return float("nan")
         # The clock of clock_getcpuclockid(3) on Linux, which Python does not offer. /proc counts in steps of 10 ms.
-        return time.clock_gettime(~self.pid << 3 | 2) if self.pid else float("nan")
+        return sum(time.clock_gettime(~pid << 3 | 2) for pid in _with_children(self.pid)) + _ended_children_cpu(self.pid)
 
 
 def memory(pid: int | None) -> float:
-    """Return the resident memory of a process in MiB; NaN if the process is unknown."""
-    return resident(pid) if pid else float("nan")
+    """Return the resident memory of a process and its child processes in MiB; NaN if the process is unknown."""
+    if not pid:
+        return float("nan")
+    alive = [member for member in _with_children(pid) if _status_fields(Path(f"/proc/{member}/stat"))[0] != "Z"]
+    return sum(map(resident, alive))
+
+
+def _with_children(pid: int) -> list[int]:
+    """Return a process and its children, such as Sigward's worker for long statements."""
+    family = [pid]
+    for status in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(OSError):
+            _state, parent, *_ = _status_fields(status)
+            if int(parent) == pid:
+                family.append(int(status.parent.name))
+    return family
+
+
+def _ended_children_cpu(pid: int) -> float:
+    """Return the processor time of the children that a process has waited for: `cutime` and `cstime` of proc(5)."""
+    user, system = _status_fields(Path(f"/proc/{pid}/stat"))[13:15]
+    return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+def _status_fields(status: Path) -> list[str]:
+    """Return the fields of /proc/PID/stat behind the program's name."""
+    return status.read_text(encoding="utf-8", errors="replace").rpartition(")")[2].split()
 
 
 def write_configuration(bed: Testbed) -> None:

@@ -189,7 +189,7 @@ def _read_statement(envelope: Envelope, digest: Digest, limits: Limits) -> Signe
             found=repr(envelope.payload_type[:80]),
         )
     try:
-        parsed = statement.parse(envelope.payload, limits)
+        parsed = statement.parse_signed(envelope.payload, limits)
     except Refused as error:
         return _read_head(envelope.payload, digest, error.reason)
     subjects = [subject for subject in parsed.subjects if subject.is_about(digest)]

@@ -18,7 +18,7 @@ from controller.base.model.verified import EvidenceVerifier, NeedsStatus
 from controller.base.settings import CacheSettings, Limits
 from controller.gate.decision.findings import VerificationResult
 from controller.gate.pipeline import evidence, verification
-from controller.gate.pipeline.verification import run_check
+from controller.gate.pipeline.check_threads import run_check
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.content_check import ContentAuthority
 from controller.policy.predicates.licenses.check import LicenseLists

@@ -8,6 +8,7 @@ is an `EvidenceVerifier`, which turns `Evidence` into facts.
 """
 
 import math
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from enum import StrEnum
 from functools import partial, wraps
@@ -77,6 +78,14 @@ class Opinion(Struct, frozen=True):
     detail: str = ""
 
 
+class RemotePredicate(ABC):
+    """Stands for a long predicate that was parsed in another process. Code that reads the predicate is sent there."""
+
+    @abstractmethod
+    def apply(self, function: Callable[[Any], _T]) -> _T:
+        """Return the result of `function` for the predicate. The function must have no side effect."""
+
+
 class Verified(Struct, frozen=True, gc=False):
     """A verified fact: `signer`, whom `authority` trusts, signed `digest` or made a statement about it.
 
@@ -91,7 +100,7 @@ class Verified(Struct, frozen=True, gc=False):
         origin: The location of the evidence.
         format: The format of the evidence.
         predicate_type: The predicate type of an attestation.
-        predicate: The decoded predicate of an attestation (a JSON value).
+        predicate: The decoded predicate of an attestation (a JSON value), or a `RemotePredicate` that stands for it.
         statement: Further members of the statement, by their names in CEL expressions.
         annotations: The signed annotations of a signature.
         valid_until: When the fact must be verified again (POSIX seconds).

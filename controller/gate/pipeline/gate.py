@@ -49,6 +49,7 @@ class Gate:
         shared: SharedCache | None = None,
         explains: bool = False,
         uses_hints: bool = False,
+        uses_worker: bool = False,
     ) -> None:
         """Create a gate with empty caches.
 
@@ -63,6 +64,7 @@ class Gate:
             explains: Whether to read manifests that change no verdict, so that the reports name the platforms of an index.
             uses_hints: Whether to look for signatures first where the repository usually has them (`.sig` tag or referrers),
                 and to stop if the image passes. A report then lacks the signatures in the other place.
+            uses_worker: Whether to parse a burst of long statements in a second process (`gate/statement_worker/`).
         """
         self._pins = pins
         self._settings = settings
@@ -80,6 +82,7 @@ class Gate:
             shared=shared,
             explains=explains,
             uses_hints=uses_hints,
+            uses_worker=uses_worker,
             reads_manifests=self._reads_manifests,
         )
         self._reports: LRUCache[Hashable, Report] = LRUCache(settings.cache.entries)

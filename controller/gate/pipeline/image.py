@@ -89,6 +89,7 @@ class ImageEvaluator:
         shared: SharedCache | None,
         explains: bool,
         uses_hints: bool,
+        uses_worker: bool,
         reads_manifests: Callable[[], bool],
     ) -> None:
         self._reads_manifests = reads_manifests
@@ -101,7 +102,7 @@ class ImageEvaluator:
         # Hints say where a repository usually keeps its signatures, and so change which requests a lookup sends. They are
         # off with a shared cache, because replicas with different hints could not reuse each other's answers.
         self._hints = PlaceHints(settings.cache.entries) if uses_hints and shared is None else None
-        self._verification = Verification(settings, clock, statuses)
+        self._verification = Verification(settings, clock, statuses, uses_worker=uses_worker)
         self._configs = ImageConfigs(settings, clock, shared)
         self._config_checks = ConfigChecks(settings, clock)
         self._older = OlderEvidence(settings, clock, self._evidence, self._verification, shared)

@@ -64,8 +64,18 @@ class OutageGate(Gate):
         shared: SharedCache | None = None,
         *,
         uses_hints: bool = False,
+        uses_worker: bool = False,
     ) -> None:
-        super().__init__(settings, clock, count, observe=observe, pins=settings.mutate, shared=shared, uses_hints=uses_hints)
+        super().__init__(
+            settings,
+            clock,
+            count,
+            observe=observe,
+            pins=settings.mutate,
+            shared=shared,
+            uses_hints=uses_hints,
+            uses_worker=uses_worker,
+        )
         cache = settings.cache
         self._pings = pings
         self.read: ReadAnswer | None = None

@@ -48,7 +48,7 @@ class SilenceAwareGate(OutageGate):
         hosts: SilentHosts,
         is_replica: bool,
     ) -> None:
-        super().__init__(settings, clock, count, observe, pings, shared, uses_hints=is_replica)
+        super().__init__(settings, clock, count, observe, pings, shared, uses_hints=is_replica, uses_worker=is_replica)
         self._hosts = hosts
         self._is_replica = is_replica
         # Even for a silent registry, wait as long as the shared cache may need: it may have the answer.

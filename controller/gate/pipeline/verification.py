@@ -3,23 +3,19 @@
 Results are cached by evidence, authority and digest. The fingerprint of an authority covers everything that it trusts. So an
 edited policy finds its earlier results, and an authority with a changed key finds none.
 
-A short payload is verified on the event loop, and everything else in threads (`_Workers`). A verifier does no I/O: if it
+A short payload is verified on the event loop, and everything else in threads (`CheckThreads`). A verifier does no I/O: if it
 needs the revocation status of a certificate, it raises `NeedsStatus`, and is resumed with the answer. With the setting
 `secondOpinion`, sigstore-python (the *library*) verifies keyless evidence a second time.
 """
 
 import asyncio
-import contextlib
-import logging
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from controller.base import on_demand
-from controller.base.concurrency.budgets import Budget, Share
-from controller.base.concurrency.cache import LruCache, SharedLookups, current_requesters
-from controller.base.errors import STOP_EXCEPTIONS, Code, Refused, Undecided
+from controller.base.concurrency.cache import LruCache
+from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.evidence import Envelope, Evidence
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.verified import (
@@ -27,10 +23,9 @@ from controller.base.model.verified import (
     Facts,
     NeedsStatus,
     StatusResponses,
-    UnreadableStatement,
     Verified,
 )
-from controller.base.settings import Limits, SecondOpinion, Settings
+from controller.base.settings import SecondOpinion, Settings
 from controller.gate.decision.findings import (
     DocumentSource,
     Findings,
@@ -39,6 +34,7 @@ from controller.gate.decision.findings import (
     VerifiedPiece,
     expiry,
 )
+from controller.gate.pipeline.check_threads import Check, CheckThreads, Key, run_check
 from controller.gate.pipeline.digests import Resolved
 from controller.gate.pipeline.fetched import FetchedEvidence, Location
 from controller.gate.pipeline.lookups import Caller
@@ -49,16 +45,11 @@ from controller.registry.certificate_status import StatusSource
 from controller.verify.keys.public import limit_work
 
 if TYPE_CHECKING:
+    from controller.gate.statement_worker import offloading
     from controller.verify import second_opinion
 else:
+    offloading = on_demand.module("controller.gate.statement_worker.offloading")
     second_opinion = on_demand.module("controller.verify.second_opinion")
-
-Key = tuple[str, str, Digest]
-"""Evidence ID, authority fingerprint and image digest."""
-
-Check = Callable[[], tuple[Verified, ...]]
-
-_LOG: Final = logging.getLogger("controller.pipeline.verification")
 
 
 class PayloadDropped(Exception):  # noqa: N818 - a request to fetch the evidence again, not an error
@@ -68,8 +59,17 @@ class PayloadDropped(Exception):  # noqa: N818 - a request to fetch the evidence
 class Verification:
     """Verifies evidence and caches the results."""
 
-    def __init__(self, settings: Settings, clock: Callable[[], float], statuses: StatusSource | None = None) -> None:
+    def __init__(
+        self,
+        settings: Settings,
+        clock: Callable[[], float],
+        statuses: StatusSource | None = None,
+        *,
+        uses_worker: bool = False,
+    ) -> None:
         """Verify at the time of `clock` (POSIX seconds), and fetch the status of certificates from `statuses`.
+
+        With `uses_worker`, a burst of long statements is parsed in a second process.
 
         Raises:
             Invalid: `NotInstalled`: a second opinion is required, and its library is missing.
@@ -82,14 +82,16 @@ class Verification:
         self._payload_kept_bytes = settings.cache.payload_kept_bytes
         results = settings.cache.verdicts
         self._results: LruCache[Key, tuple[Verified, ...] | Refused] = LruCache(results, results * 1024)
+        self._uses_worker = uses_worker
+        self._offloading: offloading.StatementOffloading | None = None  # created for the first long statement
         self._statuses = CertificateStatuses(settings, clock, statuses)
         # Validation rules may be slow. They have their own threads, and the rules of namespaced policies have a different
         # thread than the rules of cluster policies. So a slow rule delays no signature, and no rule of a cluster policy.
         # All three pools share the semaphore `huge`, so that only one huge payload is verified at a time.
         huge = asyncio.Semaphore(1)
-        self._signatures = _Workers(2, "judge", limits.lookups_in_flight, "verifications in threads", limits, huge)
-        self._cluster_rules = _Workers(1, "rules", limits.rules_in_flight, "validations", limits, huge)
-        self._namespaced_rules = _Workers(1, "rules", limits.rules_in_flight, "validations", limits, huge)
+        self._signatures = CheckThreads(2, "judge", limits.lookups_in_flight, "verifications in threads", limits, huge)
+        self._cluster_rules = CheckThreads(1, "rules", limits.rules_in_flight, "validations", limits, huge)
+        self._namespaced_rules = CheckThreads(1, "rules", limits.rules_in_flight, "validations", limits, huge)
 
     async def findings(
         self,
@@ -268,7 +270,7 @@ class Verification:
         key: Key,
         evidence: Evidence,
         authority: EvidenceVerifier,
-        workers: "_Workers",
+        workers: CheckThreads,
         begun: NeedsStatus | Facts | None,
     ) -> VerificationResult:
         """Verify in a thread. Continue with `begun`, if the event loop has come so far."""
@@ -276,7 +278,10 @@ class Verification:
         result: VerificationResult | NeedsStatus | None = begun
         is_huge = evidence.size > limits.huge_payload_bytes
         if result is None:
-            check = partial(authority.verify, evidence, key[2], self._clock())
+            check: Check = partial(authority.verify, evidence, key[2], self._clock())
+            if workers is self._signatures and self._suits_worker(evidence):
+                self._offloading = self._offloading or offloading.StatementOffloading()
+                check = partial(self._offloading.run, check)
             result = await workers.run(check, authority, key, is_huge=is_huge)
 
         # The status of a certificate may require the status of another certificate.
@@ -299,6 +304,15 @@ class Verification:
         if isinstance(result, tuple) and self._asks_library(result):
             return await self._add_second_opinion(key, evidence, authority, result, is_huge=is_huge)
         return self._remember(key, evidence, result)
+
+    def _suits_worker(self, evidence: Evidence) -> bool:
+        """Whether the worker process may parse a piece of evidence.
+
+        Its predicate must be too long for the cache of results, because only a placeholder comes back. And it must not be
+        huge, which bounds the worker's memory.
+        """
+        least = max(self._limits.large_payload_bytes, self._payload_kept_bytes)
+        return self._uses_worker and least < evidence.size <= self._limits.huge_payload_bytes
 
     def _asks_library(self, facts: Facts) -> bool:
         """Whether these facts still need the second opinion of sigstore-python."""
@@ -331,65 +345,10 @@ class Verification:
         await self._statuses.close()
         for workers in all_workers:
             workers.threads.shutdown(wait=False, cancel_futures=True)
-
-
-class _Workers:
-    """Threads for a kind of check.
-
-    Attributes:
-        checks: Limits how many checks are in progress, whether they run or wait. Requests that need the same check share it.
-        queue: Decides the order. The executor serves first come, first served, so a namespace may hand it only as many
-            checks at a time as there are threads. Thus the namespaces take turns.
-        threads: The threads.
-    """
-
-    def __init__(self, threads: int, name: str, limit: int, what: str, limits: Limits, huge: asyncio.Semaphore) -> None:
-        share = Share.of(limit, limits.namespace_share, "limits.namespaceShare")
-        self.checks: SharedLookups[Key, VerificationResult] = SharedLookups(
-            limit, limits.lookup_timeout, namespace=share, what="verifications", waiting=limits.lookups_waiting
-        )
-        self.queue = Budget(limit, what, namespace=Share(threads, ""))  # "": no setting defines this share
-        self.threads = ThreadPoolExecutor(threads, thread_name_prefix=name)
-        self._verifications = limits.verifications
-        self._huge = huge
-
-    async def run(
-        self, check: Check, authority: EvidenceVerifier, key: Key, *, is_huge: bool = False
-    ) -> VerificationResult | NeedsStatus:
-        """Run a check in a thread. Checks of huge payloads run one at a time, because they need much memory."""
-
-        def run() -> VerificationResult | NeedsStatus:
-            with limit_work(self._verifications):
-                return run_check(check, authority.name, key)
-
-        with await self.queue.reserve(1, requesters=current_requesters()):
-            async with self._huge if is_huge else contextlib.nullcontext():
-                return await asyncio.get_running_loop().run_in_executor(self.threads, run)
+        if self._offloading is not None:
+            await asyncio.to_thread(self._offloading.close)
 
 
 def _may_be_trusted(result: VerificationResult) -> bool:
     """Whether the signer may be trusted. A refusal has a `predicate_type` only if a trusted signer made the statement."""
     return not isinstance(result, Refused) or result.predicate_type is not None
-
-
-def run_check(check: Check, authority: str, key: Key) -> VerificationResult | NeedsStatus:
-    """Run a check. If it fails in any way, nothing is verified: the error is returned as its result."""
-    evidence, _, digest = key
-    try:
-        facts = check()
-    except NeedsStatus as needs:
-        return needs
-    except UnreadableStatement as error:
-        facts = (error.fact,)
-    except (Refused, Undecided) as error:
-        # The error is cached for minutes, and its frames and those of its causes would stay in memory.
-        error.__traceback__ = error.__context__ = error.__cause__ = None
-        return error
-    except STOP_EXCEPTIONS:
-        raise
-    except BaseException:  # noqa: BLE001 - includes panics of native code
-        _LOG.exception("authority %s failed to verify evidence %s", authority, evidence)
-        return Refused(Code.INTERNAL, "the verification failed with an internal error; see the controller's log")
-    if not facts or any(fact.digest != digest for fact in facts):
-        return Refused(Code.INTERNAL, "the verification returned facts about another image")
-    return facts

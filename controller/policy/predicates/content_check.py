@@ -15,7 +15,7 @@ from typing import Any, Final, Protocol
 from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused
 from controller.base.model.evidence import Claim, Envelope, Evidence
 from controller.base.model.reference import Digest
-from controller.base.model.verified import EvidenceVerifier, Verified, map_facts
+from controller.base.model.verified import EvidenceVerifier, RemotePredicate, Verified, map_facts
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import matches_type
 from controller.policy.predicates import described_image
@@ -114,27 +114,17 @@ class ContentAuthority:
                 continue
             key = id(fact.predicate)
             if key not in results:
-                context = ReadContext(fact.digest, predicate_type, now, fact.signer.claims, is_held=fact.holder is not None)
-                result = self._read(fact.predicate, context)
-                # Also note the digests that tell which platform of an index the document describes, even if it violates a
-                # rule.
-                platform_digests = described_image.names(predicate_type, fact.predicate, known=result.names)
-                results[key] = replace(result, platform_names=result.platform_names | platform_digests)
+                results[key] = self._read_predicate(fact, predicate_type, now)
             checked_facts.append(self._add_result(fact, results[key], now))
         return tuple(checked_facts)
 
-    def _read(self, predicate: Any, context: ReadContext) -> ReadResult:
-        """Apply the reader and the rules to a predicate. An exception becomes the `problem` of the result."""
-        try:
-            result = self._reader.read(predicate, context) if self._reader else ReadResult()
-            problem = next((reason for rule in self._rules if (reason := rule.problem(predicate))), None)
-            return replace(result, problem=result.problem or problem)
-        except Refused as error:
-            return ReadResult(error.reason)
-        except STOP_EXCEPTIONS:
-            raise
-        except BaseException as error:  # noqa: BLE001 - a statement that cannot be read fails (CVE-2026-44310)
-            return ReadResult(Reason(Code.INTERNAL, "the content could not be evaluated", found=type(error).__name__))
+    def _read_predicate(self, fact: Verified, predicate_type: str, now: float) -> ReadResult:
+        """Apply the reader and the rules to the predicate of a fact, in the process that holds the predicate."""
+        context = ReadContext(fact.digest, predicate_type, now, dict(fact.signer.claims), is_held=fact.holder is not None)
+        read = partial(_read, self._reader, self._rules, context)
+        if isinstance(fact.predicate, RemotePredicate):
+            return fact.predicate.apply(read)
+        return read(fact.predicate)
 
     def _add_result(self, fact: Verified, result: ReadResult, now: float) -> Verified:
         """Return a copy of the fact with the result of reading its predicate, and of the check of its age."""
@@ -168,6 +158,23 @@ class ContentAuthority:
         if now > since + self._max_age:
             return Reason(Code.TOO_OLD, "it is too old", expected, _hours(now - since)), math.inf
         return None, since + self._max_age
+
+
+def _read(reader: ContentReader | None, rules: Sequence[ContentRule], context: ReadContext, predicate: Any) -> ReadResult:
+    """Apply the reader and the rules to a predicate. An exception of theirs becomes the `problem` of the result."""
+    try:
+        result = reader.read(predicate, context) if reader else ReadResult()
+        problem = next((reason for rule in rules if (reason := rule.problem(predicate))), None)
+        result = replace(result, problem=result.problem or problem)
+    except Refused as error:
+        result = ReadResult(error.reason)
+    except STOP_EXCEPTIONS:
+        raise
+    except BaseException as error:  # noqa: BLE001 - a statement that cannot be read fails (CVE-2026-44310)
+        result = ReadResult(Reason(Code.INTERNAL, "the content could not be evaluated", found=type(error).__name__))
+    # Also note the digests that tell which platform of an index the document describes, even if it violates a rule.
+    platform_digests = described_image.names(context.predicate_type, predicate, known=result.names)
+    return replace(result, platform_names=result.platform_names | platform_digests)
 
 
 def _hours(seconds: float) -> str:

@@ -4,7 +4,9 @@ A statement is parsed after its signature was verified. It proves nothing before
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from typing import Any, Final
 
 from msgspec import Struct
@@ -89,6 +91,25 @@ def parse(raw: bytes, limits: Limits) -> Statement:
     entries = array_member(document, "subject", _WHAT, limit=limits.subjects_per_statement)
     subjects = tuple(_subject(entry, f"{_WHAT}.subject[{index}]") for index, entry in enumerate(entries))
     return Statement(predicate_type, subjects, document.get("predicate"), kind)
+
+
+StatementParser = Callable[[bytes, Limits], Statement]
+_SIGNED_PARSER: Final[ContextVar[StatementParser]] = ContextVar("signed statement parser", default=parse)
+
+
+def parse_signed(raw: bytes, limits: Limits) -> Statement:
+    """Parse the statement of a verified envelope: with `parse`, unless the caller is inside `parsing_signed_with`."""
+    return _SIGNED_PARSER.get()(raw, limits)
+
+
+@contextmanager
+def parsing_signed_with(parser: StatementParser) -> Iterator[None]:
+    """Let `parse_signed` call `parser` inside the block. Its result may differ from `parse` only by a `RemotePredicate`."""
+    token = _SIGNED_PARSER.set(parser)
+    try:
+        yield
+    finally:
+        _SIGNED_PARSER.reset(token)
 
 
 def claimed_predicate_type(payload: bytes) -> str:

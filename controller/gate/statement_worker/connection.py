@@ -1,0 +1,105 @@
+"""Start the worker process, send it requests, and stop it. Only one thread may use a `WorkerConnection` at a time."""
+
+import logging
+import pickle
+import select
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any, Final
+
+import controller
+from controller.gate.statement_worker.channel import ApplyRequest, Channel, DropRequest, ParseRequest
+
+_ANSWER_SECONDS: Final = 3
+"""The time for an answer. The worker needs about a tenth of a second for the longest statement that it gets."""
+
+_LOG: Final = logging.getLogger("sigward")
+
+
+class WorkerConnection:
+    """A worker process. After any failure it is stopped, and every further request has the answer None.
+
+    Raises:
+        OSError: The process cannot be started.
+    """
+
+    def __init__(self) -> None:
+        own_end, worker_end = socket.socketpair()
+        self._channel = Channel(own_end, _ANSWER_SECONDS)
+        self._has_started = False
+        self.is_stopped = False
+        try:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", "controller.gate.statement_worker"],
+                cwd=Path(controller.__file__).parents[1],  # `-m` looks here first, so the worker runs the same code
+                stdin=worker_end.fileno(),
+                stdout=subprocess.DEVNULL,
+                start_new_session=True,  # Ctrl-C is for the replica, which then stops the worker
+            )
+        except OSError:
+            own_end.close()
+            raise
+        finally:
+            worker_end.close()
+
+    def is_ready(self) -> bool:
+        """Whether the worker has finished its start, and has not ended since. This does not wait."""
+        if self._process.poll() is not None:
+            self.stop()
+        if self.is_stopped:
+            return False
+        if not self._has_started and _is_readable(self._channel):
+            # The versions differ if the package was upgraded while this replica was running.
+            self._has_started = self._receive() == controller.__version__
+            if not self._has_started:
+                self.stop()
+        return self._has_started
+
+    def ask(self, request: ParseRequest | ApplyRequest) -> Any:
+        """Send a request and return its answer; None if there is none, for any reason."""
+        return self._receive() if self._send(request) else None
+
+    def drop_predicate(self) -> None:
+        """Let the worker free the statement that it holds."""
+        self._send(DropRequest())
+
+    def stop(self) -> None:
+        """End the process, if it still runs."""
+        self.is_stopped = True
+        self._process.kill()
+        self._process.wait()
+        self._channel.close()
+
+    def _send(self, request: object) -> bool:
+        """Return whether the request was sent."""
+        if self.is_stopped:
+            return False
+        try:
+            pickled = pickle.dumps(request)
+        except Exception:  # noqa: BLE001 - a rule may hold an object that cannot be pickled, and any error says so
+            return False
+        try:
+            self._channel.send(pickled)
+        except OSError as error:
+            self._give_up(error)
+            return False
+        return True
+
+    def _receive(self) -> Any:
+        try:
+            return pickle.loads(self._channel.receive())  # noqa: S301 - only the worker has the other end
+        except Exception as error:  # noqa: BLE001 - a late answer could be taken for that of the next request
+            self._give_up(error)
+            return None
+
+    def _give_up(self, error: Exception) -> None:
+        _LOG.warning("the worker process for long statements has failed, and the replica parses them itself: %r", error)
+        self.stop()
+
+
+def _is_readable(channel: Channel) -> bool:
+    poll = select.poll()
+    poll.register(channel, select.POLLIN)
+    return bool(poll.poll(0))

@@ -1,0 +1,122 @@
+"""Decide when a long statement is parsed in the worker process, and fall back on this process if that fails.
+
+`Verification` runs a *check* in a thread, through `StatementOffloading.run`. The check verifies the signature, and then
+parses the statement. That step goes to the worker, which keeps the predicate. The check gets a placeholder for the predicate
+(`RemotePredicate`), through which the rules of the policy are sent to the worker, too. Only their results come back.
+"""
+
+import logging
+import os
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from contextlib import ExitStack
+from functools import cached_property, partial
+from typing import Any, Final, TypeVar
+
+from controller.base.model.verified import RemotePredicate
+from controller.base.settings import Limits
+from controller.base.structs import replace
+from controller.gate.statement_worker.channel import ApplyRequest, ParseRequest
+from controller.gate.statement_worker.connection import WorkerConnection
+from controller.verify.formats import statement
+
+T = TypeVar("T")
+
+_BURST_STATEMENTS: Final = 5
+_BURST_SECONDS: Final = 30.0
+"""So many statements within this time are a burst. For fewer, the start of the worker would cost more than it saves."""
+_SECONDS_BETWEEN_STARTS: Final = 30.0
+"""A worker that keeps failing is not started again at once."""
+
+_LOG: Final = logging.getLogger("sigward")
+
+
+class StatementOffloading:
+    """Owns the worker process. A burst of long statements starts it, and it ends by itself when it is idle."""
+
+    def __init__(self) -> None:
+        self._worker: WorkerConnection | None = None
+        self._worker_lock = threading.Lock()  # held by the thread whose statement is in the worker
+        self._next_start = 0.0 if _usable_cores() > 1 else float("inf")  # the earliest time for a start (monotonic)
+        self._arrivals: deque[float] = deque(maxlen=_BURST_STATEMENTS)  # when the latest statements came (monotonic)
+
+    def run(self, check: Callable[[], T]) -> T:
+        """Run a check in this thread. It parses its signed statement in the worker, if that is ready."""
+        with ExitStack() as after_check:
+            after_check.enter_context(statement.parsing_signed_with(partial(self._parse, after_check)))
+            return check()
+
+    def close(self) -> None:
+        """Stop the worker, and start no further one. This waits for the statement that is in the worker."""
+        with self._worker_lock:
+            self._next_start = float("inf")
+            if self._worker is not None:
+                self._worker.stop()
+
+    def _parse(self, after_check: ExitStack, payload: bytes, limits: Limits) -> statement.Statement:
+        """Parse the statement of a check. If the worker does it, the worker stays reserved until `after_check` closes."""
+        # A second statement of this check is parsed in this process: it would wait for ever for the reserved worker.
+        after_check.enter_context(statement.parsing_signed_with(statement.parse))
+        with ExitStack() as reservation:
+            reservation.enter_context(self._worker_lock)
+            worker = self._ready_worker()
+            parsed: statement.Statement | None = worker.ask(ParseRequest(payload, limits)) if worker else None
+            if worker and parsed:
+                predicate = _PredicateInWorker(worker, payload, limits)
+                reservation.callback(predicate.leave_worker)
+                after_check.push(reservation.pop_all())
+                return replace(parsed, predicate=predicate)
+        # There is no worker, or it has failed, or the statement is invalid. Then this call raises the exact error.
+        return statement.parse(payload, limits)
+
+    def _ready_worker(self) -> WorkerConnection | None:
+        """Return the worker if it is ready. If none is running in a burst, start one for the later statements."""
+        now = time.monotonic()
+        self._arrivals.append(now)
+        if self._worker is not None and self._worker.is_ready():
+            return self._worker
+        is_starting = self._worker is not None and not self._worker.is_stopped
+        is_burst = len(self._arrivals) == _BURST_STATEMENTS and now - self._arrivals[0] <= _BURST_SECONDS
+        if is_burst and not is_starting and now >= self._next_start:
+            self._next_start = now + _SECONDS_BETWEEN_STARTS
+            try:
+                self._worker = WorkerConnection()
+            except OSError as error:
+                _LOG.warning("the worker process for long statements cannot be started: %s", error)
+        return None
+
+
+class _PredicateInWorker(RemotePredicate):
+    """The placeholder for a predicate that the worker holds.
+
+    It may outlive its check: a verification that waits for the status of a certificate continues later. So it keeps the
+    payload, and parses it here if the worker cannot answer.
+    """
+
+    def __init__(self, worker: WorkerConnection, payload: bytes, limits: Limits) -> None:
+        self._worker: WorkerConnection | None = worker  # None after the check: the worker then holds another statement
+        self._payload = payload
+        self._limits = limits
+
+    def apply(self, function: Callable[[Any], T]) -> T:
+        """Return the result of `function` for the predicate."""
+        result: T | None = self._worker.ask(ApplyRequest(function)) if self._worker else None
+        return function(self._parsed_here) if result is None else result
+
+    def leave_worker(self) -> None:
+        """Free the predicate in the worker."""
+        worker, self._worker = self._worker, None
+        if worker:
+            worker.drop_predicate()
+
+    @cached_property
+    def _parsed_here(self) -> Any:
+        return statement.parse(self._payload, self._limits).predicate
+
+
+def _usable_cores() -> int:
+    if hasattr(os, "sched_getaffinity"):  # only on Linux
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
