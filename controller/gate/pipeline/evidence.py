@@ -15,6 +15,7 @@ from typing import Final, TypeVar
 
 from controller.base.concurrency.budgets import Budget
 from controller.base.concurrency.cache import Entry, LruCache, SharedLookups, current_requesters, gather
+from controller.base.concurrency.heap import HeapTrimmer
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Attachment, Discovery, Gap, Listed
@@ -79,6 +80,7 @@ class EvidenceStore:
         self.payload_bytes = Budget(limits.payload_bytes_in_flight, "payload bytes", *shares)
         self._parser = ThreadPoolExecutor(1, thread_name_prefix="reader")
         self._parser_queue = Budget(1, "long payloads being read")
+        self._heap = HeapTrimmer()
         self._expired_at: dict[Repository | None, float] = {}
 
     def expire(self, repository: Repository | None) -> None:
@@ -323,6 +325,7 @@ class EvidenceStore:
         limits = self._settings.limits
         if len(attachment.payload) <= limits.large_payload_bytes:
             return _read(attachment, limits)
+        self._heap.note_long_payload()
         return await self._in_thread(partial(_read, attachment, limits))
 
     async def _in_thread(self, parse: Callable[[], T]) -> T:
@@ -397,4 +400,5 @@ class EvidenceStore:
     async def close(self) -> None:
         """Cancel all lookups."""
         await self._lookups.close()
+        self._heap.close()
         self._parser.shutdown(wait=False, cancel_futures=True)

@@ -1,0 +1,63 @@
+"""Make glibc's allocator keep freed memory while long payloads arrive, and return it to the system afterwards.
+
+By default, glibc returns the buffers of every SBOM at once, and the next SBOM needs 650 page faults to get them back. After
+a burst it returns too little, because small objects remain between the freed buffers. With another C library, this module
+does nothing.
+"""
+
+import asyncio
+from functools import cache
+from typing import Any, Final
+
+_M_TRIM_THRESHOLD: Final = -1
+_M_MMAP_THRESHOLD: Final = -3
+"""Parameters of mallopt(3), from malloc.h."""
+_KEPT_BYTES: Final = 32 << 20
+"""Free memory at the end of the heap that is not returned to the system by itself."""
+_MAPPED_BYTES: Final = 4 << 20
+"""A buffer of at least this size is mapped separately, and so returned as soon as it is freed."""
+_QUIET_SECONDS: Final = 1.0
+"""The time without a long payload after which free memory is returned."""
+
+
+class HeapTrimmer:
+    """Returns free memory to the system when no long payload has arrived for a second."""
+
+    def __init__(self) -> None:
+        self._timer: asyncio.TimerHandle | None = None
+
+    def note_long_payload(self) -> None:
+        """Keep freed memory for the next payload, and start the quiet time again."""
+        keep_freed_memory()
+        self.close()
+        self._timer = asyncio.get_running_loop().call_later(_QUIET_SECONDS, _return_free_memory)
+
+    def close(self) -> None:
+        """Cancel the timer."""
+        if self._timer is not None:
+            self._timer.cancel()
+
+
+@cache
+def keep_freed_memory() -> None:
+    """Let the allocator of this process reuse the buffers of long payloads. Only the first call has an effect."""
+    if glibc := _glibc():
+        glibc.mallopt(_M_TRIM_THRESHOLD, _KEPT_BYTES)
+        glibc.mallopt(_M_MMAP_THRESHOLD, _MAPPED_BYTES)
+
+
+def _return_free_memory() -> None:
+    if glibc := _glibc():
+        # Returning 100 MiB takes several milliseconds, so it runs beside the event loop. The argument is the bytes to keep.
+        asyncio.get_running_loop().run_in_executor(None, glibc.malloc_trim, 0)
+
+
+@cache
+def _glibc() -> Any:
+    """Return the C library of this process if it is glibc, or else None."""
+    try:
+        import ctypes  # noqa: PLC0415 - most commands never see a long payload
+
+        return ctypes.CDLL("libc.so.6")
+    except (ImportError, OSError):
+        return None
