@@ -117,8 +117,11 @@ class RepositoryRequests(Struct, frozen=True):
         what = f"blob {descriptor.digest.short} of {self.repository}"
         if descriptor.size > limit:
             raise over_limit(what, "the limit for its kind", limit, descriptor.size)
-        bound = ("the size in its descriptor", descriptor.size)
-        answer = await self.request(f"blobs/{descriptor.digest}", what, bound)
+        url = self._url(f"blobs/{descriptor.digest}")
+        is_long = descriptor.size > self.transport.limits.large_payload_bytes
+        answer = await self._send(
+            Call(self.endpoint, url, what, descriptor.size, "the size in its descriptor", is_long=is_long)
+        )
         if answer.absent:
             return None
         self.check(answer, what)
@@ -307,7 +310,7 @@ class RepositoryRequests(Struct, frozen=True):
         # The request had no token, and the registry demanded none. But some registries answer such a request with 404 or an
         # empty listing. So unless a manifest came back, repeat it with a token if this repository needed one before.
         if not sent and not sent_as and answer.status != _UNAUTHORIZED:
-            if answer.good and url.parent.name == "manifests":
+            if answer.good and url.raw_path.rpartition("/")[0].endswith("/manifests"):
                 authenticator.needs_no_token(self.endpoint, self.repository, self.login)
             elif sent := await self._authorize(authenticator.as_before):
                 call = replace(call, authorization=sent)
@@ -369,7 +372,10 @@ class RepositoryRequests(Struct, frozen=True):
 
     def _url(self, path: str) -> URL:
         # The parts match the grammar of references, are constants, or come encoded from a Link header.
-        return self.endpoint.url.join(URL(f"/v2/{self.repository.path}/{path}", encoded=True))
+        target = f"/v2/{self.repository.path}/{path}"
+        if "?" in path:
+            return self.endpoint.url.join(URL(target, encoded=True))
+        return self.endpoint.url.with_path(target, encoded=True)  # this saves parsing the text
 
 
 def _check_announced(answer: Answer, what: str) -> None:

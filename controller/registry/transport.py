@@ -11,6 +11,7 @@ import email.utils
 import itertools
 import os
 import random
+import re
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
@@ -71,7 +72,7 @@ _TOO_MANY_REQUESTS: Final = 429
 _REDIRECTS: Final = frozenset({301, 302, _SEE_OTHER, 307, 308})
 _KEEP_ALIVE: Final = 60.0
 """Seconds. A rollout admits its Pods over minutes, and a new connection costs two additional round trips."""
-_CLOUD_WORDS: Final = ("ecr", "gcr.io", "pkg.dev")
+_CLOUD_WORDS: Final = re.compile(r"ecr|gcr\.io|pkg\.dev")
 """Every cloud registry has one of these in its name ("azurecr" contains "ecr"). For other names, `cloud` is not imported."""
 _UNCHANGED: Final = frozenset({"", "identity", "aws-chunked"})
 """Content codings that leave the bytes unchanged. S3-compatible stores keep `aws-chunked` from the upload and repeat it in
@@ -149,7 +150,7 @@ class RegistryTransport:
 
     def with_cloud_login(self, endpoint: Endpoint, logins: Logins, note: str) -> tuple[Logins, str]:
         """Add the login of a cloud identity."""
-        if not endpoint.settings.cloud_identity and not any(word in endpoint.name for word in _CLOUD_WORDS):
+        if not endpoint.settings.cloud_identity and not _CLOUD_WORDS.search(endpoint.name):
             return logins, note
         if self._cloud is None:
             from controller.registry.auth.cloud.logins import CloudLogins  # noqa: PLC0415 - loaded on demand
@@ -223,7 +224,7 @@ class RegistryTransport:
         log_result = log_request(method, url)
         try:
             with now.waiting(host):
-                async with asyncio.timeout_at(now.deadline), self._turn(host, now):
+                async with asyncio.timeout_at(now.deadline), self._turn(host, now, is_long=call.is_long):
                     is_sent = True
                     route = await self._route(call, url)
                     if route:
@@ -263,17 +264,18 @@ class RegistryTransport:
             return os.strerror(error_number).lower() if error_number else str(error)[:120] or type(error).__name__
 
     @asynccontextmanager
-    async def _turn(self, host: str, now: Lookup) -> AsyncIterator[None]:
+    async def _turn(self, host: str, now: Lookup, *, is_long: bool) -> AsyncIterator[None]:
         """Wait until a request to the host may be sent.
 
-        The queue of aiohttp would not do: it does not distinguish namespaces, and does not report the delay.
+        The queue of aiohttp would not do: it does not distinguish namespaces, and does not report the delay. Long and
+        short requests of a namespace take turns, so that a signature does not wait behind a hundred SBOMs.
         """
         host_requests = self._host_requests.get(host)
         if host_requests is None:
             total = self.limits.requests_per_registry
             host_requests = self._host_requests[host] = LendingBudget(total, f"requests to {host}", self._share_of(total))
         try:
-            async with host_requests.unit(now.requesters):
+            async with host_requests.unit(now.requesters, holder="long answers" if is_long else ""):
                 with await self._all_requests.reserve(1, requesters=now.requesters):
                     yield
         finally:

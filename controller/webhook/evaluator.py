@@ -67,11 +67,12 @@ class Evaluator(Struct, frozen=True):
 
     async def evaluate(self, subjects: Sequence[Subject], snapshot: Snapshot, deadline: float) -> tuple[Report, ...]:
         """Return a report for every image of an object, in order."""
+        templates = by_workload(subjects)
+        if len(templates) == 1:
+            return await self._evaluate_template(subjects, snapshot, deadline)
         # An object may have several Pod templates, each with its own labels and pull secrets. Evaluate them concurrently.
-        parts = await gather(
-            self._evaluate_template(of_template, snapshot, deadline) for of_template in by_workload(subjects)
-        )
-        return tuple(report for part in parts for report in part)
+        parts = await gather(self._evaluate_template(of_template, snapshot, deadline) for of_template in templates)
+        return tuple(chain.from_iterable(parts))
 
     async def _evaluate_template(
         self, subjects: Sequence[Subject], snapshot: Snapshot, deadline: float

@@ -238,7 +238,9 @@ def server_context(client_ca: Path | None) -> ssl.SSLContext:
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.options |= ssl.OP_NO_RENEGOTIATION
+    # The API server resumes no TLS session, so session tickets would only make every new connection slower.
+    context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_TICKET
+    context.num_tickets = 0
     context.set_alpn_protocols(["http/1.1"])
     if client_ca is not None:
         context.verify_mode = ssl.CERT_REQUIRED

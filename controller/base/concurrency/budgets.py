@@ -329,13 +329,13 @@ class LendingBudget(Budget):
         self._will_recall = False  # whether a call of `_recall` is scheduled
 
     @asynccontextmanager
-    async def unit(self, requesters: Requesters) -> AsyncIterator[None]:
-        """Hold a unit inside the block.
+    async def unit(self, requesters: Requesters, holder: str = "") -> AsyncIterator[None]:
+        """Hold a unit inside the block. Within a namespace, the waiting work of different holders takes turns.
 
         Raises:
             RecalledError: The unit was recalled, and the block interrupted.
         """
-        with await self.reserve(1, requesters=requesters) as reservation:
+        with await self.reserve(1, holder, requesters) as reservation:
             namespace, interruption = reservation.namespace, asyncio.timeout(None)
             running = self._running.setdefault(namespace, {})
             try:

@@ -251,10 +251,10 @@ async def gather(work: Iterable[Awaitable[V]]) -> list[V]:
         return await asyncio.gather(*listed) if listed else []
     # A cache hit returns without ever suspending, so a caller with many images could keep the event loop from other work.
     # The callback runs only if the loop gets a turn. If it has not run afterwards, we give the loop a turn ourselves.
-    has_waited = asyncio.Event()
-    asyncio.get_running_loop().call_soon(has_waited.set)
+    turns: list[None] = []
+    asyncio.get_running_loop().call_soon(turns.append, None)
     result = await listed[0]
-    if not has_waited.is_set():
+    if not turns:
         await asyncio.sleep(0)
     return [result]
 

@@ -9,6 +9,7 @@ In the private functions, `value` is the whole text that the user wrote. Those t
 import hashlib
 import ipaddress
 import re
+from functools import lru_cache
 from typing import Final
 
 import re2
@@ -24,6 +25,7 @@ _MAX_PATTERN: Final = 512
 _MAX_WILDCARDS: Final = 16
 _IMAGE_ID: Final = re.compile(r"sha(256|384|512):")
 _HEX_LENGTH: Final = {"sha256": 64, "sha512": 128}
+_HASHES: Final = {"sha256": hashlib.sha256, "sha512": hashlib.sha512}
 # Other host names of docker.io.
 _ALIASES: Final = {"index.docker.io": DEFAULT_REGISTRY, "registry-1.docker.io": DEFAULT_REGISTRY}
 
@@ -32,6 +34,7 @@ _LABEL: Final = r"[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
 _HOST: Final = re.compile(rf"(?:{_LABEL}(?:\.{_LABEL})*|\[[0-9a-fA-F:.]+\])", re.ASCII)
 _PORT: Final = re.compile(r"[0-9]{1,8}", re.ASCII)
 _COMPONENT: Final = re.compile(r"[a-z0-9]+(?:(?:\.|__?|-+)[a-z0-9]+)*", re.ASCII)
+_PATH: Final = re.compile(rf"{_COMPONENT.pattern}(?:/{_COMPONENT.pattern})*", re.ASCII)
 _TAG: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", re.ASCII)
 _HEX: Final = re.compile(r"[0-9a-f]+", re.ASCII)
 _PATTERN_FORM: Final = "'*/**' matches every image; otherwise write registry/path with '*' and '**', without tag and digest"
@@ -65,7 +68,7 @@ class Digest(Struct, frozen=True, gc=False):
     @classmethod
     def of(cls, content: bytes, algorithm: str = "sha256") -> "Digest":
         """Return the digest of `content`; `algorithm` is `sha256` or `sha512`."""
-        return cls(algorithm, hashlib.new(algorithm, content).hexdigest())
+        return cls(algorithm, _HASHES[algorithm](content).hexdigest())
 
     def check(self, content: bytes, what: str) -> None:
         """Check that `content` has this digest; `what` names the content in the error.
@@ -148,7 +151,10 @@ class Reference(Struct, frozen=True, gc=False):
         digest = _digest(value, digest_text) if at else None
         rest, tag = _split_tag(value, rest)
         host, path = _split_host(rest)
-        registry = _registry(value, host)
+        try:
+            registry = _canonical_registry(host)
+        except ValueError as error:
+            raise _invalid(value, str(error)) from None
         if registry == DEFAULT_REGISTRY and "/" not in path:
             path = f"library/{path}"
         _check_path(value, path)
@@ -251,19 +257,24 @@ def _split_host(rest: str) -> tuple[str, str]:
     return DEFAULT_REGISTRY, rest
 
 
-def _registry(value: str, host: str) -> str:
-    """Return the canonical form of a host with an optional port: `Registry.Example:443` becomes `registry.example`."""
+@lru_cache(maxsize=256)
+def _canonical_registry(host: str) -> str:
+    """Return the canonical form of a host with an optional port: `Registry.Example:443` becomes `registry.example`.
+
+    Raises:
+        ValueError: The host or the port is invalid.
+    """
     name, colon, port = host, "", ""
     if not host.endswith("]"):  # `[::1]` is an IPv6 address without a port, so its last colon must not be split
         before_colon, colon, port = host.rpartition(":")
         name = before_colon if colon else host
     if not _HOST.fullmatch(name):
-        raise _invalid(value, "the registry is not a host name")
-    name = _canonical_host(value, name.lower())
+        raise ValueError("the registry is not a host name")
+    name = _canonical_host(name.lower())
     if not colon:
         return _without_port(name)
     if not _PORT.fullmatch(port) or not 0 < int(port) <= _MAX_PORT:
-        raise _invalid(value, f"the port is a number from 1 to {_MAX_PORT}")
+        raise ValueError(f"the port is a number from 1 to {_MAX_PORT}")
     if int(port) == 443:  # noqa: PLR2004 - the default port (HTTPS)
         return _without_port(name)
     return f"{name}:{int(port)}"
@@ -279,20 +290,20 @@ def _without_port(name: str) -> str:
     return f"{name}:443"
 
 
-def _canonical_host(value: str, name: str) -> str:
+def _canonical_host(name: str) -> str:
     """Return an IPv6 address in its shortest form, and any other host as it is."""
     if not name.startswith("["):
         return name
     try:
         return f"[{ipaddress.IPv6Address(name[1:-1]).compressed}]"
     except ValueError:
-        raise _invalid(value, "the registry is not an IPv6 address") from None
+        raise ValueError("the registry is not an IPv6 address") from None
 
 
 def _check_path(value: str, path: str) -> None:
     if not path or len(path) > _MAX_REPOSITORY:
         raise _invalid(value, f"the repository has 1 to {_MAX_REPOSITORY} characters")
-    if not all(_COMPONENT.fullmatch(component) for component in path.split("/")):
+    if not _PATH.fullmatch(path):
         raise _invalid(value, "a repository has lower-case segments of letters and digits, joined by '.', '_', '__' or '-'")
     bare = path.removeprefix("library/")
     if "/" not in bare and len(bare) == _HEX_LENGTH["sha256"] and _HEX.fullmatch(bare):

@@ -177,7 +177,7 @@ def check_unique_ignoring_case(document: Mapping[str, Any], what: str) -> None:
     Raises:
         Refused: `Ambiguous`.
     """
-    if len({name.casefold() for name in document}) != len(document):
+    if len(set(map(str.casefold, document))) != len(document):
         raise Refused(Code.AMBIGUOUS, f"{what}: two names differ in letter case only")
 
 
@@ -186,9 +186,10 @@ def _has_every_name(raw: bytes, value: Any) -> bool:
 
     This compares the number of strings. `{"a":1,"a":2}` has four quotation marks, and the decoded `{"a":2}` only two.
     """
-    # With many strings, they are counted by encoding the value again. Do that first: if it gives the same bytes, nothing was
-    # dropped. `b""` stands for "not encoded yet".
-    encoded = msgspec.json.encode(value) if raw.count(b'"', 0, _BEGINNING) > _FEW_QUOTES else b""
+    # Encode the value again if that is cheap, or if its many strings must be counted that way anyway. If it gives the same
+    # bytes, nothing was dropped. `b""` stands for "not encoded yet".
+    encodes_first = len(raw) <= _BEGINNING or raw.count(b'"', 0, _BEGINNING) > _FEW_QUOTES
+    encoded = msgspec.json.encode(value) if encodes_first else b""
     if encoded == raw:  # this is common: most programs write JSON without spaces, as msgspec does
         return True
     unescaped = _without_escaped_quotes(raw)
@@ -228,11 +229,16 @@ def _count_strings(value: Any) -> int:
 
 def _is_unique_ignoring_case(value: Any) -> bool:
     """Whether no object in the value has two names that differ only in letter case."""
-    if isinstance(value, list):
-        return all(map(_is_unique_ignoring_case, value))
-    if not isinstance(value, dict):
-        return True
-    return len({name.casefold() for name in value}) == len(value) and all(map(_is_unique_ignoring_case, value.values()))
+    unchecked = [value]
+    while unchecked:
+        item = unchecked.pop()
+        if type(item) is dict:
+            if len(set(map(str.casefold, item))) != len(item):
+                return False
+            unchecked += item.values()
+        elif type(item) is list:
+            unchecked += item
+    return True
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -278,10 +284,10 @@ def check_depth(raw: bytes, what: str, max_depth: int) -> None:
     # Keep only the brackets outside strings, all written as braces: `{"a":[1,"]"]}` becomes `{{}}`.
     structure = _without_escaped_quotes(raw).translate(_TO_BRACES, _NOT_STRUCTURE)
     # `structure` has only brackets and quotation marks, so a string without brackets has shrunk to `""`.
-    no_string_has_brackets = 2 * structure.count(b'""') == structure.count(b'"')
-    if no_string_has_brackets:
-        braces = structure.translate(None, b'"')
-    else:
+    braces = structure.translate(None, b'"')
+    quotes = len(structure) - len(braces)
+    some_string_has_brackets = 2 * structure.count(b'""') != quotes
+    if some_string_has_brackets:
         # Remove the strings with a regular expression. Dropping adjacent quotation marks first leaves it less work, and is
         # safe: every bracket still has an odd or even number of them before it, as it had.
         structure = structure.replace(b'""', b"")

@@ -44,6 +44,8 @@ class MatchedPolicies(Struct, frozen=True):
     @property
     def all(self) -> tuple[CompiledPolicy, ...]:
         """The evaluated and the failed policies. A failed policy still revokes."""
+        if not self.failed:
+            return self.evaluated
         return (*self.evaluated, *(policy for policy, _ in self.failed))
 
     @property
@@ -59,9 +61,8 @@ class MatchedPolicies(Struct, frozen=True):
         empty.
         """
         pinning = [policy for policy in self.all if policy.would_pin]
-        if not all(policy.keep_tag_reason for policy in pinning):
-            return ()
-        return tuple((policy.id, policy.keep_tag_reason) for policy in pinning)
+        keeping = [(policy.id, policy.keep_tag_reason) for policy in pinning if policy.keep_tag_reason]
+        return tuple(keeping) if len(keeping) == len(pinning) else ()
 
     def pinning_note(self, policy: CompiledPolicy) -> str:
         """Describe the effect of a policy's `unsafeKeepTag` on this image; empty if it has no such field."""

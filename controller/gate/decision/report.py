@@ -5,7 +5,7 @@ A `Report` has a `PolicyResult` for each matching policy. That has a `Requiremen
 strictest effect is the `Verdict`.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from enum import IntEnum, StrEnum
 from typing import Final
 
@@ -318,17 +318,19 @@ class Report(Struct, frozen=True, gc=False):
     @property
     def undecided(self) -> bool:
         """Whether any part is undecided. Such a report is never cached."""
-        return any(True for _ in self._undecided_parts())
+        return bool(self._undecided_parts())
 
     @property
     def undecided_reason(self) -> Reason | None:
         """The first known reason of an undecided part."""
         return next((part.reason for part in self._undecided_parts() if part.reason), None)
 
-    def _undecided_parts(self) -> Iterator[PolicyResult | RequirementResult]:
+    def _undecided_parts(self) -> list[PolicyResult | RequirementResult]:
+        parts: list[PolicyResult | RequirementResult] = []
         for policy in self.policies:
-            parts: tuple[PolicyResult | RequirementResult, ...] = (*policy.requirements, policy)
-            yield from (part for part in parts if part.outcome is Outcome.UNDECIDED)
+            parts += policy.requirements
+            parts.append(policy)
+        return [part for part in parts if part.outcome is Outcome.UNDECIDED]
 
     @property
     def unpinned(self) -> bool:

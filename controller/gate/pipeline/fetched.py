@@ -134,7 +134,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
     @property
     def is_settled(self) -> bool:
         """Whether the next lookup would give the same evidence."""
-        return all(gap.is_final for gap in self.gaps)
+        return not self.gaps or all(gap.is_final for gap in self.gaps)
 
     @property
     def is_outage(self) -> bool:

@@ -7,6 +7,7 @@ all `CompiledPolicy` objects. A policy has a `Scope` (the images that it matches
 
 import hashlib
 from collections.abc import Iterable, Mapping
+from functools import cached_property
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -96,7 +97,7 @@ class Scope(Struct, frozen=True):
 
     def matches(self, repository: Repository) -> bool:
         """Whether `images` matches the repository and `exclude_images` does not."""
-        if any(pattern.matches(repository) for pattern in self.exclude_images):
+        if self.exclude_images and any(pattern.matches(repository) for pattern in self.exclude_images):
             return False
         return self.images is None or any(pattern.matches(repository) for pattern in self.images)
 
@@ -149,7 +150,7 @@ class CompiledKnownSigner(Struct, frozen=True):
     images: tuple[ImagePattern, ...]
 
 
-class CompiledPolicy(Struct, frozen=True):
+class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for the cached properties
     """A compiled policy.
 
     Attributes:
@@ -197,7 +198,7 @@ class CompiledPolicy(Struct, frozen=True):
     known_signers: tuple[CompiledKnownSigner, ...] = ()
     keep_tag_reason: str = ""
 
-    @property
+    @cached_property
     def would_pin(self) -> bool:
         """Whether the policy, leaving `unsafeKeepTag` aside, makes Sigward pin images: add the verified digest to the Pod.
 
@@ -223,7 +224,7 @@ class CompiledPolicy(Struct, frozen=True):
         # `dict.fromkeys` drops duplicates: all authorities of one requirement have the same context.
         return replace(self, requirements=requirements, context=repr(tuple(dict.fromkeys(contexts))))
 
-    @property
+    @cached_property
     def verifiers(self) -> tuple[EvidenceVerifier, ...]:
         """All verifiers that must read the evidence, with the checks of the content that the requirements need."""
         authorities: list[CompiledAuthority] = []
@@ -235,7 +236,7 @@ class CompiledPolicy(Struct, frozen=True):
                 authorities += (self.authorities[index] for index in rule.of)
         return tuple(authority.verifier for authority in authorities)
 
-    @property
+    @cached_property
     def evidence_kinds(self) -> frozenset[EvidenceKind]:
         """The kinds of evidence that the requirements can use. Nothing else is fetched for this policy."""
         kinds: set[EvidenceKind] = set()
@@ -247,8 +248,8 @@ class CompiledPolicy(Struct, frozen=True):
                 kinds |= self._verifiable_kinds(rule.authority_indexes) & {EvidenceKind.ATTESTATIONS}
         return frozenset(kinds)
 
-    @property
-    def document_places(self) -> dict[DocumentPlace, frozenset[EvidenceKind]]:
+    @cached_property
+    def document_places(self) -> Mapping[DocumentPlace, frozenset[EvidenceKind]]:
         """The locations of accepted documents that are not attestations, such as an SBOM inside a signed index.
 
         The values are the kinds of signatures to fetch for the index or manifest that contains the document.
@@ -266,12 +267,12 @@ class CompiledPolicy(Struct, frozen=True):
         """Return the kinds of evidence that any of these authorities can verify."""
         return frozenset(kind for index in authority_indexes for kind in self.authorities[index].uses)
 
-    @property
+    @cached_property
     def is_cluster(self) -> bool:
         """Whether it is a ClusterTrustPolicy."""
         return self.id.kind == "ClusterTrustPolicy"
 
-    @property
+    @cached_property
     def counts_as_match(self) -> bool:
         """Whether the policy exempts its images from `unmatchedImages`, the setting for images that no policy matches."""
         if not self.is_cluster:  # otherwise a tenant could escape that setting with a lax TrustPolicy

@@ -40,6 +40,7 @@ RETRIED: Final = frozenset({429, 500, 502, 503, 504})
 """Statuses after which the transport repeats a request."""
 _ERROR_TEXT_CHARACTERS: Final = 200
 _URL_CHARACTERS: Final = 8192
+_CACHED_REGISTRIES: Final = 256
 _NO_FORM: Final[Mapping[str, str]] = MappingProxyType({})
 
 
@@ -120,11 +121,17 @@ class Endpoints:
         self._lookasides = {
             name: tuple(map(self._lookaside, host_settings.lookaside)) for name, host_settings in self._settings.items()
         }
+        self._by_registry: dict[str, tuple[Endpoint, ...]] = {}
         self._lookaside_hosts = frozenset(server.name for servers in self._lookasides.values() for server in servers)
 
     def of(self, name: str) -> tuple[Endpoint, ...]:
         """Return the hosts for the registry `name` in order: its mirrors, then the registry itself."""
-        return (*self._mirrors.get(name, ()), self._endpoint(name))
+        endpoints = self._by_registry.get(name)
+        if endpoints is None:
+            if len(self._by_registry) >= _CACHED_REGISTRIES:  # Pods can name any number of registries
+                self._by_registry.clear()
+            endpoints = self._by_registry[name] = (*self._mirrors.get(name, ()), self._endpoint(name))
+        return endpoints
 
     def lookasides(self, name: str) -> tuple[Endpoint, ...]:
         """Return the web servers with OpenPGP signatures for the registry `name`. Their `url` is the base address."""
@@ -208,9 +215,10 @@ def api_host(name: str) -> str:
 
 def host_and_port(url: URL) -> str:
     """Return the host and port of a URL as they are written in the settings."""
-    host = url.raw_host or ""
-    host = f"[{host}]" if ":" in host else host
-    return host.lower() if url.port in {443, None} else f"{host}:{url.port}".lower()
+    host, port = (url.raw_host or "").lower(), url.port
+    if ":" in host:  # an IPv6 address
+        host = f"[{host}]"
+    return host if port in {443, None} else f"{host}:{port}"
 
 
 def _context(path: Path, field: str) -> ssl.SSLContext:
@@ -227,8 +235,7 @@ def _context(path: Path, field: str) -> ssl.SSLContext:
     return context
 
 
-@dataclass(frozen=True, slots=True)
-class Call:
+class Call(Struct, frozen=True):
     """An HTTP request.
 
     Attributes:
@@ -244,6 +251,7 @@ class Call:
         for_token: Whether the request goes to a token service that the registry named.
         see_other: Whether to follow a 303, which leads to different content than the requested (RFC 9110, section 15.4.4).
         head: Whether the request is a HEAD.
+        is_long: Whether the answer is known to be long, such as an SBOM.
     """
 
     endpoint: Endpoint
@@ -252,16 +260,20 @@ class Call:
     limit: int
     limit_name: str
     accept: str = "*/*"
-    authorization: str = field(default="", repr=False)
-    form: Mapping[str, str] = field(default_factory=lambda: _NO_FORM, repr=False)
+    authorization: str = ""
+    form: Mapping[str, str] = _NO_FORM
     for_token: bool = False
     see_other: bool = True
-    upload: tuple[str, str, bytes] | None = field(default=None, repr=False)
+    upload: tuple[str, str, bytes] | None = None
     head: bool = False
+    is_long: bool = False
+
+    def __repr__(self) -> str:
+        """Leave out the header and the bodies, which may hold secrets."""
+        return f"Call({self.what!r}, {self.url!r})"
 
 
-@dataclass(frozen=True, slots=True)
-class SentAs:
+class SentAs(Struct, frozen=True):
     """The login of a request and the `Authorization` header made from it; both are empty for a request without a login.
 
     `host` is the host to which the request and the header were sent. After a redirect it differs from `Answer.host`, which
@@ -269,8 +281,12 @@ class SentAs:
     """
 
     login: Login = None
-    authorization: str = field(default="", repr=False)
+    authorization: str = ""
     host: str = ""
+
+    def __repr__(self) -> str:
+        """Leave out the header, which is a secret."""
+        return f"SentAs({self.login!r}, host={self.host!r})"
 
 
 class Answer(Struct, frozen=True):
