@@ -71,7 +71,7 @@ async def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
     (data / "public-good.trusted_root.json").write_bytes(root_json(OLD))
     (data / "public-good.root.json").write_bytes(found.repository.first)
     monkeypatch.setattr(BUILTIN, "DATA", data)
-    compiled_roots._built_in.cache_clear()
+    compiled_roots._parse_shipped_root.cache_clear()
     application = web.Application()
     application.router.add_get("/{path:.*}", found.answer)
     runner = web.AppRunner(application)
@@ -81,7 +81,7 @@ async def mirror(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterat
     found.url = f"http://{host}:{port}"
     yield found
     await runner.cleanup()
-    compiled_roots._built_in.cache_clear()
+    compiled_roots._parse_shipped_root.cache_clear()
 
 
 @dataclass
