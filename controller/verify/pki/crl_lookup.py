@@ -48,10 +48,7 @@ def check_full_list(certificate: Certificate, full_list: RevocationList, there_b
     entry = _read_entry(certificate, full_list)
     if entry is not None:
         _refuse_if_revoked(certificate, entry, full_list, there_by)
-    if full_list.base_number is not None:
-        raise answer_error("is a delta list where the full one should be")
-    if full_list.inconclusive:
-        raise full_list.inconclusive
+    _require_conclusive(full_list)
     return NotListed(until=full_list.next_update, reasons=full_list.reasons)
 
 
@@ -87,11 +84,20 @@ def check_delta_list(
     if hold_error and not is_hold_lifted:
         hold_error.until = min(hold_error.until, delta_list.next_update)
         raise hold_error
-    if full_list.inconclusive:
-        raise full_list.inconclusive
+    # A delta list has only the changes. So the certificate is good only if the full list can be searched for it, too.
+    _read_entry(certificate, full_list)
+    _require_conclusive(full_list)
     return NotListed(
         until=min(delta_list.next_update, full_list.next_update), reasons=delta_list.reasons & full_list.reasons
     )
+
+
+def _require_conclusive(full_list: RevocationList) -> None:
+    """Raise `RevocationUnknown` unless the list would have an entry for a revoked certificate."""
+    if full_list.base_number is not None:
+        raise answer_error("is a delta list where the full one should be")
+    if full_list.inconclusive:
+        raise full_list.inconclusive
 
 
 def _read_entry(certificate: Certificate, revocation_list: RevocationList) -> _RevocationEntry | None:

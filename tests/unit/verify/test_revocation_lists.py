@@ -136,6 +136,12 @@ class TestDelta:
         stolen = self.lists(StatusSpec("revoked", STOLEN, freshest=DELTA), removed)
         assert status_refusal(by_list(), stolen, SOFT).reason.code is Code.CERTIFICATE_REVOKED
 
+    def test_a_delta_does_not_stand_in_for_the_full_list(self) -> None:
+        """Lists come over plain HTTP. A delta list in the place of the full list would hide all earlier revocations."""
+        of = named(point(LIST), also=(x509.FreshestCRL([point(DELTA)]),))
+        delta = StatusSpec(number=8, base=7)
+        assert unknown(of, self.lists(delta, delta, of)).reason.code is Code.REVOCATION_UNKNOWN
+
     def test_the_certificate_may_name_the_delta(self) -> None:
         of = named(point(LIST), also=(x509.FreshestCRL([point(DELTA)]),))
         assert verified_with_status(of, self.lists(StatusSpec(), StatusSpec(number=8, base=7), of)).warnings == ()
