@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from controller.gate.admission.pods import ImageTable
-from controller.gate.admission.review import Review, shown_kind
+from controller.gate.admission.review import Review, describe_kind
 from controller.gate.decision.report import Report
 from controller.kube.events import NewEvent, Regarding
 from controller.kube.owners import controller_of
@@ -21,20 +21,17 @@ UidOf = Callable[[str, str, str], str]
 """Returns the uid of a policy or exception by kind, namespace and name; empty if unknown."""
 
 
-def refusal(review: Review, message: str, reports: Sequence[Report], uid_of: UidOf, table: ImageTable) -> NewEvent | None:
+def refusal_event(
+    review: Review, message: str, reports: Sequence[Report], uid_of: UidOf, table: ImageTable
+) -> NewEvent | None:
     """Return the Event of a refused request.
 
     Return None if there is no object to write it on: the object is new and has no owner, and no policy refused it. That
     happens with an invalid image name, for example.
     """
-    regarding = _existing_object(review, table)
+    regarding = _existing_object(review, table) or _first_refusing_policy(reports, uid_of)
     if regarding is None:
-        refusing = (result.policy for report in reports for result in report.policies if result.effect is Effect.DENY)
-        policy = next(refusing, None)
-        if policy is None:
-            return None
-        uid = uid_of(policy.kind, policy.namespace, policy.name)
-        regarding = Regarding(API_VERSION, policy.kind, policy.name, policy.namespace, uid)
+        return None
 
     # A controller retries with a new generated name each time (`web-x7k2p`). The note has only the prefix (`web-…`), so that
     # the retries give equal Events, which are counted as one.
@@ -44,20 +41,20 @@ def refusal(review: Review, message: str, reports: Sequence[Report], uid_of: Uid
     if isinstance(prefix, str) and prefix and name.startswith(prefix):
         name = f"{prefix}…"
     full_name = f"{review.namespace}/{name}" if name else review.namespace
-    note = f"{shown_kind(review.kind)} {full_name}: {message}"
+    note = f"{describe_kind(review.kind)} {full_name}: {message}"
     return NewEvent(regarding, "ImageRefused", note, _ACTION, origin=review.namespace)
 
 
-def exceptions_used(review: Review, reports: Sequence[Report], uid_of: UidOf) -> Iterator[NewEvent]:
+def exception_events(review: Review, reports: Sequence[Report], uid_of: UidOf) -> Iterator[NewEvent]:
     """Yield an Event for every exception that admitted an image. There is a single Event per exception and namespace."""
     for report in reports:
         for policy in report.policies:
             for exception in policy.exceptions:
-                uid = uid_of("TrustException", "", exception.name)
+                uid = uid_of("TrustException", "", exception.name)  # exceptions have no namespace
                 regarding = Regarding(API_VERSION, "TrustException", exception.name, uid=uid)
                 admitted = f"admitted {report.named.image} into namespace {review.namespace}"
                 note = f"{admitted} although policy {policy.policy} refuses it"
-                # `reserved` gives it a rate limit of its own, so that a flood of refusals cannot crowd it out.
+                # `reserved` gives it a separate rate limit, so that a flood of refusals cannot crowd it out.
                 yield NewEvent(regarding, "ExceptionUsed", note, _ACTION, origin=review.namespace, reserved=True)
 
 
@@ -66,13 +63,28 @@ def _existing_object(review: Review, table: ImageTable) -> Regarding | None:
     metadata = (review.object or {}).get("metadata")
     if not isinstance(metadata, dict) or not review.namespace:
         return None
-    # `without_owner` is the target if the object has no owner. It starts as a placeholder with an empty kind, which means
-    # "none" in the last line. In an update, it becomes the stored object.
-    without_owner = Regarding("", "", "", review.namespace)
+    # `controller_of` returns its fallback if the object has no owner. An empty kind marks that there is no fallback either.
+    fallback = _stored_object(review) or Regarding(api_version="", kind="", name="", namespace=review.namespace)
+    regarding = controller_of(metadata, fallback, table)
+    return regarding if regarding.kind else None
+
+
+def _stored_object(review: Review) -> Regarding | None:
+    """Return the object before an update; None for a new object."""
     old_metadata = review.old_object.get("metadata") if isinstance(review.old_object, dict) else None
     uid = old_metadata.get("uid") if isinstance(old_metadata, dict) else None
-    if isinstance(uid, str) and uid and review.name:
-        version = (review.object or {}).get("apiVersion")
-        without_owner = Regarding(str(version or ""), review.kind[1], review.name, review.namespace, uid)
-    regarding = controller_of(metadata, without_owner, table)
-    return regarding if regarding.kind else None
+    if not isinstance(uid, str) or not uid or not review.name:
+        return None
+    _, kind = review.kind
+    api_version = (review.object or {}).get("apiVersion")
+    return Regarding(str(api_version or ""), kind, review.name, review.namespace, uid)
+
+
+def _first_refusing_policy(reports: Sequence[Report], uid_of: UidOf) -> Regarding | None:
+    for report in reports:
+        for result in report.policies:
+            if result.effect is Effect.DENY:
+                policy = result.policy
+                uid = uid_of(policy.kind, policy.namespace, policy.name)
+                return Regarding(API_VERSION, policy.kind, policy.name, policy.namespace, uid)
+    return None

@@ -5,18 +5,14 @@ from typing import Any
 
 from controller.base.errors import Reason
 from controller.gate.admission.mirror_pods import creates_mirror_pod
-from controller.gate.admission.review import (
-    Review,
-    ReviewAnswer,
-    ReviewHeader,
-)
+from controller.gate.admission.review import Review, ReviewAnswer, ReviewHeader
 from controller.gate.decision.report import PolicyResult, Report
 from controller.policy.api.installation_check import PROBE_NAME, PROBE_NOTE
 from controller.policy.compile.effect import Effect
 
 
 def audit_line(
-    envelope: ReviewHeader,
+    header: ReviewHeader,
     review: Review | None,
     verdict: str,
     answer: ReviewAnswer,
@@ -29,7 +25,7 @@ def audit_line(
     `dryRun`.
     """
     line: dict[str, Any] = {
-        "uid": envelope.uid,
+        "uid": header.uid,
         "verdict": verdict,
         "allowed": answer.allowed,
         "duration": round(seconds, 6),
@@ -47,7 +43,7 @@ def audit_line(
         line["subresource"] = review.subresource
     if review.dry_run:
         line["dryRun"] = True
-        # The installation check provokes this refusal on purpose. Say so, lest a reader of the log take it for a fault.
+        # The installation check provokes this refusal on purpose. The note tells readers of the log that it is no fault.
         if answer.message and (kind, review.name) == ("TrustPolicy", PROBE_NAME):
             line["message"] = f"{PROBE_NOTE} ({answer.message})"
     if creates_mirror_pod(review):

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from types import MappingProxyType
+from typing import Final
 
 from controller.base.concurrency.background import run_with_restarts
 from controller.base.concurrency.cache import SharedLookups
@@ -32,8 +33,11 @@ from controller.kube.writer import Writer
 from controller.policy.compile.compiled import Namespace, Snapshot
 from controller.registry.auth.credentials import Credentials
 from controller.registry.replay.shared_answers import ReadAnswer
-from controller.webhook.admission_events import exceptions_used, refusal
+from controller.webhook.admission_events import exception_events, refusal_event
 from controller.webhook.lint_warnings import LintWarnings
+
+_OBJECT_METADATA_TYPE: Final = METADATA_MEDIA_TYPE.format("")
+"""The media type that asks the API server for only the metadata of a single object."""
 
 
 class ReplicaCluster:
@@ -41,16 +45,16 @@ class ReplicaCluster:
 
     Args:
         client: Sends the requests.
-        within: Sigward's own namespace, and the name of the Secret with its serving certificate.
+        options: Sigward's own namespace, and the name of the Secret with its serving certificate.
         limits: Limits.
         telemetry: Metrics.
-        events: Whether to write Events.
+        writes_events: Whether to write Events.
         table: Knows the kinds that create Pods.
-        compile: Compiles documents to a snapshot. It is called in a thread.
-        use: Called with every new snapshot.
-        certificate: Called with every new certificate chain and its key.
-        own: The controller's own registry credentials.
-        view: Returns registry access with the given credentials.
+        compile_policies: Compiles documents to a snapshot. It is called in a thread.
+        on_snapshot: Called with every new snapshot.
+        on_certificate: Called with every new certificate chain, its key, and its origin for error messages.
+        controller_credentials: The controller's own registry credentials.
+        source_with: Returns registry access with the given credentials.
 
     Raises:
         Invalid: `InvalidUsage`: the namespace of the Secret is unknown.
@@ -59,44 +63,47 @@ class ReplicaCluster:
     def __init__(
         self,
         client: ClusterClient,
-        within: ClusterOptions,
+        options: ClusterOptions,
         limits: Limits,
         telemetry: Telemetry,
         *,
-        events: bool,
+        writes_events: bool,
         table: ImageTable,
-        compile: Compile,  # noqa: A002 - the best name for it
-        use: Callable[[Snapshot], None],
-        certificate: Callable[[bytes, bytes, str], None],
-        own: Credentials,
-        view: Callable[[Credentials], Source],
+        compile_policies: Compile,
+        on_snapshot: Callable[[Snapshot], None],
+        on_certificate: Callable[[bytes, bytes, str], None],
+        controller_credentials: Credentials,
+        source_with: Callable[[Credentials], Source],
     ) -> None:
         self._client = client
         self._limits = limits
         self._table = table
-        self.policies = PolicyWatch(client, limits, telemetry, compile, use)
+        self.policies = PolicyWatch(client, limits, telemetry, compile_policies, on_snapshot)
         self.lint = LintWarnings(client, self.policies, limits)
-        self._namespaces: SharedLookups[str, Namespace] = SharedLookups(limits.lookups_in_flight, limits.object_timeout)
-        self._pull_secrets = PullSecretSources(client, own, view(own), view, limits)
+        self._namespace_lookups: SharedLookups[str, Namespace] = SharedLookups(
+            limits.lookups_in_flight, limits.object_timeout
+        )
+        default_source = source_with(controller_credentials)
+        self._pull_secrets = PullSecretSources(client, controller_credentials, default_source, source_with, limits)
         self._recorder: EventRecorder | None = None
-        self._recording: asyncio.Task[None] | None = None
-        if events:
+        self._recorder_task: asyncio.Task[None] | None = None
+        if writes_events:
             writer = Writer(client, telemetry, manager="sigward")
             owners = Owners(client, table)
             self._recorder = EventRecorder(writer, "sigward", host_name(), limits, telemetry, owner_of=owners.of)
         self._certificate: CertificateSecret | None = None
-        self._namespace = namespace = within.namespace or client.namespace
-        if within.tls_secret:
+        self._sigward_namespace = namespace = options.namespace or client.namespace
+        if options.tls_secret:
             if not namespace:
                 message = "the namespace of the Secret with the serving certificate is unknown"
                 raise Invalid(Code.INVALID_USAGE, message, field="--namespace")
-            self._certificate = CertificateSecret(client, namespace, within.tls_secret, limits, telemetry, certificate)
+            self._certificate = CertificateSecret(client, namespace, options.tls_secret, limits, telemetry, on_certificate)
 
     def start(self) -> None:
         """Start watching."""
         self.policies.start()
         if self._recorder is not None:
-            self._recording = asyncio.create_task(run_with_restarts("events", self._recorder.run), name="events")
+            self._recorder_task = asyncio.create_task(run_with_restarts("events", self._recorder.run), name="events")
         if self._certificate is not None:
             self._certificate.start()
 
@@ -108,8 +115,8 @@ class ReplicaCluster:
         """Add the workload's namespace to the snapshot, if policies need its labels and the watch has not reported it yet.
 
         If the namespace cannot be read, the snapshot is returned unchanged. Then a policy that selects by its labels is
-        undecided, and denies. A policy whose match conditions need the labels is taken to match; skipping it would be a
-        bypass (as in CVE-2025-46342).
+        undecided, and denies. A policy that reads the labels in its match conditions is taken to match; skipping it would
+        be a bypass (as in CVE-2025-46342).
 
         Concurrent requests share a lookup. The namespace is not cached, because the watch will report it soon.
         """
@@ -119,7 +126,7 @@ class ReplicaCluster:
         # Usually there is one attempt. Another follows if the API server has asked for a pause and there is time left.
         for attempt_deadline in self._client.waits(deadline):
             with suppress(SigwardError):
-                namespace = await self._namespaces.join(
+                namespace = await self._namespace_lookups.join(
                     name, lambda: self._read_namespace(name), attempt_deadline, f"namespace {name}"
                 )
                 return replace(snapshot, namespaces=MappingProxyType({**snapshot.namespaces, name: namespace}))
@@ -127,8 +134,7 @@ class ReplicaCluster:
 
     async def _read_namespace(self, name: str) -> Namespace:
         path = resources.NAMESPACES.path(name=resources.checked_name(name))
-        # Ask only for the metadata. The empty text selects the media type of a single object instead of a list.
-        answer = await self._client.get(path, accept=METADATA_MEDIA_TYPE.format(""))
+        answer = await self._client.get(path, accept=_OBJECT_METADATA_TYPE)
         if answer.status == NOT_FOUND:
             raise failed(answer.what, answer.status)
         metadata = answer.json().get("metadata")
@@ -145,7 +151,9 @@ class ReplicaCluster:
 
         The names of these Secrets start with `prefix`. The result is None if Sigward's namespace is unknown.
         """
-        return EvidenceSecrets(self._client, self._namespace, prefix, self._limits).answer if self._namespace else None
+        if not self._sigward_namespace:
+            return None
+        return EvidenceSecrets(self._client, self._sigward_namespace, prefix, self._limits).answer
 
     def warn_namespace(self, name: str, reason: str, text: str) -> None:
         """Write an Event on a namespace. Events about refusals cannot use up its rate limit (`reserved`). Never waits."""
@@ -153,26 +161,26 @@ class ReplicaCluster:
             regarding = Regarding("v1", "Namespace", name, name)
             self._recorder.record(NewEvent(regarding, reason, text, "Admission", origin=name, reserved=True))
 
-    def write_events(self, review: Review, reports: Sequence[Report], message: str) -> None:
-        """Write an Event for a refusal, which has a `message`, or for all exceptions that were used. Never waits."""
+    def write_events(self, review: Review, reports: Sequence[Report], refusal_message: str) -> None:
+        """Write the Event of a refusal or, if `refusal_message` is empty, the Events of used exceptions. Never waits."""
         if self._recorder is None:
             return
-        if message:
-            event = refusal(review, message, reports, self.policies.uid_of, self._table)
+        if refusal_message:
+            event = refusal_event(review, refusal_message, reports, self.policies.uid_of, self._table)
             if event is not None:
                 self._recorder.record(event)
             return
-        for event in exceptions_used(review, reports, self.policies.uid_of):
+        for event in exception_events(review, reports, self.policies.uid_of):
             self._recorder.record(event)
 
     async def close(self) -> None:
         """Stop everything and close all connections."""
         self.lint.close()
         await self.policies.close()
-        if self._recording is not None:
-            self._recording.cancel()
-            await asyncio.gather(self._recording, return_exceptions=True)
+        if self._recorder_task is not None:
+            self._recorder_task.cancel()
+            await asyncio.gather(self._recorder_task, return_exceptions=True)
         if self._certificate is not None:
             await self._certificate.close()
-        await asyncio.gather(self._namespaces.close(), self._pull_secrets.close())
+        await asyncio.gather(self._namespace_lookups.close(), self._pull_secrets.close())
         await self._client.close()

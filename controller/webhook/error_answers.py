@@ -23,18 +23,22 @@ def deny(error: BaseException, uid: str, help_text: str, telemetry: Telemetry) -
         _LOG.error("request %s failed", uid, exc_info=error)
         code, message = Code.INTERNAL, f"internal error; see request {uid} in the log of the controller"
     telemetry.admission_errors.labels(code).inc()
-    message += f". Help: {help_text}" if help_text else ""
+    if help_text:
+        message += f". Help: {help_text}"
     return ReviewAnswer(allowed=False, message=f"not evaluated: {message}", audit={"code": code})
 
 
 def reject(error: BaseException, telemetry: Telemetry) -> web.Response:
     """Answer a request without a readable uid: HTTP 400, which the API server counts as a failed call."""
-    is_known = isinstance(error, SigwardError)
-    code = error.reason.code if isinstance(error, SigwardError) else Code.INVALID_REVIEW
-    telemetry.admission_errors.labels(code).inc()
-    if not is_known and not isinstance(error, (TimeoutError, OSError, web.RequestPayloadError)):
-        _LOG.error("a request could not be read", exc_info=error)
-    message = clean(str(error), MAX_MESSAGE) if is_known else "the request could not be read"
+    if isinstance(error, SigwardError):
+        telemetry.admission_errors.labels(error.reason.code).inc()
+        message = clean(str(error), MAX_MESSAGE)
+    else:
+        telemetry.admission_errors.labels(Code.INVALID_REVIEW).inc()
+        message = "the request could not be read"
+        is_connection_problem = isinstance(error, (TimeoutError, OSError, web.RequestPayloadError))
+        if not is_connection_problem:
+            _LOG.error("a request could not be read", exc_info=error)
     response = plain_text(HTTPStatus.BAD_REQUEST, message)
     response.force_close()  # do not wait for the rest of the body
     return response

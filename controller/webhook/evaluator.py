@@ -1,7 +1,7 @@
 """Prepares a call of the gate for an object: the labels of its namespace, its pull secrets, and the images to pin.
 
 The *gate* decides about images. A *subject* is an image in an object. To *pin* an image is to add its digest to its name in
-the Pod, so that the node pulls exactly what was verified.
+the Pod, so that the node pulls exactly the verified image.
 """
 
 import time
@@ -16,12 +16,10 @@ from controller.base.model.source import Source
 from controller.base.settings import Limits, Unmatched
 from controller.base.structs import replace
 from controller.gate.admission.pods import ImageTable
-from controller.gate.admission.review import (
-    ReviewAnswer,
-    pin_images,
-)
+from controller.gate.admission.review import ReviewAnswer, pin_images
 from controller.gate.admission.subject import Subject, by_workload
 from controller.gate.decision import verdict
+from controller.gate.decision.matching import Candidates
 from controller.gate.decision.report import Report
 from controller.policy.compile.compiled import Snapshot
 from controller.webhook.interfaces import ClusterFacts, ImageGate
@@ -38,25 +36,25 @@ class Evaluator(Struct, frozen=True):
         source: The registries, accessed with Sigward's own credentials.
         snapshot: Returns the policies in force; None before the first are loaded.
         table: Finds the images of an object.
-        answer: Makes the answer from the reports.
+        make_answer: Makes the answer from the reports.
         restart_warnings: Makes the warnings from the reports of unchanged images that new Pods will start.
-        evaluates_owned: The setting `evaluateOwnedReplicaSets`.
+        evaluates_owned_replica_sets: The setting `evaluateOwnedReplicaSets`.
         unmatched: The setting `unmatchedImages`.
         limits: Limits.
         pins: Whether `/mutate` pins the images of Pods to digests.
         clock: Returns POSIX seconds.
         cluster: The cluster; None if the policies come from files.
         denies_unpinned: Whether a Pod is denied if it still has a tag that `/mutate` should have replaced.
-        help: The text of the settings for every refusal.
+        help: The text that the settings add to every refusal.
     """
 
     gate: ImageGate
     source: Source
     snapshot: Callable[[], Snapshot | None]
     table: ImageTable
-    answer: Callable[[Sequence[Report]], ReviewAnswer]
+    make_answer: Callable[[Sequence[Report]], ReviewAnswer]
     restart_warnings: Callable[[Sequence[Report]], Sequence[str]]
-    evaluates_owned: bool
+    evaluates_owned_replica_sets: bool
     unmatched: Unmatched
     limits: Limits
     pins: bool
@@ -71,7 +69,9 @@ class Evaluator(Struct, frozen=True):
         if len(templates) == 1:
             return await self._evaluate_template(subjects, snapshot, deadline)
         # An object may have several Pod templates, each with its own labels and pull secrets. Evaluate them concurrently.
-        parts = await gather(self._evaluate_template(of_template, snapshot, deadline) for of_template in templates)
+        parts = await gather(
+            self._evaluate_template(template_subjects, snapshot, deadline) for template_subjects in templates
+        )
         return tuple(chain.from_iterable(parts))
 
     async def _evaluate_template(
@@ -85,10 +85,10 @@ class Evaluator(Struct, frozen=True):
             source = await self.cluster.source(workload, deadline)
         reports = await self.gate.evaluate(subjects, snapshot, source, deadline)
         if self.pins and any(report.tag_kept_by for report in reports):
-            reports = self._check_kept_tags(subjects, reports, snapshot)
+            reports = self._withdraw_keep_tag(subjects, reports, snapshot)
         return tuple(map(verdict.deny_unpinned, reports)) if self.denies_unpinned else reports
 
-    def _check_kept_tags(
+    def _withdraw_keep_tag(
         self, subjects: Sequence[Subject], reports: tuple[Report, ...], snapshot: Snapshot
     ) -> tuple[Report, ...]:
         """Withdraw the permission to keep a tag (`unsafeKeepTag`) from images that `/mutate` should have pinned.
@@ -110,23 +110,36 @@ class Evaluator(Struct, frozen=True):
 
     async def pin(self, subjects: Sequence[Subject], snapshot: Snapshot, deadline: float) -> tuple[dict[str, Any], ...]:
         """Return the patch that pins images of a Pod. No registry is contacted for an image that keeps its name."""
-        tagged = [(subject, self.gate.candidates(subject, snapshot)) for subject in subjects if "@" not in subject.image]
-        # With `unmatchedImages: Deny`, an image needs a policy that matches it. A match condition may hold only for the name
-        # with a digest. Then the image is pinned even for a policy in mode Audit, or `/validate` would deny it.
-        must_match = self.unmatched is Unmatched.DENY
-        policies = chain.from_iterable(candidates for _, candidates in tagged)
-        if not any(policy.would_pin or (must_match and policy.scope.conditions) for policy in policies):
+        unpinned_images = [
+            (subject, self.gate.candidates(subject, snapshot)) for subject in subjects if "@" not in subject.image
+        ]
+        if not self._may_need_pinning(unpinned_images):
             return ()
         workload = subjects[0].workload
         if self.cluster is not None:
             snapshot = await self.cluster.with_namespace(snapshot, workload, deadline)
         pinning = Pinning(workload, snapshot, self.limits, self.clock())
         to_pin = []
-        for subject, candidates in tagged:
-            image = subject.image
-            if pinning.is_needed(image, candidates) or (must_match and pinning.may_cover(image, candidates)):
+        denies_unmatched = self.unmatched is Unmatched.DENY
+        for subject, candidates in unpinned_images:
+            if pinning.is_needed(subject.image, candidates):  # noqa: SIM114 - two separate cases
+                to_pin.append(subject)
+            elif denies_unmatched and pinning.may_match_only_when_pinned(subject.image, candidates):
                 to_pin.append(subject)
         if not to_pin:
             return ()
         source = self.source if self.cluster is None else await self.cluster.source(workload, deadline)
-        return pin_images(zip(to_pin, await self.gate.pin(to_pin, snapshot, source, deadline), strict=True))
+        digests = await self.gate.pin(to_pin, snapshot, source, deadline)
+        return pin_images(zip(to_pin, digests, strict=True))
+
+    def _may_need_pinning(self, images: Sequence[tuple[Subject, Candidates]]) -> bool:
+        """Whether any candidate policy could make `/mutate` pin an image. This test needs no request to the cluster."""
+        for _, candidates in images:
+            for policy in candidates:
+                if policy.would_pin:
+                    return True
+                # A policy in mode Audit usually pins nothing. But its match conditions may hold only for the name with a
+                # digest. With `unmatchedImages: Deny`, `/validate` would then deny the tag because no policy matches it.
+                if self.unmatched is Unmatched.DENY and policy.scope.conditions:
+                    return True
+        return False

@@ -14,12 +14,14 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final, Generic, TypeVar
 
+from msgspec import Struct
+
 from controller.base.errors import Code, Invalid
 from controller.base.telemetry import Telemetry
 
 T = TypeVar("T")
 
-_SETTLED: Final = 3.0
+_RECENT_SECONDS: Final = 3.0
 """For this many seconds after a change, a file is read at every check.
 
 File times are coarse, so a second write soon after the first may leave the modification time as it is.
@@ -27,8 +29,20 @@ File times are coarse, so a second write soon after the first may leave the modi
 
 _LOG: Final = logging.getLogger("sigward.reload")
 
-Stamp = tuple[tuple[str, str], ...]
+Fingerprint = tuple[tuple[str, str], ...]
 """File names and content hashes."""
+
+
+class _FileState(Struct, frozen=True):
+    """A file as it was last read.
+
+    Attributes:
+        content_hash: The SHA-256 of its content, or the reason why it is unreadable. So a new reason is a change, too.
+        stat_key: Its times, inode and size; None if it is unreadable.
+    """
+
+    content_hash: str
+    stat_key: tuple[int, ...] | None = None
 
 
 class Files:
@@ -36,40 +50,36 @@ class Files:
 
     def __init__(self, paths: Iterable[Path]) -> None:
         self._paths = tuple(paths)
-        self._known: dict[str, tuple[tuple[int, ...], str]] = {}  # the last result of `_hash`, by file name
+        self._states: dict[str, _FileState] = {}  # by file name
 
-    def stamp(self) -> Stamp:
+    def fingerprint(self) -> Fingerprint:
         """Return a value that changes with the content of any file, and with the set of files."""
-        names = [name for path in self._paths for name in _files(path)]
-        self._known = {name: self._hash(name) for name in names}
-        return tuple(sorted((name, content) for name, (_, content) in self._known.items()))
+        names = [name for path in self._paths for name in _list_files(path)]
+        self._states = {name: self._read_state(name) for name in names}
+        return tuple(sorted((name, state.content_hash) for name, state in self._states.items()))
 
-    def _hash(self, name: str) -> tuple[tuple[int, ...], str]:
-        """Return the status (times, inode and size) and the content hash of a file.
-
-        If it cannot be read, the status is empty and the reason takes the place of the hash, so that this is a change, too.
-        """
+    def _read_state(self, name: str) -> _FileState:
         try:
             status = os.stat(name)  # noqa: PTH116 - several times faster than Path
             if not stat.S_ISREG(status.st_mode):  # reading a pipe might never end
-                return (), "no regular file"
-            key = (status.st_mtime_ns, status.st_ctime_ns, status.st_ino, status.st_size)
-            known = self._known.get(name)
-            is_settled = time.time() - max(status.st_mtime, status.st_ctime) > _SETTLED
-            if known and known[0] == key and is_settled:
-                return known
+                return _FileState("no regular file")
+            stat_key = (status.st_mtime_ns, status.st_ctime_ns, status.st_ino, status.st_size)
+            previous = self._states.get(name)
+            is_recent = time.time() - max(status.st_mtime, status.st_ctime) <= _RECENT_SECONDS
+            if previous is not None and previous.stat_key == stat_key and not is_recent:
+                return previous
             with open(name, "rb") as file:  # noqa: PTH123 - as above
-                return key, hashlib.file_digest(file, "sha256").hexdigest()
+                return _FileState(hashlib.file_digest(file, "sha256").hexdigest(), stat_key)
         except OSError as error:
-            return (), f"unreadable: {error.errno}"
+            return _FileState(f"unreadable: {error.errno}")
 
 
-def _files(path: Path) -> Iterable[str]:
+def _list_files(path: Path) -> Iterable[str]:
     """Return the file, or the files of the folder without subfolders and hidden files, as for policies."""
     try:
         with os.scandir(path) as entries:
             return [entry.path for entry in entries if not entry.name.startswith(".") and entry.is_file()]
-    except OSError:  # `path` is a single file or does not exist; `_hash` handles both
+    except OSError:  # `path` is a single file or does not exist; `_read_state` handles both
         return [str(path)]
 
 
@@ -78,10 +88,10 @@ class Watched(Generic[T]):
 
     Args:
         what: Names the value in logs and metrics.
-        stamp: Returns the state of the files.
+        fingerprint: Returns a value that changes whenever the files change.
         load: Loads the value. It runs in a thread.
         telemetry: Counts reloads.
-        use: Receives every new value, on the event loop.
+        on_new_value: Receives every new value, on the event loop.
 
     Attributes:
         current: The value; None before the first is loaded.
@@ -91,26 +101,26 @@ class Watched(Generic[T]):
     def __init__(
         self,
         what: str,
-        stamp: Callable[[], Stamp],
+        fingerprint: Callable[[], Fingerprint],
         load: Callable[[], T],
         telemetry: Telemetry,
-        use: Callable[[T], None] = lambda _: None,
+        on_new_value: Callable[[T], None] = lambda _: None,
     ) -> None:
         self._what = what
-        self._stamp = stamp
+        self._fingerprint = fingerprint
         self._load = load
-        self._use = use
+        self._on_new_value = on_new_value
         self._telemetry = telemetry
-        self._seen: Stamp | None = None
+        self._last_fingerprint: Fingerprint | None = None
         self.current: T | None = None
         self.error: Invalid | None = None
 
     async def refresh(self) -> bool:
         """Load the files if they changed. Return whether there is a new value."""
-        stamp = await asyncio.to_thread(self._stamp)
-        if stamp == self._seen:
+        fingerprint = await asyncio.to_thread(self._fingerprint)
+        if fingerprint == self._last_fingerprint:
             return False
-        self._seen = stamp
+        self._last_fingerprint = fingerprint
         try:
             value = await asyncio.to_thread(self._load)
         except Invalid as error:
@@ -121,7 +131,7 @@ class Watched(Generic[T]):
             return False
         self.current, self.error = value, None
         self._telemetry.count_reload(self._what, failed=False)
-        self._use(value)
+        self._on_new_value(value)
         return True
 
     def put(self, value: T) -> None:

@@ -20,14 +20,14 @@ from controller.base.logs import REQUEST_UID, AuditLog
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.admission.mirror_pods import creates_mirror_pod
-from controller.gate.admission.reapplied import earlier_names
+from controller.gate.admission.reapplied import pinned_names_to_restore
 from controller.gate.admission.review import (
     Operation,
     Review,
     ReviewAnswer,
     ReviewHeader,
     encode,
-    open_envelope,
+    read_header,
     read_review,
     rename_images,
 )
@@ -37,7 +37,7 @@ from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
 from controller.webhook import error_answers, rollouts
 from controller.webhook.audit_lines import audit_line
-from controller.webhook.background_audits import BackgroundAudits, PendingAudit, Provisional
+from controller.webhook.background_audits import BackgroundAudits, PendingAudit, ProvisionalReports
 from controller.webhook.evaluator import POD, Evaluator
 from controller.webhook.policy_handler import PolicyReviews
 from controller.webhook.timeouts import read_timeout
@@ -51,20 +51,22 @@ OnVerdict = Callable[[Review, Sequence[Report], Mapping[str, Any]], None]
 class _Call(Struct):
     """A request and its progress.
 
-    Times are event loop times. `deadline` is passed to the evaluation, which should end by then with its own verdict. If it
-    has not ended at `latest`, a little later, it is cancelled and the request is denied. `pending` is the evaluation of
-    images in mode Audit, if that continues after the answer.
+    Attributes:
+        started: When the request arrived. All times are event loop times.
+        deadline: When the evaluation should end with a verdict.
+        cancel_at: A little after `deadline`. An evaluation that is still running is cancelled, and the request is denied.
+        pending_audit: The evaluation of images in mode Audit, if it continues after the answer.
     """
 
     path: str
     started: float
     deadline: float
-    latest: float
-    envelope: ReviewHeader | None = None
+    cancel_at: float
+    header: ReviewHeader | None = None
     review: Review | None = None
     review_bytes: int = 0
     reports: Sequence[Report] = ()
-    pending: PendingAudit | None = None
+    pending_audit: PendingAudit | None = None
 
 
 class AdmissionHandler:
@@ -111,7 +113,7 @@ class AdmissionHandler:
             return error_answers.plain_text(HTTPStatus.METHOD_NOT_ALLOWED, "an AdmissionReview is sent with POST")
         started = asyncio.get_running_loop().time()
         total, margin = read_timeout(request.rel_url.raw_query_string, self._limits)
-        call = _Call(path, started, deadline=started + total - margin, latest=started + total - margin / 2)
+        call = _Call(path, started, deadline=started + total - margin, cancel_at=started + total - margin / 2)
         self.in_flight += 1
         try:
             return await self._answer(request, call)
@@ -121,26 +123,27 @@ class AdmissionHandler:
     async def _answer(self, request: web.BaseRequest, call: _Call) -> web.Response:
         """Read, evaluate and record a request. Every error becomes an answer here."""
         try:
-            async with asyncio.timeout_at(call.latest):
+            async with asyncio.timeout_at(call.cancel_at):
                 raw = await self._read_body(request, call.path)
-                call.envelope = open_envelope(raw)
-                answer = await self._evaluate(raw, call.envelope, call)
+                call.header = read_header(raw)
+                answer = await self._evaluate(raw, call.header, call)
         except STOP_EXCEPTIONS:
             raise
         except BaseException as error:  # noqa: BLE001 - everything else denies, including panics of native code
-            if call.envelope is None:
+            if call.header is None:
                 return error_answers.reject(error, self._telemetry)
-            answer = error_answers.deny(error, call.envelope.uid, self._evaluator.help, self._telemetry)
+            answer = error_answers.deny(error, call.header.uid, self._evaluator.help, self._telemetry)
             if call.path == "/mutate":
                 # Pinning never denies. `/validate` receives the same request next, and denies it there.
                 answer = ReviewAnswer(allowed=True)
-        envelope, seconds = call.envelope, asyncio.get_running_loop().time() - call.started
-        if call.pending is None:
-            self._record(call, envelope, answer, seconds)
+        header = call.header
+        seconds = asyncio.get_running_loop().time() - call.started
+        if call.pending_audit is None:
+            self._record(call, header, answer, seconds)
         else:
             # Answer at once, but write the audit line only when the background evaluation has its results.
-            call.pending.task.add_done_callback(lambda _: self._record(call, envelope, answer, seconds))
-        return web.Response(body=encode(call.envelope, answer), content_type="application/json")
+            call.pending_audit.task.add_done_callback(lambda _: self._record(call, header, answer, seconds))
+        return web.Response(body=encode(call.header, answer), content_type="application/json")
 
     async def _read_body(self, request: web.BaseRequest, path: str) -> bytes:
         """Read the body, within the memory budget that all requests share.
@@ -151,25 +154,22 @@ class AdmissionHandler:
         limit = self._limits.review_bytes
         if path == "/policies":
             limit = min(limit, self._limits.policy_review_bytes)
-
-        def too_long(found: str) -> Invalid:
-            return Invalid(
-                Code.LIMIT_EXCEEDED, "AdmissionReview is too long", expected=f"at most {limit} bytes", found=found
-            )
-
         length = request.content_length or 0
         if length > limit:
-            raise too_long(f"{length} bytes")
-        if length and request.content.is_eof() and (whole := self._body_bytes.reserve_now(length)):
-            with whole:  # the body arrived together with the headers, and needs no timer
-                return request.content.read_nowait()
+            raise _too_long(limit, found=f"{length} bytes")
+        # A shortcut: a body that arrived together with the headers needs no timer.
+        if length and request.content.is_eof():
+            reservation = self._body_bytes.reserve_now(length)
+            if reservation is not None:
+                with reservation:
+                    return request.content.read_nowait()
         body = bytearray()
         reserved: list[Reservation] = []
         try:
             async with asyncio.timeout(self._limits.review_body_timeout):
                 async for chunk in request.content.iter_any():
                     if len(body) + len(chunk) > limit:
-                        raise too_long("more")
+                        raise _too_long(limit, found="more")
                     reserved.append(await self._body_bytes.reserve(len(chunk)))
                     body += chunk
         except TimeoutError:
@@ -179,14 +179,14 @@ class AdmissionHandler:
                 part.release()
         return bytes(body)
 
-    async def _evaluate(self, raw: bytes, envelope: ReviewHeader, call: _Call) -> ReviewAnswer:
-        """Read the rest of the review and evaluate it. Only requests whose body has arrived count towards the limit."""
+    async def _evaluate(self, raw: bytes, header: ReviewHeader, call: _Call) -> ReviewAnswer:
+        """Read the rest of the review and evaluate it. Only this step counts towards `limits.requestsInFlight`."""
         self._evaluating += 1
         try:
-            REQUEST_UID.set(envelope.uid)  # aiohttp runs every request in its own task, which has its own context
+            REQUEST_UID.set(header.uid)  # aiohttp runs every request in its own task, which has its own context
             if self._evaluating > self._limits.requests_in_flight:
                 raise Undecided(Code.BUSY, "too many admission requests are being evaluated; try again")
-            call.review, call.review_bytes = read_review(raw, envelope, self._limits), len(raw)
+            call.review, call.review_bytes = read_review(raw, header, self._limits), len(raw)
             return await self._routes[call.path](call, call.review)
         finally:
             self._evaluating -= 1
@@ -197,36 +197,39 @@ class AdmissionHandler:
             return ReviewAnswer(allowed=True, audit={"mirror-pod": "true"})  # it starts no container
         answer = await self._validate_added(call, review)
         if answer.allowed and review.operation is Operation.UPDATE and review.kind != POD:
-            return replace(answer, warnings=(*await self._restart_warnings(call, review), *answer.warnings))
+            restart_warnings = await self._restart_warnings(call, review)
+            return replace(answer, warnings=(*restart_warnings, *answer.warnings))
         return answer
 
     async def _validate_added(self, call: _Call, review: Review) -> ReviewAnswer:
-        """Evaluate the images that the request adds. Those that are only audited may finish after the answer."""
+        """Evaluate the images that the request adds. Images in mode Audit may be finished after the answer."""
         evaluator = self._evaluator
-        # The callback concerns the placeholder image `auto`, which a sidecar injector replaces in each Pod. In a template it
-        # is evaluated only if the Pod itself might escape evaluation.
-        subjects = evaluator.table.added_images(review, self._pod_may_be_exempt)
+        # A sidecar injector replaces the placeholder image `auto` in each Pod. In a template, `auto` is evaluated only if
+        # the Pod itself might escape evaluation.
+        subjects = evaluator.table.added_images(review, evaluates_auto=self._pod_may_be_exempt)
         if not subjects:
             return ReviewAnswer(allowed=True)  # the request starts no image that does not run already
         snapshot = evaluator.snapshot()
         if snapshot is None:
             raise Undecided(Code.POLICIES_UNKNOWN, "the policies are not loaded yet; try again")
-        policies = (policy for subject in subjects for policy in evaluator.gate.candidates(subject, snapshot))
         # A ReplicaSet that a Deployment creates may be admitted unevaluated, because each of its Pods is evaluated.
-        may_leave_to_pods = review.kind in rollouts.REPLICA_SETS and not evaluator.evaluates_owned
-        if may_leave_to_pods and rollouts.leaves_verdict_to_pods(review, evaluator.table, policies):
-            return ReviewAnswer(allowed=True)
-        evaluate = functools.partial(evaluator.evaluate, snapshot=snapshot, deadline=call.deadline)
-        if audited := self._audited(subjects, snapshot):
-            call.reports, call.pending = await self._audits.evaluate(
-                subjects, audited, evaluate, call.review_bytes, call.deadline
+        if review.kind in rollouts.REPLICA_SETS and not evaluator.evaluates_owned_replica_sets:
+            policies = (policy for subject in subjects for policy in evaluator.gate.candidates(subject, snapshot))
+            if rollouts.leaves_verdict_to_pods(review, evaluator.table, policies):
+                return ReviewAnswer(allowed=True)
+        provisional = self._provisional_reports(subjects, snapshot)
+        if provisional:
+            evaluate = functools.partial(evaluator.evaluate, snapshot=snapshot, deadline=call.deadline)
+            call.reports, call.pending_audit = await self._audits.evaluate(
+                subjects, provisional, evaluate, call.review_bytes, call.deadline
             )
         else:
-            call.reports = await evaluate(subjects)
-        answer = evaluator.answer(call.reports)
+            call.reports = await evaluator.evaluate(subjects, snapshot, call.deadline)
+        answer = evaluator.make_answer(call.reports)
         is_denied = any(report.verdict is Verdict.DENY for report in call.reports)
         # A last guard against a bug that would admit an image. `_answer` turns the exception into a denial.
-        if len(call.reports) != len(subjects) or answer.allowed is is_denied:
+        contradicts_reports = answer.allowed == is_denied
+        if len(call.reports) != len(subjects) or contradicts_reports:
             raise AssertionError("the answer does not follow from one report per image")
         return answer
 
@@ -234,28 +237,33 @@ class AdmissionHandler:
         """Whether the Pod that a controller creates from a template might not be evaluated."""
         evaluator = self._evaluator
         snapshot = evaluator.snapshot()
-        if evaluator.evaluates_owned or snapshot is None:
+        if evaluator.evaluates_owned_replica_sets or snapshot is None:
             return True
         return rollouts.may_exempt_pods(evaluator.gate.candidates(subject, snapshot))
 
-    def _audited(self, subjects: Sequence[Subject], snapshot: Snapshot) -> Provisional:
+    def _provisional_reports(self, subjects: Sequence[Subject], snapshot: Snapshot) -> ProvisionalReports:
         """Return provisional reports for the images that only policies in mode Audit match."""
         candidates = [self._evaluator.gate.candidates(subject, snapshot) for subject in subjects]
-        has_audit = any(policies.has_audit for policies in candidates)
-        return self._audits.provisional(subjects, candidates, snapshot) if has_audit else {}
+        for policies in candidates:
+            if policies.has_audit:
+                return self._audits.provisional(subjects, candidates, snapshot)
+        return {}
 
     async def _restart_warnings(self, call: _Call, review: Review) -> Sequence[str]:
         """Warn if the Pods of a changed template will be refused. Neither an error nor a delay denies the update."""
-        evaluator, snapshot, now = self._evaluator, self._evaluator.snapshot(), asyncio.get_running_loop().time()
+        evaluator = self._evaluator
+        snapshot = evaluator.snapshot()
+        now = asyncio.get_running_loop().time()
         if snapshot is None or now >= call.deadline:
             return ()
         deadline = min(now + self._limits.restart_warning_wait, call.deadline)
         try:
             async with asyncio.timeout_at(call.deadline):
                 subjects = rollouts.restarted_images(review, evaluator.table)
-                audited = self._audited(subjects, snapshot)
-                others = [subject for position, subject in enumerate(subjects) if position not in audited]
-                return evaluator.restart_warnings([*await evaluator.evaluate(others, snapshot, deadline), *audited.values()])
+                provisional = self._provisional_reports(subjects, snapshot)
+                blocking_subjects = [subject for position, subject in enumerate(subjects) if position not in provisional]
+                reports = await evaluator.evaluate(blocking_subjects, snapshot, deadline)
+                return evaluator.restart_warnings([*reports, *provisional.values()])
         except (SigwardError, TimeoutError):
             return ()
         except Exception:  # noqa: BLE001 - unchanged images never block an update
@@ -269,11 +277,17 @@ class AdmissionHandler:
             return ReviewAnswer(allowed=True)
         subjects = evaluator.table.added_images(review)
         # An update may apply the original manifest again, with `app:1` where the Pod has `app:1@sha256:…`. Such an image
-        # gets its pinned name back (`earlier`, by JSON pointer), so that it does not change. The others are resolved.
-        earlier = earlier_names(review, subjects, evaluator.table) if subjects else {}
-        patch = rename_images((subject, earlier[subject.pointer]) for subject in subjects if subject.pointer in earlier)
-        if (snapshot := evaluator.snapshot()) is not None:
-            new_images = [subject for subject in subjects if subject.pointer not in earlier]
+        # gets its pinned name back, so that it does not change. The remaining images are resolved in their registries.
+        old_names = pinned_names_to_restore(review, subjects, evaluator.table) if subjects else {}
+        restored_images, new_images = [], []
+        for subject in subjects:
+            if subject.pointer in old_names:
+                restored_images.append((subject, old_names[subject.pointer]))
+            else:
+                new_images.append(subject)
+        patch = rename_images(restored_images)
+        snapshot = evaluator.snapshot()
+        if snapshot is not None:
             patch += await evaluator.pin(new_images, snapshot, call.deadline)
         return ReviewAnswer(allowed=True, patch=patch)
 
@@ -281,34 +295,44 @@ class AdmissionHandler:
         cluster = self._evaluator.cluster
         return await self._policy_reviews.review(review, call.deadline, cluster.lint if cluster else None)
 
-    def _record(self, call: _Call, envelope: ReviewHeader, answer: ReviewAnswer, seconds: float) -> None:
+    def _record(self, call: _Call, header: ReviewHeader, answer: ReviewAnswer, seconds: float) -> None:
         """Record the answer in the metrics and in the audit log."""
-        if call.pending is not None:
-            call.reports = call.pending.merged(call.reports)
-        verdicts = {report.verdict for report in call.reports}
-        # The verdict of the request is the most severe one of its images: Deny, then Warn, then Audit, then Allow.
-        overall = next((verdict for verdict in (Verdict.WARN, Verdict.AUDIT) if verdict in verdicts), Verdict.ALLOW)
-        overall = overall if answer.allowed else Verdict.DENY
-        self._telemetry.count_admission(call.path[1:], overall, seconds, (report.verdict for report in call.reports))
+        if call.pending_audit is not None:
+            call.reports = call.pending_audit.merged(call.reports)
+        image_verdicts = [report.verdict for report in call.reports]
+        if not answer.allowed:
+            request_verdict = Verdict.DENY
+        elif Verdict.WARN in image_verdicts:
+            request_verdict = Verdict.WARN
+        elif Verdict.AUDIT in image_verdicts:
+            request_verdict = Verdict.AUDIT
+        else:
+            request_verdict = Verdict.ALLOW
+        self._telemetry.count_admission(call.path.removeprefix("/"), request_verdict, seconds, image_verdicts)
         for report in call.reports:
-            self._count(report, overall)
+            self._count_image(report, request_verdict)
         if call.path == "/mutate":
             return
-        line = audit_line(envelope, call.review, overall, answer, call.reports, seconds)
+        line = audit_line(header, call.review, request_verdict, answer, call.reports, seconds)
         self._audit.write(line)
         if self._on_verdict is not None and call.path == "/validate" and call.review and not call.review.dry_run:
             self._on_verdict(call.review, call.reports, line)
 
-    def _count(self, report: Report, overall: Verdict) -> None:
+    def _count_image(self, report: Report, request_verdict: Verdict) -> None:
         """Count undecided images, used exceptions, and denials that only a mode prevented."""
         if report.verdict is not Verdict.ALLOW and report.undecided:
             reason = report.undecided_reason
             self._telemetry.undecided.labels(reason.code if reason else Code.INTERNAL).inc()
         for policy in report.policies:
             # An exception turns a denial into a warning. It counts as used only if the request was then admitted.
-            for exception in policy.exceptions if overall is Verdict.WARN else ():
-                self._telemetry.excepted.labels(exception.name, str(policy.policy)).inc()
-            # `enforced` is the result if all modes were Enforce. Count a policy that would then deny but does not at
-            # present, provided that the verdict of the image would change, too.
-            if policy.enforced is Effect.DENY and policy.effect is not Effect.DENY and report.enforced is not report.verdict:
+            if request_verdict is Verdict.WARN:
+                for exception in policy.exceptions:
+                    self._telemetry.excepted.labels(exception.name, str(policy.policy)).inc()
+            # `enforced` is the result if all modes were Enforce.
+            would_deny_if_enforced = policy.enforced is Effect.DENY and policy.effect is not Effect.DENY
+            if would_deny_if_enforced and report.enforced is not report.verdict:
                 self._telemetry.unenforced.labels(str(policy.policy)).inc()
+
+
+def _too_long(limit: int, *, found: str) -> Invalid:
+    return Invalid(Code.LIMIT_EXCEEDED, "AdmissionReview is too long", expected=f"at most {limit} bytes", found=found)

@@ -1,4 +1,4 @@
-"""What the webhook needs from the pipeline and from the cluster.
+"""The interfaces through which the webhook uses the gate and the cluster.
 
 A *subject* is an image in an admitted object. A *snapshot* is the compiled policies in force. A *source* reads registries.
 """
@@ -22,7 +22,7 @@ class ImageGate(Protocol):
         """Whether a policy matches any of the images."""
 
     def candidates(self, subject: Subject, snapshot: Snapshot) -> Candidates:
-        """Return the policies whose image patterns match; none for an invalid name."""
+        """Return the policies with an image pattern that matches; none for an invalid name."""
 
     async def evaluate(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float

@@ -2,22 +2,22 @@
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from controller.base import on_demand
 from controller.base.errors import Code, Reason, SigwardError
 from controller.base.settings import Limits
 from controller.kube.client import ClusterClient
-from controller.kube.object_limits import ReferencedObject
+from controller.kube.object_limits import CLUSTER, ReferencedObject
 from controller.kube.policies import PolicyWatch
 from controller.kube.referenced_objects import document_of
 from controller.kube.responses import NOT_FOUND
 from controller.policy.api.files import SECRET, Document
 from controller.policy.compile.references import Keys, ObjectRef, keep_referenced_texts, references_of
-from controller.policy.compile.warnings import WHY
+from controller.policy.compile.warnings import WHY as COMPILATION_RULES
 
 if TYPE_CHECKING:
     from controller.policy import lint
@@ -27,73 +27,81 @@ else:
     cluster = on_demand.module("controller.policy.lint.cluster")
 
 
-_LEFT_OUT: Final = frozenset({*WHY, "unused-trust-root"})
+_RULES_WITHOUT_WARNING: Final = frozenset({*COMPILATION_RULES, "unused-trust-root"})
 """Rules that give no warning here.
 
-`policy_handler.py` already returns the warnings of the compilation (`WHY`). And a new TrustRoot is always unused, if it is
+`policy_handler.py` already returns the warnings of the compilation. And a new TrustRoot is always unused, if it is
 applied before its policies.
 """
-_ABOUT_MISSING_OBJECTS: Final = frozenset({"exception-names-nothing", "trust-unavailable"})
+_RULES_ABOUT_MISSING_OBJECTS: Final = frozenset({"exception-names-nothing", "trust-unavailable"})
 _WATCH_DELAY: Final = 0.8
 """Seconds until an object that the same `kubectl apply` created is in force."""
 _LOG: Final = logging.getLogger("sigward.admission")
 
 
+class _LintWorker:
+    """A thread that lints, and a lock that lets one review at a time read Secrets and ConfigMaps."""
+
+    def __init__(self) -> None:
+        self.thread = ThreadPoolExecutor(1, thread_name_prefix="lint")
+        self.read_lock = asyncio.Lock()
+
+
 class LintWarnings:
     """Lints valid objects before they are stored.
 
-    Cluster-scoped objects have a thread of their own, so that tenants cannot delay them. All namespaces share another
-    thread, and each may have one object in it at a time. Its further objects get no warnings, and their findings appear only
-    in their status.
+    Cluster-scoped objects have a separate worker, so that tenants cannot delay them. All namespaces share a second worker.
+    While an object of a namespace is being linted, further objects of that namespace get no warnings. Their findings appear
+    only in their status.
     """
 
     def __init__(self, client: ClusterClient, policies: PolicyWatch, limits: Limits) -> None:
         self._client = client
         self._policies = policies
         self._limits = limits
-        # The key is True for the objects of tenants, which are in namespaces, and False for cluster-scoped objects.
-        self._threads = {by_tenant: ThreadPoolExecutor(1, thread_name_prefix="lint") for by_tenant in (False, True)}
-        self._reading = {by_tenant: asyncio.Lock() for by_tenant in (False, True)}
-        self._busy: set[str] = set()  # the namespaces that have an object in progress
+        self._cluster_worker = _LintWorker()
+        self._tenant_worker = _LintWorker()
+        self._busy_namespaces: set[str] = set()  # the namespaces that have an object in progress
 
     async def __call__(self, document: Document, now: float, deadline: float) -> tuple[str, ...]:
         """Return the warnings that are known at `deadline` (loop time). `now` is in POSIX seconds."""
-        if document.namespace and document.namespace in self._busy:
+        if document.namespace and document.namespace in self._busy_namespaces:
             return ()
-        self._busy.add(document.namespace)
-        linted, started = None, asyncio.get_running_loop().time()
+        self._busy_namespaces.add(document.namespace)
+        result = None
+        started = asyncio.get_running_loop().time()
         try:
             # Half of the time is a reserve: a late answer would deny a valid object.
             async with asyncio.timeout(min((deadline - started) / 2, self._limits.lint_timeout)):
-                linted = await self._lint(document, now)
+                result = await self._lint(document, now)
                 # The object that seems to be missing may have been created by the same `kubectl apply`, a moment ago. Wait
                 # until the watch has reported it, and lint again.
-                if linted and any(finding.rule in _ABOUT_MISSING_OBJECTS for finding in linted.findings):
+                if result and any(finding.rule in _RULES_ABOUT_MISSING_OBJECTS for finding in result.findings):
                     await asyncio.sleep(_WATCH_DELAY)
-                    linted = await self._lint(document, now)
+                    result = await self._lint(document, now)
         except TimeoutError:
             _LOG.info("%s %s was not linted in time", document.kind, document.name)
         except Exception:  # noqa: BLE001 - an error in a rule must not block an exception or a revocation
             _LOG.exception("%s %s could not be linted", document.kind, document.name)
         finally:
-            self._busy.discard(document.namespace)
-        if linted is None:
+            self._busy_namespaces.discard(document.namespace)
+        if result is None:
             return ()
-        # `incomplete` is a note that not everything could be checked, or empty.
-        texts = [*(str(finding) for finding in linted.findings if finding.rule not in _LEFT_OUT), linted.incomplete]
+        texts = [str(finding) for finding in result.findings if finding.rule not in _RULES_WITHOUT_WARNING]
+        texts.append(result.incomplete)  # a note that not everything could be checked, or empty
         return tuple(f"{document.kind} {document.name}: {text}" for text in texts if text)
 
     def close(self) -> None:
         """Cancel all work."""
-        for thread in self._threads.values():
-            thread.shutdown(wait=False, cancel_futures=True)
+        for worker in (self._cluster_worker, self._tenant_worker):
+            worker.thread.shutdown(wait=False, cancel_futures=True)
 
     async def _lint(self, document: Document, now: float) -> "cluster.LintResult | None":
         """Read the Secrets and ConfigMaps that an object names, and lint it together with the objects in force."""
-        by_tenant = bool(document.namespace)
+        worker = self._tenant_worker if document.namespace else self._cluster_worker
         referenced: Sequence[Document] = ()
         if references := references_of(document, self._limits):
-            async with self._reading[by_tenant]:
+            async with worker.read_lock:
                 referenced = [await self._read(ref, keys) for ref, keys in references.items()]
         snapshot, stored = self._policies.current, self._policies.documents
         if snapshot is None:
@@ -101,17 +109,16 @@ class LintWarnings:
 
         def check() -> "cluster.LintResult":
             documents = [*stored, *(_with_stored_texts(fetched, stored) for fetched in referenced)]
-            return cluster.ClusterLint(documents, snapshot, self._limits, lint.EXPIRES_SOON).check(
-                _created(document, now), now
-            )
+            linter = cluster.ClusterLint(documents, snapshot, self._limits, lint.EXPIRES_SOON)
+            return linter.check(_with_creation_timestamp(document, now), now)
 
-        return await asyncio.get_running_loop().run_in_executor(self._threads[by_tenant], check)
+        return await asyncio.get_running_loop().run_in_executor(worker.thread, check)
 
     async def _read(self, ref: ObjectRef, keys: Keys) -> Document:
         """Return a Secret or ConfigMap with only these keys. If it cannot be read, the value of each key is the reason."""
         problem = "does not exist"
         try:
-            answer = await self._client.get(ReferencedObject("", ref, keys).path)
+            answer = await self._client.get(ReferencedObject(CLUSTER, ref, keys).path)
             if answer.status != NOT_FOUND:
                 return document_of(ref, keep_referenced_texts(answer.shallow_json(), keys, secret=ref.kind == SECRET))
         except SigwardError as error:
@@ -119,21 +126,24 @@ class LintWarnings:
         return document_of(ref, {"data": dict.fromkeys(keys, Reason(Code.KEY_UNAVAILABLE, problem))})
 
 
-def _with_stored_texts(read: Document, stored: Sequence[Document]) -> Document:
+def _with_stored_texts(fetched: Document, stored: Sequence[Document]) -> Document:
     """Merge a Secret or ConfigMap that was just read with the copy that the watch has stored.
 
-    `read` has only the entries that the linted object names. Other objects may name further entries: one ConfigMap may hold
-    both a policy's key and a trusted root. Without the merge, those entries would seem to be missing.
+    `fetched` has only the entries that the linted object names. Stored objects may name further entries: a ConfigMap may
+    hold both a policy's key and a trusted root. Without the merge, the further entries would seem to be missing.
     """
-    name = (read.kind, read.namespace, read.name)
-    old = next((other.value for other in stored if (other.kind, other.namespace, other.name) == name), {})
-    merged = dict(read.value)
+    stored_value: Mapping[str, Any] = {}
+    for document in stored:
+        if (document.kind, document.namespace, document.name) == (fetched.kind, fetched.namespace, fetched.name):
+            stored_value = document.value
+            break
+    merged = dict(fetched.value)
     for part in ("data", "binaryData"):
-        merged[part] = {**old.get(part, {}), **read.value.get(part, {})}
+        merged[part] = {**stored_value.get(part, {}), **fetched.value.get(part, {})}
     return Document(merged)
 
 
-def _created(document: Document, now: float) -> Document:
+def _with_creation_timestamp(document: Document, now: float) -> Document:
     """Return the object with a `creationTimestamp`. A new object may lack it, and a TrustException needs it to compile."""
     metadata = document.value["metadata"]
     created = metadata.get("creationTimestamp") or datetime.fromtimestamp(now, UTC).isoformat(timespec="seconds")

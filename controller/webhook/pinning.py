@@ -3,9 +3,9 @@
 `/validate` decides by itself whether a tag may stay. So a wrong choice here leads to a Pod that is pinned without need, or
 that is refused as not pinned.
 
-Match conditions make this hard, because pinning changes what they read: a condition on `image.digest` may be false for the
-tag and true for the pinned name. So a condition is evaluated twice: for the Pod as it is (`_now`), and for the Pod as
-`/validate` may see it (`_later`), in which every value that may still change is `UNKNOWN`.
+Pinning changes the input of match conditions: a condition on `image.digest` may be false for the tag and true for the
+pinned name. So a condition is evaluated twice: for the Pod as `/mutate` sees it, and for the Pod as `/validate` may see it.
+In the second evaluation, every value that may still change is `UNKNOWN`.
 """
 
 from collections.abc import Mapping
@@ -32,20 +32,22 @@ class Pinning:
         self._workload = workload
         self._snapshot = snapshot
         self._selector = PolicySelector(workload, snapshot, limits, now)
-        self._arguments = workload, snapshot, limits, now
+        self._limits = limits
+        self._now = now
 
     def is_needed(self, image: str, candidates: Candidates) -> bool:
         """Whether a policy needs the digest in this image's name. `candidates` are the policies with a matching pattern."""
-        policies = candidates.possible_in(self._workload.namespace, self._snapshot)
-        return any(
-            self._pins(policy, image) for policy in policies if policy.would_pin and self._selector.may_select(policy)
-        )
+        for policy in candidates.possible_in(self._workload.namespace, self._snapshot):
+            if policy.would_pin and self._selector.may_select(policy) and self._policy_needs_digest(policy, image):
+                return True
+        return False
 
-    def may_cover(self, image: str, candidates: Candidates) -> bool:
-        """Whether no cluster policy covers the tag, but a policy in mode Audit may cover the pinned name.
+    def may_match_only_when_pinned(self, image: str, candidates: Candidates) -> bool:
+        """Whether no cluster policy matches the tag, but a policy in mode Audit may match the pinned name.
 
         Mode Audit usually pins nothing. But if unmatched images are denied, such an image must be pinned to be admitted.
         """
+        # `counts_as_match`: an image that this policy matches is not unmatched. `would_pin` is false in mode Audit.
         audit_policies = [
             policy for policy in candidates if policy.counts_as_match and policy.scope.conditions and not policy.would_pin
         ]
@@ -54,46 +56,49 @@ class Pinning:
         reference = Reference.parse(image)
         if self._selector.select(candidates, image, reference).is_covered:
             return False
-        values = {**self._now.values(image, reference), **self._not_final}
-        return any(
-            self._later.evaluate(policy, values) is not False
-            for policy in audit_policies
-            if self._selector.may_select(policy)
-        )
+        values = {**self._conditions_at_mutate.values(image, reference), **self._unknown_at_validate}
+        for policy in audit_policies:
+            if self._selector.may_select(policy) and _may_match(self._conditions_at_validate, policy, values):
+                return True
+        return False
 
-    def _pins(self, policy: CompiledPolicy, image: str) -> bool:
-        """Whether a policy whose selectors match makes `/mutate` pin the image."""
-        # A policy that matches the tag pins it, unless it has `unsafeKeepTag` (then `keep_tag_reason` is not empty).
+    def _policy_needs_digest(self, policy: CompiledPolicy, image: str) -> bool:
+        """Whether a policy makes `/mutate` pin the image. The caller has checked the policy's selectors."""
+        allows_tag = bool(policy.keep_tag_reason)  # the policy has `unsafeKeepTag`
         if not policy.scope.conditions:
-            return not policy.keep_tag_reason
-        values = self._now.values(image, Reference.parse(image))
-        # Any result but False, including an unknown one, means that the policy may match.
-        if self._now.evaluate(policy, values) is not False:
-            return not policy.keep_tag_reason
+            return not allows_tag
+        values = self._conditions_at_mutate.values(image, Reference.parse(image))
+        if _may_match(self._conditions_at_mutate, policy, values):
+            return not allows_tag
         # The policy does not match the tag. If it may match the pinned name, pin even with `unsafeKeepTag`: a Pod that kept
         # its tag would escape this policy altogether.
-        return self._later.evaluate(policy, {**values, **self._not_final}) is not False
+        return _may_match(self._conditions_at_validate, policy, {**values, **self._unknown_at_validate})
 
     @cached_property
-    def _now(self) -> MatchConditions:
-        return MatchConditions(*self._arguments)
+    def _conditions_at_mutate(self) -> MatchConditions:
+        return MatchConditions(self._workload, self._snapshot, self._limits, self._now)
 
     @cached_property
-    def _later(self) -> MatchConditions:
+    def _conditions_at_validate(self) -> MatchConditions:
         """A second evaluator, because an evaluator remembers the results of conditions."""
-        return MatchConditions(*self._arguments)
+        return MatchConditions(self._workload, self._snapshot, self._limits, self._now)
 
     @cached_property
-    def _not_final(self) -> Mapping[str, Any]:
+    def _unknown_at_validate(self) -> Mapping[str, Any]:
         """The variables of match conditions, with `UNKNOWN` for every value that may differ at `/validate`."""
         values: dict[str, Any] = {"image.name": UNKNOWN, "image.digest": UNKNOWN}
         request = self._workload.request
         if request is None or not request.name:
             values["request.name"] = UNKNOWN
-        return values | {"object": _without_open_values(self._workload.object or {})}
+        return values | {"object": _mask_changing_fields(self._workload.object or {})}
 
 
-def _without_open_values(pod: Mapping[str, Any]) -> dict[str, Any]:
+def _may_match(conditions: MatchConditions, policy: CompiledPolicy, values: Mapping[str, Any]) -> bool:
+    """Whether the match conditions of a policy are true or unknown."""
+    return conditions.evaluate(policy, values) is not False
+
+
+def _mask_changing_fields(pod: Mapping[str, Any]) -> dict[str, Any]:
     """Return a Pod with `UNKNOWN` for its images, and for the fields that the API server sets after all mutations.
 
     Changes by other webhooks need no `UNKNOWN`: after such a change, the API server calls `/mutate` again. The Pod's
@@ -105,5 +110,8 @@ def _without_open_values(pod: Mapping[str, Any]) -> dict[str, Any]:
             spec[field] = [{**container, "image": UNKNOWN} for container in spec[field]]
     if spec.get("volumes"):
         spec["volumes"] = [{**volume, "image": UNKNOWN} if volume.get("image") else volume for volume in spec["volumes"]]
-    metadata = {**pod["metadata"], **{name: UNKNOWN for name in _SET_AT_CREATION if not pod["metadata"].get(name)}}
+    metadata = {**pod["metadata"]}
+    for name in _SET_AT_CREATION:
+        if not metadata.get(name):
+            metadata[name] = UNKNOWN
     return {**pod, "metadata": metadata, "spec": spec, "status": UNKNOWN}

@@ -34,13 +34,15 @@ _KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION)
 Lint = Callable[[Document, float, float], Awaitable[tuple[str, ...]]]
 """Returns further warnings about a valid resource. It receives the time (POSIX seconds) and the deadline (loop time)."""
 
+_ONE_AT_A_TIME: Final = Share(limit=1, setting="")
+
 
 class PolicyReviews:
     """Checks policies, trust roots and exceptions, in threads.
 
     A costly policy takes a thread for a good part of a second. So the cluster's resources have their own thread and their
     own limit: administrators can revoke a key or write an exception while namespaces write as many policies as they can. A
-    namespace has one review in progress and a limited number that wait.
+    namespace has one review in progress and a limited number that wait. Reviews of the cluster's resources never wait.
 
     Args:
         limits: The limits for policies, and `policy_reviews_in_flight`, which applies to the cluster and to all namespaces.
@@ -61,14 +63,14 @@ class PolicyReviews:
         self._snapshot = snapshot
         self._clock = clock
         total, what = limits.policy_reviews_in_flight, "policy reviews under way"
-        # A budget counts the reviews in progress. `Share(1, "")` allows each namespace one at a time; the empty text means
-        # that no setting changes this. `_max_per_namespace` limits a namespace's running and waiting reviews together.
-        self._cluster = Budget(total, what, namespace=UNLIMITED)
-        self._namespaced = Budget(total, what, namespace=Share(1, ""))
+        # The budgets count the reviews in progress.
+        self._cluster_budget = Budget(total, what, namespace=UNLIMITED)
+        self._namespaced_budget = Budget(total, what, namespace=_ONE_AT_A_TIME)
         self._cluster_thread = ThreadPoolExecutor(1, thread_name_prefix="policies")
         self._namespaced_thread = ThreadPoolExecutor(1, thread_name_prefix="policies")
-        self._max_per_namespace = Share.of(total, limits.namespace_share, "").limit
-        self._waiting = 0
+        reviews_per_namespace = Share.of(total, limits.namespace_share, setting="").limit
+        self._max_waiting_per_namespace = reviews_per_namespace - _ONE_AT_A_TIME.limit
+        self._waiting_reviews = 0
 
     async def review(self, review: Review, deadline: float, lint: Lint | None) -> ReviewAnswer:
         """Check a resource, and add the warnings of `lint` if its spec is new and valid.
@@ -76,38 +78,44 @@ class PolicyReviews:
         Raises:
             Undecided: `Busy`: too many reviews are waiting.
         """
-        answer, value = await self._check_in_thread(review), review.object
+        answer = await self._check_in_thread(review)
+        value = review.object
         if lint is None or not answer.allowed:
             return answer
         if value is None or not _is_write(review) or _has_same_spec(value, review.old_object):
             return answer
-        return replace(answer, warnings=(*await lint(Document(value), self._clock(), deadline), *answer.warnings))
-
-    async def _check_in_thread(self, review: Review) -> ReviewAnswer:
-        """Wait for the thread of the cluster or of the namespaces, and check the resource in it."""
-        namespace, requesters = review.namespace, Requesters(review.namespace)
-        queue, thread = self._cluster, self._cluster_thread
-        if namespace:
-            queue, thread = self._namespaced, self._namespaced_thread
-        # A waiting review stays in memory, so the number of waiting reviews is limited. Reviews for the cluster never wait.
-        is_full = self._waiting >= self._limits.policy_reviews_in_flight
-        # The `- 1` is for the namespace's review in progress.
-        may_wait = bool(namespace) and not is_full and queue.queued(namespace) < self._max_per_namespace - 1
-        # A review that may not wait needs a free place at once. `shortage` says why there is none, and is otherwise empty.
-        if not may_wait and (shortage := queue.shortage(1, "", requesters)):
-            raise Undecided(Code.BUSY, f"too many policy reviews at once, try again: {shortage}")
-        self._waiting += 1
-        try:
-            reservation = await queue.reserve(1, requesters=requesters)
-        finally:
-            self._waiting -= 1
-        with reservation:
-            return await asyncio.get_running_loop().run_in_executor(thread, self._check, review)
+        lint_warnings = await lint(Document(value), self._clock(), deadline)
+        return replace(answer, warnings=(*lint_warnings, *answer.warnings))
 
     def close(self) -> None:
         """Cancel all reviews."""
         for thread in (self._cluster_thread, self._namespaced_thread):
             thread.shutdown(wait=False, cancel_futures=True)
+
+    async def _check_in_thread(self, review: Review) -> ReviewAnswer:
+        """Wait for the thread of the cluster or of the namespaces, and check the resource in it."""
+        if review.namespace:
+            budget, thread = self._namespaced_budget, self._namespaced_thread
+        else:
+            budget, thread = self._cluster_budget, self._cluster_thread
+        requesters = Requesters(review.namespace)
+        if not self._may_wait(review.namespace):
+            why_busy = budget.shortage(count=1, holder="", requesters=requesters)
+            if why_busy:
+                raise Undecided(Code.BUSY, f"too many policy reviews at once, try again: {why_busy}")
+        self._waiting_reviews += 1
+        try:
+            reservation = await budget.reserve(1, requesters=requesters)
+        finally:
+            self._waiting_reviews -= 1
+        with reservation:
+            return await asyncio.get_running_loop().run_in_executor(thread, self._check, review)
+
+    def _may_wait(self, namespace: str) -> bool:
+        """Whether a further review may wait for its thread. The number is limited, because a review stays in memory."""
+        if not namespace or self._waiting_reviews >= self._limits.policy_reviews_in_flight:
+            return False
+        return self._namespaced_budget.queued(namespace) < self._max_waiting_per_namespace
 
     def _check(self, review: Review) -> ReviewAnswer:
         """Allow the resource, perhaps with warnings, or deny it with every invalid field."""
@@ -132,11 +140,14 @@ class PolicyReviews:
         """
         size, old = _metadata_bytes(value), review.old_object
         is_update = review.operation is Operation.UPDATE and isinstance(old, Mapping)
-        if review.kind[1] != "TrustPolicy" or (is_update and size <= _metadata_bytes(old)):
+        if review.kind[1] != "TrustPolicy":
+            return
+        if is_update and size <= _metadata_bytes(old):
             return
         # The allowance includes twice the length of the policy without its metadata, because `kubectl apply` stores a copy
         # of the object in an annotation.
-        allowed = self._limits.trust_policy_metadata_bytes + 2 * Document(value).content_hash_and_length[1]
+        _, policy_bytes = Document(value).content_hash_and_length
+        allowed = self._limits.trust_policy_metadata_bytes + 2 * policy_bytes
         if size > allowed:
             setting = f"limits.trustPolicyMetadataBytes, {self._limits.trust_policy_metadata_bytes}"
             expected = f"at most {allowed} bytes as JSON: twice the size of the rest, and {setting}"
@@ -144,7 +155,7 @@ class PolicyReviews:
 
     def _check_spec(self, review: Review, value: Mapping[str, Any]) -> tuple[str, ...]:
         """Compile the resource and return its warnings."""
-        kind = review.kind[1]
+        _, kind = review.kind
         if kind not in _KINDS or value.get("apiVersion") != API_VERSION:
             found = f"{str(value.get('apiVersion'))[:120]} {kind[:60]}"
             expected = f"{API_VERSION} {' or '.join(_KINDS)}"
@@ -160,7 +171,7 @@ class PolicyReviews:
                 if kind == "TrustPolicy":
                     self._check_namespace_totals(document)
                 if review.operation is Operation.CREATE:
-                    self._check_number(document)
+                    self._check_policy_count(document)
                 remarks = (unmatched_warning.for_applied_policy(compiled, self._unmatched), *compiled.warnings)
                 return tuple(f"{kind} {document.name}: {remark}" for remark in remarks if remark)
         return ()
@@ -173,46 +184,52 @@ class PolicyReviews:
         limits, snapshot = self._limits, self._snapshot()
         new_usage = measure_usage(document, limits)
         namespace = document.namespace
-        stored = snapshot.policies if snapshot and namespace else ()
-        policies = [policy for policy in stored if policy.id.namespace == namespace]
-        old_usage = next((policy.usage for policy in policies if policy.id == policy_id(document)), NamespaceUsage())
-        other_usages = [policy.usage for policy in policies if policy.id != policy_id(document)]
+        old_usages, other_usages = [], []
+        if snapshot is not None and namespace:
+            for policy in snapshot.policies:
+                if policy.id.namespace != namespace:
+                    continue
+                if policy.id == policy_id(document):
+                    old_usages.append(policy.usage)
+                else:
+                    other_usages.append(policy.usage)
+        old_usage = old_usages[0] if old_usages else NamespaceUsage()
         total = NamespaceUsage(
-            new_usage.bytes + sum(usage.bytes for usage in other_usages),
-            new_usage.expressions + sum(usage.expressions for usage in other_usages),
-            new_usage.objects.union(*(usage.objects for usage in other_usages)),
+            bytes=new_usage.bytes + sum(usage.bytes for usage in other_usages),
+            expressions=new_usage.expressions + sum(usage.expressions for usage in other_usages),
+            objects=new_usage.objects.union(*(usage.objects for usage in other_usages)),
         )
         grows = new_usage.bytes > old_usage.bytes or new_usage.expressions > old_usage.expressions
         if grows and (reason := usage_problem(namespace, total, limits)):
             raise Invalid(reason.code, reason.message, field="spec", expected=reason.expected, found=reason.found)
-        allowed, named_objects = limits.referenced_objects_per_namespace, len(total.objects)
-        # `objects` are sets of the Secrets and ConfigMaps that are named. Refuse only if this policy names a new one.
-        if named_objects > allowed and not new_usage.objects <= old_usage.objects:
+        # `objects` is the set of the Secrets and ConfigMaps that policies refer to.
+        allowed, object_count = limits.referenced_objects_per_namespace, len(total.objects)
+        refers_to_new_object = not new_usage.objects.issubset(old_usage.objects)
+        if object_count > allowed and refers_to_new_object:
             message = f"namespace {namespace} names too many Secrets and ConfigMaps in its TrustPolicies"
             expected = f"at most {allowed} (limits.referencedObjectsPerNamespace)"
-            raise Invalid(
-                Code.LIMIT_EXCEEDED, message, field="spec.authorities", expected=expected, found=str(named_objects)
-            )
+            raise Invalid(Code.LIMIT_EXCEEDED, message, field="spec.authorities", expected=expected, found=str(object_count))
 
-    def _check_number(self, document: Document) -> None:
-        """Check the number of policies. Refuse a new one beyond the limit.
+    def _check_policy_count(self, document: Document) -> None:
+        """Refuse a new policy if the number of policies has reached its limit.
 
         If it were stored, the policies could not all be compiled, and all images in their scope would be denied.
         """
         snapshot, limits = self._snapshot(), self._limits
         if snapshot is None:
             return
-        of_kind = [policy for policy in snapshot.policies if policy.id.kind == document.kind]
-        number = sum(1 for policy in of_kind if policy.id.namespace == document.namespace)
+        policies_of_kind = [policy for policy in snapshot.policies if policy.id.kind == document.kind]
+        count_in_scope = sum(1 for policy in policies_of_kind if policy.id.namespace == document.namespace)
         is_cluster = document.kind == "ClusterTrustPolicy"
-        allowed, setting = limits.policies_per_namespace, "limits.policiesPerNamespace"
         if is_cluster:
             allowed, setting = limits.policies, "limits.policies"
-        if number >= allowed:
-            place = "the cluster" if is_cluster else f"namespace {document.namespace}"
-            message, expected = f"no further {document.kind} is allowed in {place}", f"at most {allowed} ({setting})"
+        else:
+            allowed, setting = limits.policies_per_namespace, "limits.policiesPerNamespace"
+        if count_in_scope >= allowed:
+            scope = "the cluster" if is_cluster else f"namespace {document.namespace}"
+            message, expected = f"no further {document.kind} is allowed in {scope}", f"at most {allowed} ({setting})"
             raise Invalid(Code.LIMIT_EXCEEDED, message, expected=expected)
-        if not is_cluster and len(of_kind) >= limits.trust_policies:
+        if not is_cluster and len(policies_of_kind) >= limits.trust_policies:
             expected = f"at most {limits.trust_policies} (limits.trustPolicies)"
             raise Invalid(Code.LIMIT_EXCEEDED, "no further TrustPolicy is allowed in the cluster", expected=expected)
 
@@ -224,20 +241,20 @@ def _is_write(review: Review) -> bool:
 def _metadata_bytes(value: Mapping[str, Any]) -> int:
     """Return the size of the metadata as JSON, without `managedFields`."""
     metadata = value.get("metadata")
-    written: object = 0  # metadata that is no object is refused later
-    if isinstance(metadata, dict):
-        written = {name: part for name, part in metadata.items() if name != "managedFields"}
-    text = json.dumps(written, ensure_ascii=False, separators=(",", ":"))
+    if not isinstance(metadata, dict):
+        return 1  # any small size will do: such metadata is refused later
+    authored = {name: part for name, part in metadata.items() if name != "managedFields"}
+    text = json.dumps(authored, ensure_ascii=False, separators=(",", ":"))
     return len(text.encode(errors="surrogatepass"))
 
 
 def _has_same_spec(value: Mapping[str, Any], old: object) -> bool:
     """Whether nothing but the metadata and the status changes.
 
-    Comparing only `spec` would not do: a new field beside it, such as a misspelt `sepc`, must be checked and refused.
+    Comparing only `spec` would not do: a new top-level field, such as a misspelt `sepc`, must be checked and refused.
     """
+    return isinstance(old, Mapping) and _without_metadata_and_status(value) == _without_metadata_and_status(old)
 
-    def checked(resource: Mapping[str, Any]) -> dict[str, Any]:
-        return {name: part for name, part in resource.items() if name not in {"metadata", "status"}}
 
-    return isinstance(old, Mapping) and checked(value) == checked(old)
+def _without_metadata_and_status(resource: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: part for name, part in resource.items() if name not in {"metadata", "status"}}

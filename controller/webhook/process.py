@@ -29,19 +29,13 @@ from controller.policy.api.files import read_directory
 from controller.policy.compile.compiled import Help, Snapshot
 from controller.report.enforcement import restart_warnings
 from controller.report.notifications import Notifier
-from controller.webhook import answer as refusal
+from controller.webhook.answer import answer
 from controller.webhook.evaluator import Evaluator
 from controller.webhook.file_watcher import Files, Watched
 from controller.webhook.handler import AdmissionHandler
 from controller.webhook.refusal_rise import RefusalRise
-from controller.webhook.service import (
-    AdmissionServer,
-    CertificateFiles,
-    ExchangeableContext,
-    HealthServer,
-    ServingCertificate,
-    server_context,
-)
+from controller.webhook.service import AdmissionServer, HealthServer
+from controller.webhook.tls import CertificateFiles, ExchangeableContext, ServingCertificate, server_context
 
 if TYPE_CHECKING:
     from controller.webhook.cluster_state import ReplicaCluster
@@ -64,7 +58,7 @@ class ServeOptions(Struct, frozen=True):
         port: Its port. Port 0 selects a free port.
         metrics_host: The address for health and metrics.
         metrics_port: Its port.
-        within: The cluster, and the Secret in it; None without a cluster.
+        cluster: The access to the cluster, and the Secret with the serving certificate; None without a cluster.
     """
 
     policies: Path | None
@@ -73,7 +67,7 @@ class ServeOptions(Struct, frozen=True):
     port: int
     metrics_host: str
     metrics_port: int
-    within: ClusterOptions | None = None
+    cluster: ClusterOptions | None = None
 
 
 class Policies(Protocol):
@@ -89,7 +83,7 @@ class Policies(Protocol):
         """Load changed files. Return whether there is a new snapshot."""
 
     def put(self, snapshot: Snapshot) -> None:
-        """Replace the snapshot by another one of the same policies."""
+        """Replace the snapshot by a new compilation of the same policies."""
 
     async def close(self) -> None:
         """Cancel everything in progress."""
@@ -118,20 +112,22 @@ class Replica:
         self._options = options
         self._clock = clock
         self._audit = AuditLog(audit if audit is not None else sys.stdout)
-        self._stopping = self._was_ready = False
+        self._stopping = self._has_logged_ready = False
         self._tasks: list[asyncio.Task[None]] = []
         self._notifier: Notifier | None = None
-        self._refusals = RefusalRise(settings.limits.namespaces_told_apart)
+        self._refusal_rise = RefusalRise(settings.limits.namespaces_told_apart)
         self.port = self.metrics_port = 0
         self.telemetry = Telemetry()
-        self._engine = Engine(settings, self.telemetry, clock, in_cluster=options.within is not None, is_replica=True)
+        self._engine = Engine(settings, self.telemetry, clock, in_cluster=options.cluster is not None, is_replica=True)
         self._table = ImageTable(settings.image_paths, settings.limits)
         self._root_wait = StartWait(settings.roots.start_wait)
         self._cluster: ReplicaCluster | None = None
-        self._certificate: Watched[ServingCertificate] | None = None
+        self._certificate_watch: Watched[ServingCertificate] | None = None
         files = Files([options.policies] if options.policies else [])
         # With a cluster, `start` replaces this by the watch of the cluster's policies.
-        self.policies: Policies = Watched("policies", files.stamp, self._load_policies, self.telemetry, self._use_policies)
+        self.policies: Policies = Watched(
+            "policies", files.fingerprint, self._load_policies, self.telemetry, self._use_policies
+        )
 
     async def __aenter__(self) -> Self:
         await self.start()
@@ -146,13 +142,22 @@ class Replica:
         Raises:
             Invalid: The certificate is invalid, or an address cannot be used.
         """
-        settings, options, limits = self._settings, self._options, self._settings.limits
+        await self._load_policies_and_certificate()
+        self._evaluator = self._create_evaluator()
+        await self._start_servers()
+        self._start_background_tasks()
+        waits_for = self.not_ready()
+        self._has_logged_ready = not waits_for
+        readiness = {"ready": "no", "waitsFor": waits_for} if waits_for else {"ready": "yes"}
+        _LOG.info("serving", extra={"fields": {"port": self.port, "metricsPort": self.metrics_port, **readiness}})
 
-        # Policies and certificate, from the cluster or from files.
-        # The TLS context starts without a certificate. `_use_certificate` exchanges it for one that has it.
+    async def _load_policies_and_certificate(self) -> None:
+        """Load the policies and the certificate from files, or prepare to receive them from the cluster."""
+        settings, options = self._settings, self._options
+        # The TLS context starts without a certificate. `_use_certificate` supplies a complete context later.
         self._context = ExchangeableContext(server_context(settings.client_ca_file))
-        if options.within is not None:
-            self._cluster = await self._connect_cluster(options.within)
+        if options.cluster is not None:
+            self._cluster = await self._connect_cluster(options.cluster)
             self.policies = self._cluster.policies
             # If evidence is shared through Secrets, let the gate read them when a registry is unavailable.
             if self._engine.outage_gate is not None:
@@ -160,35 +165,38 @@ class Replica:
         if options.certificate is not None:
             files = options.certificate
             self._use_certificate(ServingCertificate.load(files))  # an invalid certificate ends the process
-            self._certificate = Watched(
+            self._certificate_watch = Watched(
                 "certificate",
-                Files(files.paths).stamp,
+                Files(files.paths).fingerprint,
                 lambda: ServingCertificate.load(files),
                 self.telemetry,
                 self._use_certificate,
             )
-            await self._certificate.refresh()
+            await self._certificate_watch.refresh()
         await self.policies.refresh()
 
-        # The webhook.
-        # The text and the URL that the settings add to every refusal.
-        general = Help(settings.refusals.message or "", settings.refusals.help_url or "")
-        self._evaluator = Evaluator(
+    def _create_evaluator(self) -> Evaluator:
+        settings = self._settings
+        general_help = Help(settings.refusals.message or "", settings.refusals.help_url or "")
+        return Evaluator(
             gate=self._engine.gate,
             source=self._engine.source,
             snapshot=lambda: self.policies.current,
             table=self._table,
-            answer=partial(refusal.answer, general=general),
-            help=str(general),
-            limits=limits,
+            make_answer=partial(answer, general_help=general_help),
+            help=str(general_help),
+            limits=settings.limits,
             pins=settings.mutate,
             denies_unpinned=settings.mutate and settings.unpinned is Unpinned.DENY,
             clock=self._clock,
             cluster=self._cluster,
-            evaluates_owned=settings.evaluate_owned_replica_sets,
+            evaluates_owned_replica_sets=settings.evaluate_owned_replica_sets,
             unmatched=settings.unmatched_images,
             restart_warnings=restart_warnings,
         )
+
+    async def _start_servers(self) -> None:
+        settings, options, limits = self._settings, self._options, self._settings.limits
         if settings.notifications is not None:
             self._notifier = Notifier(settings.notifications, limits, self.telemetry, proxy=settings.proxy)
         handler = AdmissionHandler(self._evaluator, self.telemetry, self._audit, self._on_verdict)
@@ -204,7 +212,7 @@ class Replica:
             why = (error.strerror or str(error)).rpartition(": ")[2]  # asyncio repeats the address
             raise Invalid(Code.INVALID_SETTINGS, f"cannot listen on {addresses}: {why}") from None
 
-        # Background tasks.
+    def _start_background_tasks(self) -> None:
         if self._cluster is not None:
             self._cluster.start()
         self._tasks.append(asyncio.create_task(run_with_restarts("checking files", self._check_files), name="files"))
@@ -213,10 +221,6 @@ class Replica:
             self._tasks.append(
                 asyncio.create_task(run_with_restarts("notifications", self._notifier.run), name="notifications")
             )
-        waits_for = self.not_ready()
-        self._was_ready = not waits_for
-        readiness = {"ready": "no", "waitsFor": waits_for} if waits_for else {"ready": "yes"}
-        _LOG.info("serving", extra={"fields": {"port": self.port, "metricsPort": self.metrics_port, **readiness}})
 
     def not_ready(self) -> str:
         """Return why the replica must not receive requests; empty if it is ready."""
@@ -224,7 +228,8 @@ class Replica:
             return "stopping"
         if self.policies.current is None:
             return f"policies: {self.policies.error or 'not loaded yet'}"
-        return (self._cluster.not_ready() if self._cluster else "") or self._root_wait.not_ready()
+        cluster_reason = self._cluster.not_ready() if self._cluster else ""
+        return cluster_reason or self._root_wait.not_ready()
 
     async def explain(self, subjects: Sequence[Subject], seconds: float) -> tuple[Report, ...]:
         """Evaluate images as the webhook does, and return the reports.
@@ -263,14 +268,15 @@ class Replica:
                 self._cluster.write_events(review, reports, str(line.get("message", "")))
             if not line["allowed"] and review.namespace:
                 self._count_refusal(review.namespace)
-        except Exception:  # noqa: BLE001 - as above
+        except Exception:  # noqa: BLE001 - the answer must not change
             _LOG.exception("a verdict could not be reported")
 
     def _count_refusal(self, namespace: str) -> None:
         """Count a refusal. Report a sharp rise of them in the namespace by log, notification and Event."""
-        text, reason = self._refusals.add(namespace, self._clock()), "RefusalsRising"
+        text = self._refusal_rise.add(namespace, self._clock())
         if not text:
             return
+        reason = "RefusalsRising"
         _LOG.warning("%s", text)
         self.telemetry.changes.labels(reason).inc()
         if self._notifier is not None:
@@ -281,39 +287,44 @@ class Replica:
     async def _check_files(self) -> None:
         """Once per second: load changed files and trusted roots, and close connections that never sent a request."""
         while True:
-            if not self._was_ready and not self.not_ready():
-                self._was_ready = True
+            if not self._has_logged_ready and not self.not_ready():
+                self._has_logged_ready = True
                 _LOG.info("ready")
             await asyncio.sleep(_CHECK_INTERVAL)
             await self.policies.refresh()
-            # A new replica is not ready while trusted roots are missing. `missing` is read before the compilation, so a root
-            # that arrives during it is still awaited until the next round has compiled the policies with it.
-            compiled, missing = self.policies.current, self._engine.missing_roots()
-            await self._engine.recompile_if_roots_changed(self.policies)
-            if compiled is not None:
-                self._root_wait.update(missing)
-            if self._certificate is not None:
-                await self._certificate.refresh()
-            self._admission.close_silent()
+            await self._apply_new_roots()
+            if self._certificate_watch is not None:
+                await self._certificate_watch.refresh()
+            self._admission.close_unused_connections()
 
-    async def _connect_cluster(self, within: ClusterOptions) -> "ReplicaCluster":
+    async def _apply_new_roots(self) -> None:
+        """Compile the policies again if trusted roots have changed. A new replica is not ready while roots are missing."""
+        has_policies = self.policies.current is not None
+        # Read this before the compilation. A root that arrives during the compilation is not yet in the compiled policies,
+        # so it must count as missing until the next call.
+        missing_roots = self._engine.missing_roots()
+        await self._engine.recompile_if_roots_changed(self.policies)
+        if has_policies:
+            self._root_wait.update(missing_roots)
+
+    async def _connect_cluster(self, options: ClusterOptions) -> "ReplicaCluster":
         """Connect to the cluster."""
         from controller.kube.client import ClusterClient  # noqa: PLC0415 - `serve --policies` never needs it
         from controller.webhook.cluster_state import ReplicaCluster  # noqa: PLC0415 - as above
 
         limits = self._settings.limits
         return ReplicaCluster(
-            await ClusterClient.connect(limits, within.kubeconfig, self._settings.proxy, within.context),
-            within,
+            await ClusterClient.connect(limits, options.kubeconfig, self._settings.proxy, options.context),
+            options,
             limits,
             self.telemetry,
-            events=self._settings.events,
+            writes_events=self._settings.events,
             table=self._table,
-            compile=self._engine.compile,
-            use=self._use_policies,
-            certificate=self._use_pem,
-            own=self._engine.credentials,
-            view=self._engine.source_with,
+            compile_policies=self._engine.compile,
+            on_snapshot=self._use_policies,
+            on_certificate=self._use_pem,
+            controller_credentials=self._engine.credentials,
+            source_with=self._engine.source_with,
         )
 
     def _load_policies(self) -> Snapshot:
@@ -336,7 +347,7 @@ class Replica:
 async def _load_remaining_modules() -> None:
     """Import the Python modules that are loaded on demand and that no policy has needed yet.
 
-    If that waited until a policy needs them, an overloaded process might be unable to open their files.
+    Later, when a policy needs them, an overloaded process might have no file descriptor left to open their files.
     """
     await asyncio.sleep(_MODULES_DELAY)
     try:

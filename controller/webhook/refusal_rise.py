@@ -9,12 +9,12 @@ from typing import Final
 
 from msgspec import Struct, field
 
-_WINDOW: Final = 10
+_WINDOW_MINUTES: Final = 10
 """Minutes that are compared with the hour before."""
-_HOUR: Final = 60
-_LEAST: Final = 30
+_HOUR_MINUTES: Final = 60
+_MIN_REFUSALS: Final = 30
 """The fewest refusals that count as a rise. A controller that retries one refused workload with backoff stays below it."""
-_FACTOR: Final = 5
+_MIN_FACTOR: Final = 5
 
 
 class _Refusals(Struct):
@@ -23,26 +23,30 @@ class _Refusals(Struct):
 
 
 class RefusalRise:
-    """Counts refusals for at most `namespaces` namespaces: those with the latest refusals."""
+    """Counts refusals by namespace. Beyond `max_namespaces`, the namespace with the oldest last refusal is forgotten."""
 
-    def __init__(self, namespaces: int) -> None:
-        self._most = namespaces
+    def __init__(self, max_namespaces: int) -> None:
+        self._max_namespaces = max_namespaces
         self._namespaces: OrderedDict[str, _Refusals] = OrderedDict()
 
     def add(self, namespace: str, now: float) -> str:
-        """Count a refusal at `now` (seconds). Return the sentence that reports a rise, at most once an hour, or else ""."""
-        refusals, minute = self._namespaces.setdefault(namespace, _Refusals()), int(now // 60)
+        """Count a refusal at `now` (seconds). Return a sentence that reports a rise, at most once an hour; else empty."""
+        minute = int(now // 60)
+        refusals = self._namespaces.setdefault(namespace, _Refusals())
         self._namespaces.move_to_end(namespace)
-        if len(self._namespaces) > self._most:
+        if len(self._namespaces) > self._max_namespaces:
             self._namespaces.popitem(last=False)
         refusals.by_minute = Counter(
-            {past: count for past, count in refusals.by_minute.items() if minute - past < _WINDOW + _HOUR}
+            {past: count for past, count in refusals.by_minute.items() if minute - past < _WINDOW_MINUTES + _HOUR_MINUTES}
         )
         refusals.by_minute[minute] += 1
-        recent = sum(count for past, count in refusals.by_minute.items() if minute - past < _WINDOW)
-        before = refusals.by_minute.total() - recent
-        # `before * _WINDOW / _HOUR` is the average per 10 minutes in the hour before.
-        if minute < refusals.quiet_until or recent < max(_LEAST, _FACTOR * before * _WINDOW / _HOUR):
+        recent = sum(count for past, count in refusals.by_minute.items() if minute - past < _WINDOW_MINUTES)
+        in_hour_before = refusals.by_minute.total() - recent
+        threshold = max(_MIN_REFUSALS, _MIN_FACTOR * in_hour_before * _WINDOW_MINUTES / _HOUR_MINUTES)
+        if minute < refusals.quiet_until or recent < threshold:
             return ""
-        refusals.quiet_until = minute + _HOUR
-        return f"namespace {namespace} had {recent} refusals within {_WINDOW} minutes, and {before} in the hour before"
+        refusals.quiet_until = minute + _HOUR_MINUTES
+        return (
+            f"namespace {namespace} had {recent} refusals within {_WINDOW_MINUTES} minutes,"
+            f" and {in_hour_before} in the hour before"
+        )

@@ -18,11 +18,11 @@ REPLICA_SETS: Final = frozenset({("apps", "ReplicaSet"), ("", "ReplicationContro
 
 
 def leaves_verdict_to_pods(review: Review, table: ImageTable, policies: Iterable[CompiledPolicy]) -> bool:
-    """Whether a request creates one of `REPLICA_SETS` for a workload, and `policies` treat its Pods in the same way.
+    """Whether a new ReplicaSet can be admitted without an evaluation, because its Pods will be evaluated.
 
-    If so, the ReplicaSet can be admitted without an evaluation. Forging its owner gains nothing, because every Pod is
+    The ReplicaSet must be owned by a workload, such as a Deployment. Forging the owner gains nothing, because every Pod is
     evaluated. The result is False if a policy reads the object or the request: such a policy might exempt the Pods that a
-    controller creates, and then nothing would be evaluated at all.
+    controller creates, and then nothing would be evaluated at all. The caller has checked the kind against `REPLICA_SETS`.
     """
     if review.operation is not Operation.CREATE or may_exempt_pods(policies):
         return False
@@ -39,9 +39,13 @@ def leaves_verdict_to_pods(review: Review, table: ImageTable, policies: Iterable
 
 def may_exempt_pods(policies: Iterable[CompiledPolicy]) -> bool:
     """Whether a policy reads the object or the request, and so may treat a Pod differently from its template."""
-    # `policy.names` are the variables in its CEL expressions. The namespace is the same for a template and its Pods.
-    names = {name for policy in policies for name in policy.names} - {"request.namespace"}
-    return any(name.partition(".")[0] in {"object", "request"} for name in names)
+    for policy in policies:
+        for variable in policy.names:  # the variables in its CEL expressions, such as `request.operation`
+            if variable == "request.namespace":  # the same for a template and its Pods
+                continue
+            if variable.partition(".")[0] in {"object", "request"}:
+                return True
+    return False
 
 
 def restarted_images(review: Review, table: ImageTable) -> Sequence[Subject]:
@@ -53,7 +57,7 @@ def restarted_images(review: Review, table: ImageTable) -> Sequence[Subject]:
     if review.object is None or not table.changes_template(review):
         return ()
     added = {subject.pointer for subject in table.added_images(review)}
-    # Match conditions should see the request that will really be judged: the creation of a Pod.
+    # Match conditions should see the request that will really be evaluated: the creation of a Pod.
     request = AdmissionRequest(Operation.CREATE.value, ("", "Pod"), review.namespace)
     return [
         subject

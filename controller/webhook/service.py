@@ -1,26 +1,19 @@
 """The two HTTP servers: admission over TLS for the API server, and health with metrics for the kubelet and Prometheus.
 
-Admission needs TLS 1.2 or later. A new serving certificate is used without closing a connection.
+`tls.py` loads the serving certificate and creates the TLS context.
 """
 
 import asyncio
-import contextlib
 import functools
-import os
 import random
 import ssl
-import tempfile
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from http import HTTPStatus
-from pathlib import Path
-from typing import Any, Final, Self
+from typing import Final
 
 from aiohttp import web
 from aiohttp.web_protocol import RequestHandler
-from msgspec import Struct
 
-from controller.base.errors import Code, Invalid
-from controller.base.net.self_signed import expiry
 from controller.base.settings import Limits
 from controller.base.telemetry import METRICS_TYPE, Telemetry
 from controller.webhook.handler import AdmissionHandler
@@ -54,10 +47,9 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         self._handler = handler
         self._context = context
         self._limits = limits
-        # aiohttp has one `RequestHandler` per connection. For each: after when it is closed with its next answer, and by
-        # when its first request must arrive.
-        self._close_at: dict[RequestHandler, float] = {}
-        self._first_request_until: dict[RequestHandler, float] = {}
+        # The keys are connections: aiohttp has one `RequestHandler` per connection. The values are event loop times.
+        self._close_at: dict[RequestHandler, float] = {}  # the first answer after this time closes the connection
+        self._first_request_deadlines: dict[RequestHandler, float] = {}  # only connections without any request so far
         self._listener: asyncio.Server | None = None
         self._draining = False
         loop = asyncio.get_running_loop()
@@ -89,26 +81,26 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         super().connection_made(handler, transport)
         now = self._now()
         self._close_at[handler] = now + self._limits.connection_age * random.uniform(1 - _AGE_SPREAD, 1 + _AGE_SPREAD)
-        self._first_request_until[handler] = now + _FIRST_REQUEST
+        self._first_request_deadlines[handler] = now + _FIRST_REQUEST
 
     def connection_lost(self, handler: RequestHandler, exc: BaseException | None = None) -> None:
         """Forget the connection."""
         super().connection_lost(handler, exc)
         self._close_at.pop(handler, None)
-        self._first_request_until.pop(handler, None)
+        self._first_request_deadlines.pop(handler, None)
 
     async def _answer(self, request: web.BaseRequest) -> web.Response:
-        self._first_request_until.pop(request.protocol, None)
+        self._first_request_deadlines.pop(request.protocol, None)
         response = await self._handler(request)
         if self._draining or self._now() >= self._close_at.get(request.protocol, 0.0):
             response.force_close()
         return response
 
-    def close_silent(self) -> None:
+    def close_unused_connections(self) -> None:
         """Close connections on which no request has arrived in time."""
         now = self._now()
-        for handler, until in list(self._first_request_until.items()):
-            if now >= until:
+        for handler, deadline in list(self._first_request_deadlines.items()):
+            if now >= deadline:
                 handler.force_close()
 
     async def drain(self, *, wait: bool = True) -> None:
@@ -169,117 +161,12 @@ class HealthServer:
             return _text(HTTPStatus.METHOD_NOT_ALLOWED, "read only")
         if request.path == "/metrics":
             return web.Response(body=self._telemetry.render(), headers={"Content-Type": METRICS_TYPE})
-        reason = self._not_ready() if request.path == "/readyz" else ""
-        return _text(HTTPStatus.SERVICE_UNAVAILABLE, reason) if reason else _text(HTTPStatus.OK, "ok")
+        if request.path == "/readyz":
+            reason = self._not_ready()
+            if reason:
+                return _text(HTTPStatus.SERVICE_UNAVAILABLE, reason)
+        return _text(HTTPStatus.OK, "ok")
 
 
 def _text(status: HTTPStatus, text: str) -> web.Response:
     return web.Response(status=status, text=f"{text}\n")
-
-
-class CertificateFiles(Struct, frozen=True):
-    """The files of the certificate chain and its key. If `client_ca` is set, callers must have a certificate of this CA."""
-
-    certificate: Path
-    key: Path
-    client_ca: Path | None = None
-
-    @property
-    def paths(self) -> tuple[Path, ...]:
-        """Return all files."""
-        return (self.certificate, self.key, *((self.client_ca,) if self.client_ca else ()))
-
-
-class ServingCertificate(Struct, frozen=True):
-    """A loaded certificate. `expires` is in POSIX seconds."""
-
-    context: ssl.SSLContext
-    expires: float
-
-    @classmethod
-    def load(cls, files: CertificateFiles) -> "ServingCertificate":
-        """Load the certificate from files.
-
-        Raises:
-            Invalid: `InvalidFile` with the name of the file.
-        """
-        context = server_context(files.client_ca)
-        try:
-            # The empty password makes an encrypted key an error. With none, OpenSSL would ask for it on the terminal.
-            context.load_cert_chain(files.certificate, files.key, password="")
-        except (OSError, ValueError) as error:  # SSLError is an OSError
-            raise _invalid(f"certificate {files.certificate} with key {files.key}", error) from None
-        try:
-            return cls(context, expiry(files.certificate.read_bytes()))
-        except OSError as error:
-            raise _invalid(f"certificate {files.certificate}", error) from None
-
-    @classmethod
-    def of(cls, certificate: bytes, key: bytes, client_ca: Path | None, origin: str) -> "ServingCertificate":
-        """Load the certificate from PEM in memory; errors name its `origin`. The key is never written to a disk.
-
-        Raises:
-            Invalid: `InvalidFile`.
-        """
-        context = server_context(client_ca)
-        try:
-            with _memory_file(certificate) as certificate_path, _memory_file(key) as key_path:
-                context.load_cert_chain(certificate_path, key_path, password="")
-            return cls(context, expiry(certificate))
-        except (OSError, ValueError) as error:
-            raise _invalid(origin, error) from None
-
-
-def server_context(client_ca: Path | None) -> ssl.SSLContext:
-    """Create the TLS settings of the server. Handshakes fail until the caller has loaded a certificate into the context.
-
-    Raises:
-        Invalid: `InvalidFile`: the client CA cannot be read.
-    """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    # The API server resumes no TLS session, so session tickets would only make every new connection slower.
-    context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_TICKET
-    context.num_tickets = 0
-    context.set_alpn_protocols(["http/1.1"])
-    if client_ca is not None:
-        context.verify_mode = ssl.CERT_REQUIRED
-        try:
-            context.load_verify_locations(client_ca)
-        except (OSError, ValueError) as error:
-            raise _invalid(f"client CA {client_ca}", error) from None
-    return context
-
-
-@contextlib.contextmanager
-def _memory_file(content: bytes) -> Iterator[str]:
-    """Return the path of a file that exists only in memory (Linux), because OpenSSL reads only files."""
-    has_memfd = hasattr(os, "memfd_create")  # builds of Python for old C libraries lack it
-    with os.fdopen(os.memfd_create("pem"), "wb") if has_memfd else tempfile.TemporaryFile(dir="/dev/shm") as file:
-        file.write(content)
-        file.flush()
-        yield f"/proc/self/fd/{file.fileno()}"
-
-
-class ExchangeableContext(ssl.SSLContext):
-    """The context of a listener. It makes every new connection with the `current` context.
-
-    Loading a new certificate into a context in use could fail halfway, and leave a certificate with the wrong key. Here a
-    new connection uses either the old or the new context as a whole, including the client CA.
-    """
-
-    current: ssl.SSLContext
-
-    def __new__(cls, current: ssl.SSLContext) -> Self:
-        """Start with `current`."""
-        self = super().__new__(cls, ssl.PROTOCOL_TLS_SERVER)
-        self.current = current
-        return self
-
-    def wrap_bio(self, *args: Any, **kwargs: Any) -> ssl.SSLObject:
-        """Create the TLS object of a connection. This is the only method that asyncio calls."""
-        return self.current.wrap_bio(*args, **kwargs)
-
-
-def _invalid(subject: str, error: Exception) -> Invalid:
-    return Invalid(Code.INVALID_FILE, f"{subject} cannot be used: {getattr(error, 'strerror', None) or error}")

@@ -10,7 +10,7 @@ from aiohttp.abc import ResolveResult
 
 from controller.base.settings import Limits
 from controller.gate.admission.pods import ImageTable
-from controller.gate.admission.review import open_envelope, read_review
+from controller.gate.admission.review import read_header, read_review
 from controller.registry.http.addresses import SystemResolver
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
@@ -51,7 +51,7 @@ def test_the_data_has_reviews() -> None:
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
 def test_every_image_is_found(path: Path) -> None:
     raw = path.read_bytes()
-    envelope = open_envelope(raw)
+    envelope = read_header(raw)
     document = json.loads(raw)
     review = read_review(raw, envelope, Limits())
     subjects = ImageTable((), Limits()).added_images(review)
@@ -101,7 +101,7 @@ async def test_unsigned_images_are_refused_with_name_and_pointer(path: Path, web
 async def test_images_of_unreachable_registries_are_refused_with_name_and_pointer(path: Path, webhook: Webhook) -> None:
     """An unknown result never admits an image."""
     raw = content(path)
-    subjects = ImageTable((), Limits()).added_images(read_review(raw, open_envelope(raw), Limits()))
+    subjects = ImageTable((), Limits()).added_images(read_review(raw, read_header(raw), Limits()))
     answer = await webhook.validate(raw)
     assert answer.response["uid"] == json.loads(raw)["request"]["uid"]
     assert not answer.allowed
@@ -131,7 +131,7 @@ def rewrite_images(document: Any, to: Callable[[str], str]) -> list[tuple[str, s
     """Replace every image of the review by an image of the embedded registry. Return the new images with their pointers."""
     raw = json.dumps(document).encode()
     found = []
-    for subject in ImageTable((), Limits()).added_images(read_review(raw, open_envelope(raw), Limits())):
+    for subject in ImageTable((), Limits()).added_images(read_review(raw, read_header(raw), Limits())):
         *_, last = subject.image.partition("@")[0].partition(":")[0].split("/")
         image = to(f"conformance/{last}")
         parent, _, name = subject.pointer.rpartition("/")

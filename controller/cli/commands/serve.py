@@ -18,7 +18,7 @@ from controller.cli.inputs.unread_policies import describe_unread, find_unread
 from controller.kube.options import ClusterOptions
 from controller.webhook.process import ServeOptions
 from controller.webhook.process import run as run_app
-from controller.webhook.service import CertificateFiles
+from controller.webhook.tls import CertificateFiles
 
 _EXAMPLES: Final = """\
   sigward serve --config sigward.yaml --tls-secret sigward-tls
@@ -85,7 +85,7 @@ def run(arguments: argparse.Namespace) -> int:
         port=arguments.port,
         metrics_host=arguments.metrics_host or arguments.host,
         metrics_port=arguments.metrics_port,
-        within=cluster,
+        cluster=cluster,
     )
     asyncio.run(run_app(settings, serve_options))
     return exit_codes.PASS

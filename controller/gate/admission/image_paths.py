@@ -1,7 +1,7 @@
 """Paths to the Pod templates and image fields of a kind: JSON pointers in which `*` is every item of a list.
 
 Example: `/spec/steps/*/image` leads to `/spec/steps/0/image`, `/spec/steps/1/image` and so on. `pods.py` uses such paths for
-the built-in kinds and for those of the setting `imagePaths`.
+the built-in kinds and for the kinds in the setting `imagePaths`.
 """
 
 from collections.abc import Iterator
@@ -14,6 +14,13 @@ from controller.base.parsing.strict_json import json_type
 from controller.base.settings import ImagePath
 
 EACH: Final = "*"
+
+
+class _WrongType(Struct, frozen=True):
+    """A value at which a path cannot be followed after `depth` tokens, such as a string where an object is expected."""
+
+    depth: int
+    value: Any
 
 
 class FieldPath(Struct, frozen=True):
@@ -53,7 +60,7 @@ class FieldPath(Struct, frozen=True):
         return cls.parse(text, is_image=is_image, optional=setting.optional)
 
     def find(self, value: Any, pointer: str = "", depth: int = 0) -> Iterator[tuple[str, Any]]:
-        """Yield the JSON pointer and the value of every place to which the path leads.
+        """Yield the JSON pointer and the value of every match of the path.
 
         Callers pass only `value`, the object. `pointer` and `depth` say how far the recursion has come.
 
@@ -67,35 +74,36 @@ class FieldPath(Struct, frozen=True):
         token = self.tokens[depth]
         if token == EACH:
             if not isinstance(value, list):
-                raise self._wrong_type(pointer, "an array", value)
+                raise self._type_error(pointer, "an array", value)
             for index, item in enumerate(value):
                 yield from self.find(item, f"{pointer}/{index}", depth + 1)
             return
         if not isinstance(value, dict):
-            raise self._wrong_type(pointer, "an object", value)
-        # A missing member ends an optional path silently. Otherwise go on with None, which the next step or the caller
-        # rejects.
-        if value.get(token) is not None or not self.optional:
-            escaped = token.replace("~", "~0").replace("/", "~1")
-            yield from self.find(value.get(token), f"{pointer}/{escaped}", depth + 1)
+            raise self._type_error(pointer, "an object", value)
+        member = value.get(token)
+        if member is None and self.optional:
+            return
+        # A missing member of a required path is passed on as None. The next step or the caller rejects it as a wrong type.
+        escaped = token.replace("~", "~0").replace("/", "~1")
+        yield from self.find(member, f"{pointer}/{escaped}", depth + 1)
 
-    def content(self, value: Any, *, member: str = "", depth: int = 0) -> Any:
+    def comparable_value(self, value: Any, *, member: str = "", depth: int = 0) -> Any:
         """Return the values at the path, in order to compare an old and a new object. None if the path is missing.
 
-        With `member`, such as `spec`, only this member of each template is returned. Unlike `find`, this never raises. If a
-        value on the way has the wrong type, the result is the tuple `(depth, value)`. JSON has no tuples, so it equals only
-        the same mistake in the other object.
+        With `member`, such as `spec`, only this member of each template is returned. Unlike `find`, this never raises: a
+        value of the wrong type on the way is returned as a `_WrongType`, which can be compared like any value.
         """
         if depth == len(self.tokens):
-            return value.get(member) if member and not self.is_image and isinstance(value, dict) else value
+            is_template = not self.is_image and isinstance(value, dict)
+            return value.get(member) if member and is_template else value
         token = self.tokens[depth]
         if token == EACH and isinstance(value, list):
-            return [self.content(item, member=member, depth=depth + 1) for item in value]
+            return [self.comparable_value(item, member=member, depth=depth + 1) for item in value]
         if token != EACH and isinstance(value, dict):
-            return self.content(value.get(token), member=member, depth=depth + 1)
-        return None if value is None else (depth, value)
+            return self.comparable_value(value.get(token), member=member, depth=depth + 1)
+        return None if value is None else _WrongType(depth, value)
 
-    def _wrong_type(self, pointer: str, expected: str, value: Any) -> Invalid:
+    def _type_error(self, pointer: str, expected: str, value: Any) -> Invalid:
         message = f"must be {expected}"
         if isinstance(value, list):
             message += f"; to follow a list, add * to the path {self.text} in the setting imagePaths"

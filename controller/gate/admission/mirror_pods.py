@@ -14,20 +14,21 @@ from typing import Final
 from controller.gate.admission.review import Operation, Review
 
 ANNOTATION: Final = "kubernetes.io/config.mirror"
-_NODES: Final = "system:nodes"
+_NODES_GROUP: Final = "system:nodes"
 
 
 def creates_mirror_pod(review: Review) -> bool:
     """Whether a node creates a mirror Pod for itself. The annotation alone proves nothing: any user can set it.
 
-    Updates and ephemeral containers never count: they are evaluated as for any Pod.
+    The result is False for an update, and for a Pod with ephemeral containers. Both are evaluated as usual.
     """
-    if _NODES not in review.groups or review.kind != ("", "Pod") or review.object is None:
+    if _NODES_GROUP not in review.groups or review.kind != ("", "Pod") or review.object is None:
         return False
     if review.operation is not Operation.CREATE or review.subresource:
         return False
     match review.object:
         case {"metadata": {"annotations": {**annotations}}, "spec": {"nodeName": str(node), **spec}} if node:
-            is_marked = isinstance(annotations.get(ANNOTATION), str)
-            return is_marked and review.user == f"system:node:{node}" and not spec.get("ephemeralContainers")
+            has_annotation = isinstance(annotations.get(ANNOTATION), str)
+            is_sent_by_its_node = review.user == f"system:node:{node}"
+            return has_annotation and is_sent_by_its_node and not spec.get("ephemeralContainers")
     return False

@@ -1,7 +1,7 @@
 """Finds the images of an object.
 
 Every kind that creates Pods contains a Pod template: an object with `metadata` and `spec`, like a Pod itself. A table says
-where the template is. Inside the template, images are always in the same places. A custom kind may have several templates,
+where the template is. Inside the template, images are always in the same fields. A custom kind may have several templates,
 and fields that name only an image.
 """
 
@@ -13,7 +13,7 @@ from controller.base.errors import Code, Invalid, Refused
 from controller.base.parsing.strict_json import json_type
 from controller.base.settings import ImagePath, Limits
 from controller.gate.admission.image_paths import FieldPath
-from controller.gate.admission.review import GroupKind, Operation, Review, shown_kind
+from controller.gate.admission.review import GroupKind, Operation, Review, describe_kind
 from controller.gate.admission.subject import AdmissionRequest, Subject, Workload
 
 BUILT_IN: Final[Mapping[GroupKind, str]] = {
@@ -33,18 +33,19 @@ CONTAINERS: Final = ("containers", "initContainers", "ephemeralContainers")
 """The container lists of a Pod spec. Image volumes also name images: `volumes[].image.reference`."""
 
 _POD: Final = ("", "Pod")
-_INJECTED: Final = "auto"
-"""Istio replaces this image when a Pod is created: https://istio.io/latest/docs/setup/additional-setup/gateway/."""
+_AUTO_IMAGE: Final = "auto"
+"""A placeholder that Istio replaces in each new Pod: https://istio.io/latest/docs/setup/additional-setup/gateway/."""
 
 _WITHOUT_IMAGES: Final = frozenset(
     {("autoscaling", "Scale"), ("extensions", "Scale"), ("", "Binding"), ("policy", "Eviction")}
 )
 """Objects of subresources that never contain an image: the number of replicas, the node of a Pod, an eviction."""
 
-KeepAuto = Callable[[Subject], bool]
+EvaluatesAuto = Callable[[Subject], bool]
 """Whether to evaluate the placeholder `auto` in a template as an image.
 
-Usually it is skipped, because the real image is evaluated in the Pod. That does not hold if the Pod may be exempt.
+Usually `auto` is skipped, because the real image is evaluated in the Pod. It must be evaluated in the template if a
+policy may exempt the Pod.
 """
 
 
@@ -64,16 +65,15 @@ class ImageTable:
             kind, path = (setting.group, setting.kind), FieldPath.of(setting, entry)
             paths_of_kind = self._paths.setdefault(kind, [])
             if kind in BUILT_IN or any(other.tokens == path.tokens for other in paths_of_kind):
-                message = f"{shown_kind(kind)} is built in, or listed twice with the path {path.text}"
+                message = f"{describe_kind(kind)} is built in, or listed twice with the path {path.text}"
                 raise Invalid(Code.INVALID_SETTINGS, message, field=entry)
             paths_of_kind.append(path)
 
-    def added_images(self, review: Review, keep_auto: KeepAuto | None = None) -> tuple[Subject, ...]:
+    def added_images(self, review: Review, evaluates_auto: EvaluatesAuto | None = None) -> tuple[Subject, ...]:
         """Return the images that a request adds. Only these are evaluated.
 
-        For an update these are the images of all containers and image volumes that have a new name or another image. All
-        others are left out: labels, finalizers and scaling must never be blocked by images that run already. Deletion
-        timestamps and annotations make no difference.
+        An update adds the image of every container or image volume that has a new name or a new image. Unchanged images
+        are left out: labels, finalizers and scaling must never be blocked by images that run already.
 
         The result is empty for requests that start no image: DELETE, CONNECT, and the subresources for scaling, binding and
         eviction.
@@ -87,12 +87,9 @@ class ImageTable:
         if not review.namespace and review.kind in BUILT_IN:
             raise Invalid(Code.INVALID_REVIEW, "is missing", field="request.namespace")
         old = review.old_object if review.operation is Operation.UPDATE else None
-        if isinstance(old, dict):
-            # A shortcut: if the `spec` of every template is unchanged, the update adds no image. It is admitted without
-            # parsing them, so that even an object with malformed image fields can still be relabelled or finalized.
-            specs = self._contents(review.kind, review.object, "spec")
-            if any(spec is not None for spec in specs) and _is_equal(specs, self._contents(review.kind, old, "spec")):
-                return ()
+        # This test parses no template, so even an object with malformed image fields can be relabelled or finalized.
+        if isinstance(old, dict) and self._has_same_pod_specs(review.kind, review.object, old):
+            return ()
         request = AdmissionRequest(
             operation=review.operation.value,
             kind=review.kind,
@@ -103,11 +100,11 @@ class ImageTable:
             user=review.user,
             groups=review.groups,
         )
-        subjects = self.images(review.kind, review.object, review.namespace, request, keep_auto)
+        subjects = self.images(review.kind, review.object, review.namespace, request, evaluates_auto)
         if not isinstance(old, dict):
             return subjects
         try:
-            old_subjects = self.image_fields(review.kind, old, "")  # no namespace: only the images are compared
+            old_subjects = self.image_fields(review.kind, old, namespace="")  # only the images are compared
         except (Invalid, Refused):  # the old object is unreadable: evaluate all images
             return subjects
         return _without_unchanged(subjects, old_subjects)
@@ -118,19 +115,18 @@ class ImageTable:
         document: Mapping[str, Any],
         namespace: str,
         request: AdmissionRequest | None = None,
-        keep_auto: KeepAuto | None = None,
+        evaluates_auto: EvaluatesAuto | None = None,
     ) -> tuple[Subject, ...]:
         """Return the images to evaluate: the `image_fields` of an object without placeholders (see `is_placeholder`).
 
-        `keep_auto` may decide that the placeholder `auto` is evaluated as an image all the same.
+        `evaluates_auto` may decide that the placeholder `auto` is evaluated as an image all the same.
         """
         images = []
         for subject in self.image_fields(kind, document, namespace, request):
-            if is_placeholder(kind, subject):
-                is_kept = keep_auto is not None and subject.image == _INJECTED and keep_auto(subject)
-                if not is_kept:
-                    continue
-            images.append(subject)
+            if not is_placeholder(kind, subject):  # noqa: SIM114 - two separate cases
+                images.append(subject)
+            elif subject.image == _AUTO_IMAGE and evaluates_auto is not None and evaluates_auto(subject):
+                images.append(subject)
         return tuple(images)
 
     def image_fields(
@@ -149,10 +145,10 @@ class ImageTable:
             Invalid: `InvalidManifest`.
         """
         subjects: list[Subject] = []
-        for subject in _fields(kind, self._paths_of(kind), document, namespace, request):
+        for subject in _fields_at_paths(kind, self._paths_of(kind), document, namespace, request):
             if len(subjects) >= self._limit:
                 expected = f"at most {self._limit} (limits.imagesPerObject)"
-                raise Refused(Code.LIMIT_EXCEEDED, f"{shown_kind(kind)} names too many images", expected=expected)
+                raise Refused(Code.LIMIT_EXCEEDED, f"{describe_kind(kind)} names too many images", expected=expected)
             subjects.append(subject)
         return tuple(subjects)
 
@@ -160,22 +156,31 @@ class ImageTable:
         """Whether an update changes a Pod template, including its metadata."""
         if review.kind not in self._paths:
             return False
-        return not _is_equal(self._contents(review.kind, review.object), self._contents(review.kind, review.old_object))
+        return not _is_equal(
+            self._comparable_values(review.kind, review.object), self._comparable_values(review.kind, review.old_object)
+        )
 
     def has_template(self, kind: GroupKind) -> bool:
         """Whether objects of a kind contain a Pod template or an image. All of these kinds are namespaced."""
         return kind in self._paths
 
-    def _contents(self, kind: GroupKind, document: Any, member: str = "") -> list[Any]:
-        """Return what the object has at each path of its kind, or only this `member` of each template, for comparisons."""
-        return [path.content(document, member=member) for path in self._paths_of(kind)]
+    def _has_same_pod_specs(self, kind: GroupKind, new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
+        """Whether the new object has a Pod spec or an image field, and an update changes none of them."""
+        new_specs = self._comparable_values(kind, new, member="spec")
+        if all(spec is None for spec in new_specs):
+            return False
+        return _is_equal(new_specs, self._comparable_values(kind, old, member="spec"))
+
+    def _comparable_values(self, kind: GroupKind, document: Any, member: str = "") -> list[Any]:
+        """Return the values at all paths of the kind; with `member`, only this member of a template."""
+        return [path.comparable_value(document, member=member) for path in self._paths_of(kind)]
 
     def _paths_of(self, kind: GroupKind) -> Sequence[FieldPath]:
         if kind not in self._paths:  # the webhook configuration sends this kind, so it must be evaluated
             raise Refused(
                 Code.UNKNOWN_KIND,
-                f"the Pod template of {shown_kind(kind)} is unknown; add it to the setting imagePaths, or remove this kind"
-                " from the webhook configuration",
+                f"the Pod template of {describe_kind(kind)} is unknown; add it to the setting imagePaths, or remove this"
+                " kind from the webhook configuration",
             )
         return self._paths[kind]
 
@@ -184,85 +189,98 @@ def is_placeholder(kind: GroupKind, subject: Subject) -> bool:
     """Whether a template leaves this image to another program. The real image is evaluated in the Pod.
 
     OpenShift's image triggers replace a blank image. A Pod has no placeholders: there `auto` is an image of Docker Hub.
-
-    The test for `/image` limits `auto` to containers: the pointer of an image volume ends with `/reference`.
     """
     if kind == _POD:
         return False
-    return not subject.image.strip(" \t\r\n") or (subject.image == _INJECTED and subject.pointer.endswith("/image"))
+    if not subject.image.strip(" \t\r\n"):
+        return True
+    is_container = subject.pointer.endswith("/image")  # the pointer of an image volume ends with `/reference`
+    return is_container and subject.image == _AUTO_IMAGE
 
 
-def _without_unchanged(subjects: Sequence[Subject], old: Sequence[Subject]) -> tuple[Subject, ...]:
-    """Return the images that the old object does not have under the same names.
+def _without_unchanged(subjects: Sequence[Subject], old_subjects: Sequence[Subject]) -> tuple[Subject, ...]:
+    """Return the images that are new in an update.
 
-    The same image elsewhere in the old object does not count, because its tag may have moved since. A Pod has no two
-    containers with the same name. Custom kinds may repeat or omit names: then every old entry counts for one new entry,
-    preferably at its own position.
+    An image is unchanged if the old object has the same `identity`: template, name of the container or volume, and image.
+    The same image in a different container is new, because its tag may have moved since the old container was admitted.
+
+    Custom kinds may repeat or omit container names, so an identity can occur several times. Each old occurrence is paired
+    with at most one new occurrence: first at the same JSON pointer, then at any pointer.
     """
-    # An `entry` is the template's path, the name of the container or volume, and the image.
-    new_positions = {(subject.pointer, subject.entry) for subject in subjects}
-    old_positions = {(subject.pointer, subject.entry) for subject in old}
-    in_place = new_positions & old_positions
-    # The old entries that are no longer at their position. Each of them excuses one equal entry at another position.
-    moved = Counter(subject.entry for subject in old if (subject.pointer, subject.entry) not in in_place)
+    new_positions = {(subject.pointer, subject.identity) for subject in subjects}
+    old_positions = {(subject.pointer, subject.identity) for subject in old_subjects}
+    unpaired_old = Counter(old.identity for old in old_subjects if (old.pointer, old.identity) not in new_positions)
     added: list[Subject] = []
     for subject in subjects:
-        if (subject.pointer, subject.entry) in in_place:
+        identity = subject.identity
+        if (subject.pointer, identity) in old_positions:
             continue
-        if moved[subject.entry]:
-            moved[subject.entry] -= 1
+        if unpaired_old[identity] > 0:  # the container has only moved within its template
+            unpaired_old[identity] -= 1
         else:
             added.append(subject)
     return tuple(added)
 
 
-def _fields(
+def _fields_at_paths(
     kind: GroupKind,
     paths: Sequence[FieldPath],
     document: Mapping[str, Any],
     namespace: str,
     request: AdmissionRequest | None,
 ) -> Iterator[Subject]:
-    """Return the image fields at the paths of an object."""
-
-    def workload(spec: Mapping[str, Any], labels: Mapping[str, str]) -> Workload:
-        metadata = _mapping(document.get("metadata"), "/metadata")
-        service_account = spec.get("serviceAccountName") or spec.get("serviceAccount")  # the API server reads both names
-        return Workload(
-            namespace=_namespace(metadata, namespace),
-            labels=labels,
-            kind=kind[1],
-            name=_name(metadata),
-            pull_secrets=_pull_secrets(spec),
-            service_account=service_account if isinstance(service_account, str) and service_account else "default",
-            object=document,
-            request=request,
-        )
-
+    """Yield the image fields at the paths of an object."""
     for path in paths:
         for pointer, value in path.find(document):
             if path.is_image:
                 if not isinstance(value, str):
                     raise _invalid(pointer, "must name an image", found="nothing" if value is None else json_type(value))
-                # A bare image field has no Pod template. Pull secrets and the service account are taken from the object's
-                # own `spec`, and the labels of its Pods are unknown, hence `{}`.
+                # A bare image field has no Pod template. The labels of its Pods are unknown, and the pull secrets and the
+                # service account are taken from the `spec` of the object itself.
                 object_spec = document.get("spec")
-                yield Subject(
-                    value, pointer, workload(object_spec if isinstance(object_spec, dict) else {}, {}), path=path.text
-                )
+                if not isinstance(object_spec, dict):
+                    object_spec = {}
+                workload = _workload(kind, document, namespace, request, spec=object_spec, labels={})
+                yield Subject(value, pointer, workload, path=path.text)
                 continue
             template = _mapping(value, pointer)
             spec = _mapping(template.get("spec"), f"{pointer}/spec")
-            subjects = _subjects(kind, spec, f"{pointer}/spec", workload(spec, _labels(template, pointer)), path.text)
-            # Take one item from the generator, to reject a template without any image.
-            first = next(subjects, None)
-            if first is None:
+            workload = _workload(kind, document, namespace, request, spec=spec, labels=_labels(template, pointer))
+            has_image = False
+            for subject in _fields_of_pod_spec(kind, spec, f"{pointer}/spec", workload, path.text):
+                has_image = True
+                yield subject
+            if not has_image:
                 raise _invalid(f"{pointer}/spec/containers", "names no image")
-            yield first
-            yield from subjects
 
 
-def _subjects(kind: GroupKind, spec: Mapping[str, Any], pointer: str, workload: Workload, origin: str) -> Iterator[Subject]:
+def _workload(
+    kind: GroupKind,
+    document: Mapping[str, Any],
+    namespace: str,
+    request: AdmissionRequest | None,
+    *,
+    spec: Mapping[str, Any],
+    labels: Mapping[str, str],
+) -> Workload:
+    """Describe an object, with the Pod spec and the labels of one of its templates."""
+    metadata = _mapping(document.get("metadata"), "/metadata")
+    service_account = spec.get("serviceAccountName") or spec.get("serviceAccount")  # the API server reads both names
+    return Workload(
+        namespace=_namespace(metadata, namespace),
+        labels=labels,
+        kind=kind[1],
+        name=_name(metadata),
+        pull_secrets=_pull_secrets(spec),
+        service_account=service_account if isinstance(service_account, str) and service_account else "default",
+        object=document,
+        request=request,
+    )
+
+
+def _fields_of_pod_spec(
+    kind: GroupKind, spec: Mapping[str, Any], pointer: str, workload: Workload, template_path: str
+) -> Iterator[Subject]:
     """Return the image fields of a Pod spec. A field may be empty only where an API server accepts that.
 
     The containers of all built-in kinds need an `image`. The `reference` of a volume is optional in templates, depending on
@@ -272,17 +290,19 @@ def _subjects(kind: GroupKind, spec: Mapping[str, Any], pointer: str, workload: 
         for index, item in enumerate(_list(spec, field, pointer)):
             path = f"{pointer}/{field}/{index}"
             container = _mapping(item, path)
-            image, name = _image(container, "image", path, required=kind in BUILT_IN), container.get("name")
+            image = _image(container, "image", path, required=kind in BUILT_IN)
+            name = container.get("name")
             if name is not None and not isinstance(name, str):
                 raise _invalid(f"{path}/name", "must be a string", found=json_type(name))
-            yield Subject(image, f"{path}/image", workload, name or "", path=origin)
+            yield Subject(image, f"{path}/image", workload, container=name or "", path=template_path)
     for index, item in enumerate(_list(spec, "volumes", pointer)):
         path = f"{pointer}/volumes/{index}"
         volume = _mapping(item, path)
         source, name = volume.get("image"), volume.get("name")
         if source is not None:
             image = _image(_mapping(source, f"{path}/image"), "reference", f"{path}/image", required=kind == _POD)
-            yield Subject(image, f"{path}/image/reference", workload, "", name if isinstance(name, str) else "", origin)
+            volume_name = name if isinstance(name, str) else ""
+            yield Subject(image, f"{path}/image/reference", workload, volume=volume_name, path=template_path)
 
 
 def _image(value: Mapping[str, Any], field: str, path: str, *, required: bool) -> str:
@@ -332,7 +352,7 @@ def _labels(template: Mapping[str, Any], pointer: str) -> Mapping[str, str]:
 
 
 def _namespace(metadata: Mapping[str, Any], requested: str) -> str:
-    """Return the namespace of the request. The object must not name another one, because it determines the policies."""
+    """Return the namespace of the request. The namespace selects the policies, so the object must agree with it."""
     in_object = metadata.get("namespace")
     if in_object and requested and in_object != requested:
         message = "is not the namespace of the request"

@@ -15,41 +15,43 @@ from controller.gate.admission.review import Operation, Review
 from controller.gate.admission.subject import Subject
 
 
-def earlier_names(review: Review, added: Sequence[Subject], table: ImageTable) -> Mapping[str, str]:
+def pinned_names_to_restore(review: Review, added: Sequence[Subject], table: ImageTable) -> Mapping[str, str]:
     """Return the pinned names to restore, by the JSON pointer of the image in the new Pod.
 
-    `added` are the images that the update changes. One is restored if the same container or volume had the same name with a
-    digest. The old name is returned unchanged, even if the update spells the repository differently. So the result starts no
-    image that the Pod does not have already.
+    `added` are the images that the update changes. An image is restored if its container or volume had the same image name
+    with a digest. The old name is returned unchanged, even if the update spells the repository differently. So the result
+    starts no image that the Pod does not have already.
     """
     if review.operation is not Operation.UPDATE or not isinstance(review.old_object, dict):
         return {}
     try:
-        old_images = {_place(field): field.image for field in table.image_fields(review.kind, review.old_object, "")}
+        old_subjects = table.image_fields(review.kind, review.old_object, namespace="")
     except (Invalid, Refused):  # the old Pod is unreadable: all images are evaluated
         return {}
-    pairs = ((subject, old_images.get(_place(subject), "")) for subject in added)
-    return {subject.pointer: earlier for subject, earlier in pairs if _lacks_only_digest(subject.image, earlier)}
+    old_names = {_container_key(subject): subject.image for subject in old_subjects}
+    names_to_restore = {}
+    for subject in added:
+        old_name = old_names.get(_container_key(subject))
+        if old_name is not None and _lacks_only_digest(subject.image, old_name):
+            names_to_restore[subject.pointer] = old_name
+    return names_to_restore
 
 
-def _place(subject: Subject) -> tuple[str, str, str | None]:
-    """Return what identifies a container or volume across an update: its list and its name, but not its position.
+def _container_key(subject: Subject) -> tuple[str, str, str | None]:
+    """Return the key of a container or volume across an update: its list and its name, but not its position.
 
     The list is taken from the pointer: `initContainers` for `/spec/initContainers/0/image`.
     """
     return subject.pointer.split("/")[2], subject.container, subject.volume
 
 
-def _lacks_only_digest(image: str, earlier: str) -> bool:
+def _lacks_only_digest(new_name: str, old_name: str) -> bool:
     try:
-        new, old = Reference.parse(image), Reference.parse(earlier)
+        new, old = Reference.parse(new_name), Reference.parse(old_name)
     except Invalid:
         return False
-    # `app` is pinned as `app@sha256:…`, without a tag, and its `wanted_tag` is `latest`. So it matches both that old name
-    # and `app:latest@sha256:…`.
-    return (
-        new.digest is None
-        and old.digest is not None
-        and new.repository == old.repository
-        and (old.tag in {new.tag, new.wanted_tag})
-    )
+    if new.digest is not None or old.digest is None or new.repository != old.repository:
+        return False
+    # `wanted_tag` is the tag, or `latest` for a name without a tag. So the new name `app` matches both `app@sha256:…` and
+    # `app:latest@sha256:…`.
+    return old.tag in {new.tag, new.wanted_tag}

@@ -1,7 +1,7 @@
 """Read AdmissionReview requests, and write their answers (admission.k8s.io/v1 and v1beta1).
 
 The bytes may come from an attacker, because callers are anonymous unless the API server has a client certificate. They are
-read in two steps. `open_envelope` reads the uid; without it the answer is HTTP 400. `read_review` reads the rest; if it
+read in two steps. `read_header` reads the uid; without it the answer is HTTP 400. `read_review` reads the rest; if it
 fails, the request is denied under its uid.
 
 The names of JSON members are case-sensitive, as in the API server. Unknown fields are ignored.
@@ -28,16 +28,14 @@ _KIND: Final = "AdmissionReview"
 _MAX_UID: Final = 256
 """Longest uid in characters. The API server's are UUIDs."""
 _MAX_DEPTH: Final = 1000
-"""The deepest nesting that the check for duplicate names accepts.
-
-It is the depth at which Python 3.11 stops the decoder anyway. So deep a document is harmless: no code here recurses into it.
-"""
+"""The deepest nesting that the check for duplicate names accepts. Python 3.11 stops the JSON decoder at the same depth."""
 
 _DECODER: Final = msgspec.json.Decoder()
 _ENCODER: Final = msgspec.json.Encoder()
 
 GroupKind = tuple[str, str]
 """API group (empty for core) and kind."""
+
 MAX_WARNING: Final = 256
 """Longest warning in characters. If all warnings together exceed `MAX_WARNINGS`, the API server cuts each to this length."""
 MAX_WARNINGS: Final = 4096
@@ -102,7 +100,7 @@ class Review(Struct, frozen=True):
     old_object: Any
 
 
-def open_envelope(raw: bytes) -> ReviewHeader:
+def read_header(raw: bytes) -> ReviewHeader:
     """Read the apiVersion and uid.
 
     Args:
@@ -120,135 +118,140 @@ def open_envelope(raw: bytes) -> ReviewHeader:
     if not isinstance(document, dict):
         raise _invalid("is not a JSON object", found=json_type(document))
     if document.get("kind") != _KIND:
-        raise _invalid("is unknown", field="kind", expected=_KIND, found=_shown(document.get("kind")))
+        raise _invalid("is unknown", field="kind", expected=_KIND, found=_describe_value(document.get("kind")))
     version = document.get("apiVersion")
     if not isinstance(version, str) or version not in VERSIONS:
         expected = " or ".join(sorted(VERSIONS))
-        raise _invalid("is unknown", field="apiVersion", expected=expected, found=_shown(version))
+        raise _invalid("is unknown", field="apiVersion", expected=expected, found=_describe_value(version))
     request = document.get("request")
     if not isinstance(request, dict):
-        raise _invalid("must be an object", field="request", found=_shown(request))
+        raise _invalid("must be an object", field="request", found=_describe_value(request))
     uid = request.get("uid")
     if not isinstance(uid, str) or not 0 < len(uid) <= _MAX_UID:
-        raise _invalid("must be a string", field="request.uid", expected=f"1 to {_MAX_UID} characters", found=_shown(uid))
+        raise _invalid(
+            "must be a string", field="request.uid", expected=f"1 to {_MAX_UID} characters", found=_describe_value(uid)
+        )
     return ReviewHeader(version, uid, document)
 
 
-def read_review(raw: bytes, envelope: ReviewHeader, limits: Limits) -> Review:
+def read_review(raw: bytes, header: ReviewHeader, limits: Limits) -> Review:
     """Read the rest of the review.
 
     Raises:
         Refused: `Ambiguous`: an object contains a name twice.
         Invalid: `InvalidReview` with the name of the field.
     """
-    _check_duplicate_names(raw, envelope, limits)
-    request = envelope.document["request"]
-    kind = _kind(request)
-    operation = _OPERATIONS.get(_text(request, "operation", "request.operation"))
+    _check_duplicate_names(raw, header, limits)
+    request = header.document["request"]
+    kind = _read_kind(request)
+    operation = _OPERATIONS.get(_read_string(request, "operation", "request.operation"))
     if operation is None:
         expected = ", ".join(_OPERATIONS)
-        raise _invalid("is unknown", field="request.operation", expected=expected, found=_shown(request.get("operation")))
+        raise _invalid(
+            "is unknown", field="request.operation", expected=expected, found=_describe_value(request.get("operation"))
+        )
     user = request.get("userInfo")
     if not isinstance(user, dict):
         user = {}
     has_object = operation in {Operation.CREATE, Operation.UPDATE}
     return Review(
-        version=envelope.version,
-        uid=envelope.uid,
+        version=header.version,
+        uid=header.uid,
         kind=kind,
-        subresource=_text(request, "subResource", "request.subResource"),
+        subresource=_read_string(request, "subResource", "request.subResource"),
         operation=operation,
-        namespace=_text(request, "namespace", "request.namespace"),
-        name=_text(request, "name", "request.name"),
-        user=_text(user, "username", "request.userInfo.username"),
-        groups=_texts(user, "groups", "request.userInfo.groups"),
-        dry_run=_flag(request, "dryRun"),
-        object=_object(request, kind) if has_object else None,
+        namespace=_read_string(request, "namespace", "request.namespace"),
+        name=_read_string(request, "name", "request.name"),
+        user=_read_string(user, "username", "request.userInfo.username"),
+        groups=_read_strings(user, "groups", "request.userInfo.groups"),
+        dry_run=_read_boolean(request, "dryRun"),
+        object=_read_object(request, kind) if has_object else None,
         old_object=request.get("oldObject"),
     )
 
 
-def _check_duplicate_names(raw: bytes, envelope: ReviewHeader, limits: Limits) -> None:
-    r"""Reject a document in which an object contains a name twice, without the cost of checking every object.
-
-    Two programs could read such a document differently. The decoder keeps the last of two equal names. So the dropped value
-    is missing if the document is encoded again.
-
-    The number of quotation marks shows this. Every string needs two, and one more for every quotation mark in its text. In
-    the raw document this one is written as `\"` or `\u0022`, and in the encoded document always as `\"`. So if no name was
-    dropped:
-
-        quotation marks in raw + escapes u0022 in raw  =  quotation marks in the encoded document
-
-    Every dropped name makes the right side smaller by at least two. The count of escapes can be too high (after an escaped
-    backslash), which only makes the left side larger. So equality proves that nothing was dropped. Equal bytes prove the
-    same faster, and the API server usually sends them. In all other cases the exact check decides.
-    """
+def _check_duplicate_names(raw: bytes, header: ReviewHeader, limits: Limits) -> None:
+    """Reject a document in which an object contains a name twice. Two programs could read such a document differently."""
     try:
-        encoded = _ENCODER.encode(envelope.document)
+        encoded = _ENCODER.encode(header.document)
     except RecursionError:
         raise Refused(Code.LIMIT_EXCEEDED, f"{_KIND} is nested too deeply") from None
-    if encoded != raw.rstrip() and raw.count(b'"') + raw.count(b"\\u0022") != encoded.count(b'"'):
-        # The exact check: this parser raises for a duplicate name, and its result is not needed. `fold_names=False` allows
-        # names that differ only in case, because the API server tells them apart and labels may contain both.
-        read_json(raw, _KIND, limit=limits.review_bytes, max_depth=_MAX_DEPTH, fold_names=False)
+    if _is_free_of_duplicates(raw, encoded):
+        return
+    # The exact but slow check: this parser raises for a duplicate name, and its result is not needed. `fold_names=False`
+    # allows names that differ only in case, because the API server tells them apart and labels may contain both.
+    read_json(raw, _KIND, limit=limits.review_bytes, max_depth=_MAX_DEPTH, fold_names=False)
 
 
-def _kind(request: dict[str, Any]) -> GroupKind:
+def _is_free_of_duplicates(raw: bytes, encoded: bytes) -> bool:
+    """Whether a quick test proves that `raw` has no duplicate name. `encoded` is `raw`, decoded and encoded again.
+
+    The decoder drops the first of two equal names, so `encoded` then has at least two quotation marks fewer than `raw`.
+    """
+    if encoded == raw.rstrip():  # usual for requests of the API server
+        return True
+    # Inside a string, `raw` may spell a quotation mark as \u0022, which `encoded` spells as \". This count can be too high
+    # (after an escaped backslash) but never too low, so it cannot hide a dropped name.
+    marks_in_raw = raw.count(b'"') + raw.count(b"\\u0022")
+    return marks_in_raw == encoded.count(b'"')
+
+
+def _read_kind(request: dict[str, Any]) -> GroupKind:
     value = request.get("kind")
     if not isinstance(value, dict):
-        raise _invalid("must be an object", field="request.kind", found=_shown(value))
-    kind = _text(value, "kind", "request.kind.kind")
+        raise _invalid("must be an object", field="request.kind", found=_describe_value(value))
+    kind = _read_string(value, "kind", "request.kind.kind")
     if not kind:
         raise _invalid("is missing", field="request.kind.kind")
-    return _text(value, "group", "request.kind.group"), kind
+    return _read_string(value, "group", "request.kind.group"), kind
 
 
-def _object(request: dict[str, Any], kind: GroupKind) -> dict[str, Any]:
+def _read_object(request: dict[str, Any], kind: GroupKind) -> dict[str, Any]:
     """Return the object. Its kind must be `request.kind`, which determines where images are searched."""
     value = request.get("object")
     if not isinstance(value, dict):
-        raise _invalid("must be an object", field="request.object", found=_shown(value))
+        raise _invalid("must be an object", field="request.object", found=_describe_value(value))
     # `apps/v1` has the group `apps`. `v1` has no slash, and is in the core group, whose name is empty.
-    group, slash, _ = _text(value, "apiVersion", "request.object.apiVersion").partition("/")
-    found = (group if slash else "", _text(value, "kind", "request.object.kind"))
-    if found != kind:
+    group, slash, _ = _read_string(value, "apiVersion", "request.object.apiVersion").partition("/")
+    object_kind = (group if slash else "", _read_string(value, "kind", "request.object.kind"))
+    if object_kind != kind:
         message = "is another kind than request.kind"
-        raise _invalid(message, field="request.object", expected=shown_kind(kind), found=shown_kind(found))
+        raise _invalid(message, field="request.object", expected=describe_kind(kind), found=describe_kind(object_kind))
     return value
 
 
-def shown_kind(kind: GroupKind) -> str:
+def describe_kind(kind: GroupKind) -> str:
     """Return the kind for messages: `Deployment (apps)`."""
-    return f"{kind[1][:64] or 'no kind'} ({kind[0][:128] or 'core'})"
+    group, name = kind
+    return f"{name[:64] or 'no kind'} ({group[:128] or 'core'})"
 
 
-def _text(value: dict[str, Any], name: str, field: str) -> str:
+def _read_string(value: dict[str, Any], name: str, field: str) -> str:
     text = value.get(name)
     if text is None:
         return ""
     if not isinstance(text, str):
-        raise _invalid("must be a string", field=field, found=_shown(text))
+        raise _invalid("must be a string", field=field, found=_describe_value(text))
     return text
 
 
-def _texts(value: dict[str, Any], name: str, field: str) -> tuple[str, ...]:
+def _read_strings(value: dict[str, Any], name: str, field: str) -> tuple[str, ...]:
     texts = value.get(name)
     if texts is None:
         return ()
     if not isinstance(texts, list) or not all(isinstance(text, str) for text in texts):
-        raise _invalid("must be a list of strings", field=field, found=_shown(texts))
+        raise _invalid("must be a list of strings", field=field, found=_describe_value(texts))
     return tuple(texts)
 
 
-def _flag(request: dict[str, Any], name: str) -> bool:
+def _read_boolean(request: dict[str, Any], name: str) -> bool:
     flag = request.get(name)
     if flag is not None and not isinstance(flag, bool):
-        raise _invalid("must be true or false", field=f"request.{name}", found=_shown(flag))
+        raise _invalid("must be true or false", field=f"request.{name}", found=_describe_value(flag))
     return bool(flag)
 
 
-def _shown(value: object) -> str:
+def _describe_value(value: object) -> str:
     """Describe a wrong value for an error message: a string by its beginning, anything else by its type."""
     if isinstance(value, str):
         return repr(value[:80])
@@ -278,9 +281,9 @@ class ReviewAnswer(Struct, frozen=True):
     patch: Sequence[Mapping[str, Any]] = ()
 
 
-def encode(envelope: ReviewHeader, answer: ReviewAnswer) -> bytes:
+def encode(header: ReviewHeader, answer: ReviewAnswer) -> bytes:
     """Return the AdmissionReview to send, with the version and the uid of the request."""
-    response: dict[str, Any] = {"uid": envelope.uid, "allowed": answer.allowed}
+    response: dict[str, Any] = {"uid": header.uid, "allowed": answer.allowed}
     if not answer.allowed:
         response["status"] = {
             "message": clean(answer.message, MAX_MESSAGE) or "denied",
@@ -288,27 +291,27 @@ def encode(envelope: ReviewHeader, answer: ReviewAnswer) -> bytes:
             "code": HTTPStatus.FORBIDDEN.value,
         }
     if answer.warnings:
-        response["warnings"] = bounded(answer.warnings)
+        response["warnings"] = fit_warnings(answer.warnings)
     if answer.audit:
         response["auditAnnotations"] = {name: clean(value, MAX_AUDIT_VALUE) for name, value in answer.audit.items()}
     if answer.patch and answer.allowed:
         response["patchType"] = "JSONPatch"
         response["patch"] = base64.b64encode(_ENCODER.encode(answer.patch)).decode()
-    return _ENCODER.encode({"kind": "AdmissionReview", "apiVersion": envelope.version, "response": response})
+    return _ENCODER.encode({"kind": "AdmissionReview", "apiVersion": header.version, "response": response})
 
 
-def bounded(warnings: Sequence[str]) -> list[str]:
+def fit_warnings(warnings: Sequence[str]) -> list[str]:
     """Return the warnings that fit into the answer, without duplicates. The last warning counts the omitted warnings."""
     unique = list(dict.fromkeys(clean(warning, MAX_WARNING) for warning in warnings))
-    kept: list[str] = []
-    free = MAX_WARNINGS - MAX_WARNING  # the rest is reserved for the last warning
+    fitting: list[str] = []
+    characters_left = MAX_WARNINGS - MAX_WARNING  # the rest is reserved for the last warning
     for warning in filter(None, unique):
-        free -= len(warning)
-        if free < 0:
-            kept.append(f"and {len(unique) - len(kept)} more warnings")
+        characters_left -= len(warning)
+        if characters_left < 0:
+            fitting.append(f"and {len(unique) - len(fitting)} more warnings")
             break
-        kept.append(warning)
-    return kept
+        fitting.append(warning)
+    return fitting
 
 
 def clean(text: str, limit: int) -> str:
@@ -327,8 +330,11 @@ def pin_images(images: Iterable[tuple[Subject, Digest | None]]) -> tuple[dict[st
 
     An image that already has a digest, or has an unknown digest, is not changed. It is denied or admitted by `/validate`.
     """
-    unpinned = ((subject, digest) for subject, digest in images if digest and "@" not in subject.image)
-    return rename_images((subject, f"{subject.image}@{digest}") for subject, digest in unpinned)
+    pinned_names = []
+    for subject, digest in images:
+        if digest and "@" not in subject.image:
+            pinned_names.append((subject, f"{subject.image}@{digest}"))
+    return rename_images(pinned_names)
 
 
 def rename_images(images: Iterable[tuple[Subject, str]]) -> tuple[dict[str, Any], ...]:

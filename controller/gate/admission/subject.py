@@ -70,8 +70,8 @@ class Subject(Struct, frozen=True):
     path: str = ""
 
     @property
-    def entry(self) -> tuple[str, str, str | None, str]:
-        """What identifies this image across an update. If the old object has an equal entry, the image is not evaluated."""
+    def identity(self) -> tuple[str, str, str | None, str]:
+        """The key that finds this image in the old object of an update. An image that is found there is not evaluated."""
         return self.path, self.container, self.volume, self.image
 
 

@@ -40,7 +40,8 @@ from controller.tools.signing.readiness import SignerStatuses
 from controller.tools.signing.request import Object
 from controller.tools.signing.triggers import Triggers
 from controller.tools.signing.workflow import Workflow
-from controller.webhook.service import ExchangeableContext, HealthServer, ServingCertificate, server_context
+from controller.webhook.service import HealthServer
+from controller.webhook.tls import ExchangeableContext, ServingCertificate, server_context
 
 _COMPONENT: Final = "sigward-signing"
 _NORMAL_REASONS: Final = frozenset(

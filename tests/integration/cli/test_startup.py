@@ -17,7 +17,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.webhook import process as replica
-from controller.webhook.service import CertificateFiles
+from controller.webhook.tls import CertificateFiles
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers.keys import signing_key
 

@@ -25,7 +25,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.webhook.process import Replica, ServeOptions
-from controller.webhook.service import CertificateFiles, ServingCertificate
+from controller.webhook.tls import CertificateFiles, ServingCertificate
 from tests.support.builders.reviews import body, pod, review
 from tests.support.drivers.clocks import set_forward
 from tests.support.drivers.gates import authority, local, policy

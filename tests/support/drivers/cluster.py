@@ -58,7 +58,7 @@ def replica(api: ApiServer, folder: Path, settings: Settings, **more: Any) -> We
     """A replica with policies from the API server and a certificate from files."""
     made = Webhook(folder, settings=settings)
     within = ClusterOptions(api.kubeconfig(folder, NAMESPACE), NAMESPACE)
-    made.options = replace(made.options, policies=None, within=within)
+    made.options = replace(made.options, policies=None, cluster=within)
     made.app = Replica(settings, made.options, made.audit, **more)
     return made
 

@@ -17,7 +17,7 @@ from controller.base.net.self_signed import self_signed
 from controller.base.settings import Limits, Settings
 from controller.kube.options import ClusterOptions
 from controller.webhook.process import Replica, ServeOptions
-from controller.webhook.service import CertificateFiles
+from controller.webhook.tls import CertificateFiles
 from tests.support.builders.reviews import body
 
 

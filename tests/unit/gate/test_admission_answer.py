@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from controller.base.model.reference import Digest, Reference
-from controller.gate.admission.review import ReviewAnswer, ReviewHeader, bounded, clean, encode, pin_images
+from controller.gate.admission.review import ReviewAnswer, ReviewHeader, clean, encode, fit_warnings, pin_images
 from controller.gate.admission.subject import Subject, Workload
 from tests.support.builders.reviews import pod, resolve
 
@@ -47,11 +47,11 @@ def test_audit_annotations_are_cut_and_on_one_line() -> None:
 
 
 def test_warnings_keep_the_length_limits_of_kubernetes() -> None:
-    shown = bounded([f"{number} " + "x" * 300 for number in range(100)])
+    shown = fit_warnings([f"{number} " + "x" * 300 for number in range(100)])
     assert all(len(warning) <= 256 for warning in shown)
     assert sum(map(len, shown)) <= 4096
     assert shown[-1] == f"and {100 - (len(shown) - 1)} more warnings"
-    assert bounded(["twice", "twice", "a\tb", ""]) == ["twice", "a b"]
+    assert fit_warnings(["twice", "twice", "a\tb", ""]) == ["twice", "a b"]
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from controller.base.settings import Limits
 from controller.gate.admission.pods import ImageTable
-from controller.gate.admission.review import Review, open_envelope, read_review
+from controller.gate.admission.review import Review, read_header, read_review
 from tests.support.builders.reviews import KINDS, body, resolve, review, workload
 
 TABLE = ImageTable((), Limits())
@@ -52,7 +52,7 @@ def specs(draw: st.DrawFn) -> tuple[dict[str, Any], set[str]]:
 
 def parsed(document: Any, **request: Any) -> Review:
     raw = body(review(document, **request))
-    return read_review(raw, open_envelope(raw), Limits())
+    return read_review(raw, read_header(raw), Limits())
 
 
 @given(st.sampled_from(sorted(KINDS)), specs(), JUNK)

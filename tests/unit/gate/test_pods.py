@@ -9,7 +9,7 @@ from controller.base.errors import Code, Invalid, Refused
 from controller.base.settings import ImagePath, Limits
 from controller.base.structs import replace
 from controller.gate.admission.pods import BUILT_IN, ImageTable
-from controller.gate.admission.review import Review, open_envelope, read_review
+from controller.gate.admission.review import Review, read_header, read_review
 from tests.support.builders.reviews import KINDS, body, pod, pod_spec, resolve, review, workload
 
 TABLE = ImageTable((), Limits())
@@ -30,7 +30,7 @@ FOUND = [
 
 def parsed(document: Any, **request: Any) -> Review:
     raw = body(review(document, **request))
-    return read_review(raw, open_envelope(raw), Limits())
+    return read_review(raw, read_header(raw), Limits())
 
 
 def images_to_verify(document: Any, *, table: ImageTable = TABLE, **request: Any) -> list[str]:

@@ -8,18 +8,18 @@ import pytest
 
 from controller.base.errors import Code, Invalid, Refused, SigwardError
 from controller.base.settings import Limits
-from controller.gate.admission.review import Operation, Review, open_envelope, read_review
+from controller.gate.admission.review import Operation, Review, read_header, read_review
 from tests.support.builders.reviews import UID, body, pod, review
 
 LIMITS = Limits()
 
 
 def read(raw: bytes, limits: Limits = LIMITS) -> Review:
-    return read_review(raw, open_envelope(raw), limits)
+    return read_review(raw, read_header(raw), limits)
 
 
 def refusal(raw: bytes, limits: Limits = LIMITS) -> SigwardError:
-    envelope = open_envelope(raw)
+    envelope = read_header(raw)
     assert envelope.uid == UID
     with pytest.raises((Invalid, Refused)) as caught:
         read_review(raw, envelope, limits)
@@ -96,7 +96,7 @@ def without(name: str, document: dict[str, Any]) -> dict[str, Any]:
 )
 def test_an_unreadable_review_is_invalid_and_the_field_is_named(raw: bytes, field: str) -> None:
     with pytest.raises(Invalid) as caught:
-        open_envelope(raw)
+        read_header(raw)
     assert (caught.value.reason.code, caught.value.field) == (Code.INVALID_REVIEW, field)
 
 
@@ -174,7 +174,7 @@ def test_the_depth_limit_is_that_of_the_decoder() -> None:
     assert read(body(review(document))).object == document
     raw = body(review({**pod("nginx"), "deep": "HERE"})).replace(b'"HERE"', b"[" * 300_000 + b"]" * 300_000)
     with pytest.raises(Invalid, match="nested too deeply"):
-        open_envelope(raw)
+        read_header(raw)
 
 
 def test_every_depth_is_read_or_refused() -> None:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from controller.base.errors import Code, Refused, SigwardError
 from controller.base.parsing.strict_json import read_json
 from controller.base.settings import Limits
-from controller.gate.admission.review import open_envelope, read_review
+from controller.gate.admission.review import read_header, read_review
 from tests.support.builders.reviews import body, pod, review
 
 LIMITS = Limits()
@@ -55,10 +55,10 @@ def test_a_review_is_ambiguous_exactly_if_it_has_a_duplicate_name(value: Any, da
     except Refused as error:
         assert error.reason.code is Code.AMBIGUOUS  # noqa: PT017 - what was generated is JSON
         with pytest.raises(Refused) as caught:
-            read_review(raw, open_envelope(raw), LIMITS)
+            read_review(raw, read_header(raw), LIMITS)
         assert caught.value.reason.code is Code.AMBIGUOUS
     else:
-        assert read_review(raw, open_envelope(raw), LIMITS).object == expected["request"]["object"]
+        assert read_review(raw, read_header(raw), LIMITS).object == expected["request"]["object"]
 
 
 @given(st.binary(max_size=60), st.integers(min_value=0), st.integers(min_value=0, max_value=40))
@@ -67,7 +67,7 @@ def test_damaged_reviews_are_refused_or_read_but_never_crash(noise: bytes, place
     start = place % len(raw)
     damaged = raw[:start] + noise + raw[start + cut :]
     try:
-        found = read_review(damaged, open_envelope(damaged), LIMITS)
+        found = read_review(damaged, read_header(damaged), LIMITS)
     except SigwardError:
         return
     assert found.uid

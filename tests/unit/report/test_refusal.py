@@ -5,7 +5,7 @@ import pytest
 from controller.base.errors import Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
-from controller.gate.admission.review import MAX_AUDIT_VALUE, MAX_MESSAGE, MAX_WARNING, MAX_WARNINGS, bounded
+from controller.gate.admission.review import MAX_AUDIT_VALUE, MAX_MESSAGE, MAX_WARNING, MAX_WARNINGS, fit_warnings
 from controller.gate.decision.report import NamedImage, Outcome, Report, RequirementResult, Verdict
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
@@ -182,7 +182,7 @@ def test_equal_warnings_appear_once_and_all_fit_the_limits_of_kubernetes() -> No
     assert response.warnings == answer([reports.warned()]).warnings
     no_sbom = reports.policy_result(reports.NO_SBOM)
     many = [reports.image_report(Verdict.WARN, no_sbom, image=f"r.example/{'x' * 80}/{number}") for number in range(99)]
-    shown = bounded(answer(many).warnings)
+    shown = fit_warnings(answer(many).warnings)
     assert len(shown) > 10
     assert all(len(warning) <= MAX_WARNING for warning in shown)
     assert sum(map(len, shown)) <= MAX_WARNINGS

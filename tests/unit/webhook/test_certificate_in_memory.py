@@ -6,7 +6,7 @@ import pytest
 
 from controller.base.errors import Invalid
 from controller.base.net.self_signed import expiry, self_signed
-from controller.webhook.service import ServingCertificate
+from controller.webhook.tls import ServingCertificate
 
 
 @pytest.mark.skipif(not os.access("/dev/shm", os.W_OK), reason="needs /dev/shm")

@@ -27,51 +27,51 @@ class TestFiles:
         path.write_text("one")
         aged(path)
         files = Files([tmp_path])
-        before = files.stamp()
-        assert files.stamp() == before
+        before = files.fingerprint()
+        assert files.fingerprint() == before
         path.write_text("two")
         aged(path)
-        assert files.stamp() != before
+        assert files.fingerprint() != before
 
     def test_an_unchanged_file_is_not_read_again(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         path = tmp_path / "a.yaml"
         path.write_text("one")
         files = Files([tmp_path])
-        before = files.stamp()
+        before = files.fingerprint()
         later = time.time() + 60
         monkeypatch.setattr("controller.webhook.file_watcher.time.time", lambda: later)
-        assert files.stamp() == before
+        assert files.fingerprint() == before
         monkeypatch.setattr("builtins.open", None)  # reading now would fail
-        assert files.stamp() == before
+        assert files.fingerprint() == before
 
     def test_added_renamed_and_removed_files_change_the_stamp(self, tmp_path: Path) -> None:
         files = Files([tmp_path])
-        seen = [files.stamp()]
+        seen = [files.fingerprint()]
         (tmp_path / "a.yaml").write_text("a")
-        seen.append(files.stamp())
+        seen.append(files.fingerprint())
         (tmp_path / "a.yaml").rename(tmp_path / "b.yaml")
-        seen.append(files.stamp())
+        seen.append(files.fingerprint())
         (tmp_path / "b.yaml").unlink()
-        assert files.stamp() == seen[0]
+        assert files.fingerprint() == seen[0]
         assert len(set(seen)) == 3
 
     def test_hidden_entries_and_folders_below_do_not_count(self, tmp_path: Path) -> None:
         files = Files([tmp_path])
-        before = files.stamp()
+        before = files.fingerprint()
         (tmp_path / ".a.swp").write_text("x")
         (tmp_path / "folder").mkdir()
         (tmp_path / "folder" / "a.yaml").write_text("x")
-        assert files.stamp() == before
+        assert files.fingerprint() == before
 
     def test_missing_and_special_files_have_a_stamp(self, tmp_path: Path) -> None:
         missing = tmp_path / "missing"
         files = Files([missing])
-        absent = files.stamp()
+        absent = files.fingerprint()
         os.mkfifo(missing)
-        pipe = files.stamp()
+        pipe = files.fingerprint()
         missing.unlink()
         missing.write_text("x")
-        assert len({absent, pipe, files.stamp()}) == 3
+        assert len({absent, pipe, files.fingerprint()}) == 3
 
 
 class TestWatched:

@@ -33,7 +33,7 @@ from controller.tools.demo.scenario_steps import pod
 from controller.tools.demo.scenarios import Scenario
 from controller.tools.demo.setup import Document, Stage, policies, staged
 from controller.webhook.process import Replica, ServeOptions
-from controller.webhook.service import CertificateFiles
+from controller.webhook.tls import CertificateFiles
 
 TIMEOUT: Final = 10
 """Seconds for an evaluation."""

@@ -26,7 +26,7 @@ from controller.cli.inputs.files import new_namespaces, read_root_json, read_who
 from controller.cli.inputs.settings_file import load
 from controller.cli.output.messages import note
 from controller.gate.admission.pods import ImageTable
-from controller.gate.admission.review import open_envelope, read_review
+from controller.gate.admission.review import read_header, read_review
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Outcome, Report
 from controller.gate.pipeline.gate import Gate
@@ -173,7 +173,7 @@ class _Runner:
             path = self._file.resolve(case.review)
             raw = text_files.as_utf8(read_whole(path, self._limits.review_bytes))
             try:
-                return table.added_images(read_review(raw, open_envelope(raw), self._limits)), ()
+                return table.added_images(read_review(raw, read_header(raw), self._limits)), ()
             except Invalid as error:
                 raise with_origin(error, str(path)) from None
         manifest_path = self._file.resolve(case.manifest or Path())  # a test without image and review has a manifest
