@@ -14,7 +14,7 @@ import time
 from collections.abc import AsyncIterator
 
 from bench.table import HEAD, Row
-from controller.base.concurrency.lifecycle import collect_seldom
+from controller.base.concurrency.lifecycle import reduce_garbage_collection
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore
 from controller.base.settings import Settings
@@ -110,7 +110,7 @@ async def admit(engine: Engine, settings: Settings, numbers: range) -> float:
 async def rows(images: int) -> AsyncIterator[Row]:
     settings = Settings()
     engine = Engine(settings, Telemetry(), time.time, in_cluster=True, is_replica=True)
-    collect_seldom()  # as `sigward serve` does
+    reduce_garbage_collection()  # as `sigward serve` does
     recent = min(images, settings.cache.entries)
     longest = max(await _verify(engine, images - recent), await admit(engine, settings, range(recent)))
     started = time.thread_time()

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any
 
 from bench.table import Row
-from controller.base.concurrency.lifecycle import collect_seldom
+from controller.base.concurrency.lifecycle import reduce_garbage_collection
 from controller.base.model.evidence import Evidence
 from controller.base.model.verified import EvidenceVerifier
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
@@ -34,7 +34,7 @@ _MIT = {"license": {"id": "MIT"}}
 async def rows() -> AsyncIterator[Row]:
     """Return a row for each format. All are compared with the first."""
     cases = _cases()
-    collect_seldom()  # as `sigward serve` does
+    reduce_garbage_collection()  # as `sigward serve` does
     first = 0.0
     for name, verifier, found, now in cases:
         taken = _median(lambda verifier=verifier, found=found, now=now: verifier.verify(found, IMAGE, now))  # type: ignore[misc]

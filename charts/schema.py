@@ -12,7 +12,7 @@ from typing import Any, Final
 import yaml
 from pydantic.alias_generators import to_camel
 
-from controller.base.settings import MAY_BE_NONE, Limits, Settings
+from controller.base.settings import MAY_BE_ZERO, Limits, Settings
 from controller.base.units import SIZE_PATTERN, is_size
 
 CHART: Final = Path(__file__).parent / "sigward"
@@ -232,7 +232,7 @@ def settings_schema() -> Schema:
     schema = Settings.model_json_schema()
     for name, field in Limits.model_fields.items():
         if field.annotation is int:
-            schema["$defs"]["Limits"]["properties"][to_camel(name)]["minimum"] = 0 if name in MAY_BE_NONE else 1
+            schema["$defs"]["Limits"]["properties"][to_camel(name)]["minimum"] = 0 if name in MAY_BE_ZERO else 1
     for section in schema["$defs"].values():
         for name, setting in section.get("properties", {}).items():
             if is_size(name):  # the pattern applies only to a string, and the bounds only to a number

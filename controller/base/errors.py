@@ -1,11 +1,11 @@
-"""Three kinds of errors, named by what the caller should do.
+"""Three kinds of errors, named after the reaction that they require from the caller.
 
 `Invalid`    The input is wrong and must be corrected. The error names the field and the expected value.
 `Refused`    The verification failed. The same bytes fail again, so the result may be cached.
 `Undecided`  The result is unknown at present, for example because a registry does not answer. It is never cached, and never
              counts as a pass.
 
-Code that calls other libraries (registry, keys, documents) translates their exceptions into these. The product raises no
+Code that calls libraries (registry, keys, documents) translates their exceptions into these. The product raises no
 other exception on purpose.
 """
 
@@ -148,8 +148,8 @@ class Reason(Struct, frozen=True, gc=False):
     `expected` and `found` are short phrases without a full stop. `found` may quote the response of a foreign server, so
     `render/` sanitizes it.
 
-    `advice` is the next step, if the usual one for the code (`report/advice.py`) would not help. `cause` is the reason that
-    this one summarizes. No outcome depends on either.
+    `advice` replaces the default advice for the code (`report/advice.py`), where that would not help. If the reason is a
+    summary, `cause` is the underlying reason. No outcome depends on `advice` or `cause`.
     """
 
     code: Code
@@ -188,12 +188,12 @@ class SigwardError(Exception):
         return self
 
 
-class Invalid(SigwardError):  # noqa: N818 - named by what to do, not by a suffix
+class Invalid(SigwardError):  # noqa: N818 - reads better without the suffix "Error"
     """The input is wrong, and its author must correct it.
 
     Args:
         code: The reason code.
-        message: What is wrong.
+        message: A description of the problem.
         field: The path of the wrong field (`spec.authorities[0].keys[0].pem`); empty if the whole input is wrong.
         expected: The expected value.
         found: The actual value.
@@ -204,12 +204,12 @@ class Invalid(SigwardError):  # noqa: N818 - named by what to do, not by a suffi
         super().__init__(code, f"{field}: {message}" if field else message, expected=expected, found=found)
 
 
-class Refused(SigwardError):  # noqa: N818 - the same
+class Refused(SigwardError):  # noqa: N818 - reads better without the suffix "Error"
     """The verification failed. The result is final for these bytes and these trusted keys.
 
     Args:
         code: The reason code.
-        message: What is wrong.
+        message: A description of the problem.
         expected: The expected value.
         found: The actual value.
         predicate_type: Set only if a statement has a valid signature but is refused, for example because it is about another
@@ -233,24 +233,24 @@ class Refused(SigwardError):  # noqa: N818 - the same
         super().__init__(code, message, expected=expected, found=found)
 
 
-def merge_refusals(known: Refused | None, other: Refused) -> Refused:
-    """Combine the refusals of several attempts at one verification, for example with one key after the other.
+def merge_refusals(first: Refused | None, latest: Refused) -> Refused:
+    """Combine the refusals of several attempts to verify the same evidence, for example with different keys.
 
-    `known` is the result so far, or None at the first attempt. The first refusal is kept. Its `until` is lowered to the
-    earliest of all, because from then on one of the attempts may succeed.
+    Return `first`, or `latest` if there was no earlier attempt. The result gets the earliest `until`, because from then on
+    an attempt may succeed.
     """
-    if known is None:
-        return other
-    known.until = min(known.until, other.until)
-    return known
+    if first is None:
+        return latest
+    first.until = min(first.until, latest.until)
+    return first
 
 
-class Undecided(SigwardError):  # noqa: N818 - the same
+class Undecided(SigwardError):  # noqa: N818 - reads better without the suffix "Error"
     """The result is unknown: a registry, a trusted root or a namespace could not be read, or the deadline passed.
 
     Args:
         code: The reason code.
-        message: What could not be read.
+        message: A description of the failure.
         source: The host or object that did not answer, for people.
         expected: The expected response.
         found: The actual response.

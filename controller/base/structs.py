@@ -31,9 +31,9 @@ else:
 
 
 def shared(members: frozenset[T]) -> frozenset[T]:
-    """Return an equal set that was seen recently, or else this one, so that many records share one object.
+    """Return an equal set from a recent call, or else `members`, so that many records share a single object.
 
-    The garbage collector visits every set object, even one inside a record with `gc=False`. Fewer set objects make its
+    The garbage collector visits every set object, even inside a record with `gc=False`. Fewer set objects make its
     runs shorter.
     """
     return _first_seen(members)

@@ -28,9 +28,9 @@ class Telemetry:
     def __init__(self) -> None:
         self.registry = registry = CollectorRegistry()
         # Metrics with their labels applied. `labels()` takes a lock, which is too slow for every admission.
-        self._counters: dict[tuple[object, ...], Counter] = {}
-        self._durations: dict[tuple[str, str], Histogram] = {}
-        self._stages: dict[str, Histogram] = {}
+        self._counter_series: dict[tuple[object, ...], Counter] = {}
+        self._duration_series: dict[tuple[str, str], Histogram] = {}
+        self._stage_series: dict[str, Histogram] = {}
         ProcessCollector(registry=registry)
         Info("sigward_build", "The running version.", registry=registry).info({"version": __version__})
         self._add_admission(registry)
@@ -281,60 +281,52 @@ class Telemetry:
         for gauge in (self.not_after, self.key_expiry, self.running_images, self.webhook_gaps, self.webhook_repairs):
             gauge.clear()
         self.second_opinions.clear()
-        for single in (self.exceptions_open, self.failing_workloads, self.blocked_workloads):
-            single.set(0)
+        for gauge_without_labels in (self.exceptions_open, self.failing_workloads, self.blocked_workloads):
+            gauge_without_labels.set(0)
         # The leader gave these two gauges a function. `set` would have no effect on them, so the function is replaced.
         self.policy_age.set_function(lambda: 0.0)
         self.evidence_pending.set_function(lambda: 0.0)
 
     def count_event(self, outcome: str) -> None:
         """Count an Event: `written`, `repeated` (its count increased), `dropped` or `failed`."""
-        self._count(self.events, outcome).inc()
+        self._series(self.events, outcome).inc()
 
     def count_notification(self, outcome: str) -> None:
         """Count a notification: `sent`, `dropped` or `failed`."""
-        self._count(self.notifications, outcome).inc()
+        self._series(self.notifications, outcome).inc()
 
     def observe_stage(self, stage: str, seconds: float) -> None:
         """Record the duration of a stage: `digest`, `evidence` or `verification`."""
-        histogram = self._stages.get(stage)
+        histogram = self._stage_series.get(stage)
         if histogram is None:
-            histogram = self._stages[stage] = self.stages.labels(stage)
+            histogram = self._stage_series[stage] = self.stages.labels(stage)
         histogram.observe(seconds)
 
     def count_write_error(self, resource: str, code: str) -> None:
         """Count a failed write of `resource`."""
-        self._count(self.write_errors, resource, code).inc()
+        self._series(self.write_errors, resource, code).inc()
 
     def count_admission(self, path: str, verdict: str, seconds: float, images: Iterable[str]) -> None:
-        """Count an answer on the URL path `path`. `images` has the verdict of each image, not its name."""
-        self._count(self.admissions, path, verdict).inc()
+        """Count an answer on the URL path `path`. `images` has the verdicts of the images, not their names."""
+        self._series(self.admissions, path, verdict).inc()
         for image_verdict in images:
-            self._count(self.images, image_verdict).inc()
-        histogram = self._durations.get((path, verdict))
+            self._series(self.images, image_verdict).inc()
+        histogram = self._duration_series.get((path, verdict))
         if histogram is None:
-            histogram = self._durations[path, verdict] = self.duration.labels(path, verdict)
+            histogram = self._duration_series[path, verdict] = self.duration.labels(path, verdict)
         histogram.observe(seconds)
 
     def count_cache_lookup(self, cache: str, result: str) -> None:
         """Count a lookup in `cache` (`report`, `tag`, `evidence`): `hit`, `miss` or `stale`."""
-        self._count(self.cache_lookups, cache, result).inc()
+        self._series(self.cache_lookups, cache, result).inc()
 
     def count_registry_request(self, operation: str, outcome: str) -> None:
         """Count a request to a registry."""
-        self._count(self.registry_requests, operation, outcome).inc()
+        self._series(self.registry_requests, operation, outcome).inc()
 
     def set_rate_limit(self, registry: str, login: str, part: str, value: int) -> None:
-        """Export the `limit` of a registry's quota, or its `remaining` part."""
+        """Export a number of a registry's quota. `login` is `true` or `false`, and `part` is `limit` or `remaining`."""
         self.rate_limit.labels(registry, login, part).set(value)
-
-    def _count(self, counter: Counter, *labels: str) -> Counter:
-        """Return the series of `counter` with these labels; the caller increments it. The cache avoids a lock."""
-        key = (counter, *labels)
-        child = self._counters.get(key)
-        if child is None:
-            child = self._counters[key] = counter.labels(*labels)
-        return child
 
     def set_policies(self, number: int, fingerprint: str, ready: int, broken: int) -> None:
         """Export the policies in force: `ready` policies are valid, and `broken` policies deny all matching images."""
@@ -352,10 +344,10 @@ class Telemetry:
 
     def count_disconnection(self, resource: str) -> None:
         """Count a failed list or an interrupted watch of `resource`."""
-        self._count(self.disconnections, resource).inc()
+        self._series(self.disconnections, resource).inc()
 
     def set_listing_share(self, resource: str, share: Callable[[], float]) -> None:
-        """Export the size of `resource`. `share` is called whenever the metrics are read."""
+        """Export a resource's size as a fraction of its limit. `share` is called whenever the metrics are read."""
         self.listing_share.labels(resource).set_function(share)
 
     def set_root_age(self, root: str, age: Callable[[], float]) -> None:
@@ -376,3 +368,11 @@ class Telemetry:
     def render(self) -> bytes:
         """Return all metrics in the format of Prometheus."""
         return generate_latest(self.registry)
+
+    def _series(self, counter: Counter, *labels: str) -> Counter:
+        """Return the series of `counter` with these labels; the caller increments it. The cache avoids a lock."""
+        key = (counter, *labels)
+        series = self._counter_series.get(key)
+        if series is None:
+            series = self._counter_series[key] = counter.labels(*labels)
+        return series

@@ -7,7 +7,9 @@ from typing import Annotated, Any, Final
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, StringConstraints, ValidationInfo, field_validator
 from pydantic.alias_generators import to_camel
 
-_UNITS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
+_UNIT_SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
+_DURATION_PART: Final = re.compile(r"(?P<number>[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?P<unit>ns|us|µs|ms|s|m|h|d)")
+"""A number and its unit. `1h30m` has the two parts `1h` and `30m`."""
 KIB: Final = 1024
 MIB: Final = 1024 * 1024
 _SIZE_UNITS: Final = {"k": 10**3, "M": 10**6, "G": 10**9, "Ki": KIB, "Mi": MIB, "Gi": KIB * MIB}
@@ -21,24 +23,23 @@ def duration(value: object) -> object:
     Raises:
         ValueError: The text is not a duration.
     """
+    if isinstance(value, timedelta):
+        return value.total_seconds()
     if not isinstance(value, str):
-        return value.total_seconds() if isinstance(value, timedelta) else value
-    rest, total = value.strip(), 0.0
+        return value
+    rest = value.strip()
+    if not rest:
+        raise ValueError("expected a duration such as 30s, 10m or 720h, found nothing")
     if rest == "0":
         return 0.0
-    while rest:  # read a number and its unit in each turn: "1h", then "30m"
-        number_length = len(rest) - len(rest.lstrip("0123456789."))
-        # `ms` must be tried before `m`.
-        unit = next(
-            (name for name in ("ns", "us", "µs", "ms", "s", "m", "h", "d") if rest[number_length:].startswith(name)), ""
-        )
-        if not number_length or not unit or rest[:number_length].count(".") > 1 or rest[:number_length] == ".":
+    seconds = 0.0
+    while rest:
+        part = _DURATION_PART.match(rest)
+        if part is None:
             raise ValueError(f"expected a duration such as 30s, 10m or 720h, found {value[:40]!r}")
-        total += float(rest[:number_length]) * _UNITS[unit]
-        rest = rest[number_length + len(unit) :]
-    if value.strip() == "":
-        raise ValueError("expected a duration such as 30s, 10m or 720h, found nothing")
-    return total
+        seconds += float(part["number"]) * _UNIT_SECONDS[part["unit"]]
+        rest = rest[part.end() :]
+    return seconds
 
 
 def size(value: object) -> object:
@@ -52,7 +53,8 @@ def size(value: object) -> object:
     parts = re.fullmatch(SIZE_PATTERN, value)
     if parts is None:
         raise ValueError(f"expected bytes, or a whole number with a unit such as 512Ki or 128Mi, found {value[:40]!r}")
-    return int(parts[1]) * _SIZE_UNITS[parts[2]]
+    number, unit = parts.groups()
+    return int(number) * _SIZE_UNITS[unit]
 
 
 def is_size(name: str) -> bool:
@@ -87,5 +89,6 @@ class SettingsPart(BaseModel):
         if value is not None:
             return size(value) if is_size(name) else value
         default = cls.model_fields[name].get_default(call_default_factory=True)
-        is_section = isinstance(default, SettingsPart) or default in ({}, ())
-        return default if is_section else None
+        is_section = isinstance(default, SettingsPart)
+        is_empty_by_default = default in ({}, ())
+        return default if is_section or is_empty_by_default else None

@@ -78,7 +78,7 @@ async def test_denials_in_very_many_namespaces_hide_no_break_glass(api: ApiServe
         recorder.record(NewEvent(used, "ExceptionUsed", "let it in", "Admission", origin="night", reserved=True))
         assert recorder._series_queue
         assert len(recorder._ordinary_queue) <= LIMITS.events_per_minute
-        assert len(recorder._ordinary_rate._shares) <= LIMITS.namespaces_told_apart
+        assert len(recorder._ordinary_rate._caller_buckets) <= LIMITS.namespaces_told_apart
 
 
 async def test_each_namespace_gets_an_event_for_its_break_glass(

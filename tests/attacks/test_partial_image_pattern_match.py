@@ -2,7 +2,8 @@
 
 import pytest
 
-from controller.base.model.reference import ImagePattern, Repository
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Repository
 
 
 @pytest.mark.parametrize("pattern", ["icr.io/**", "icr.io/*", "icr.io/x", "icr.io/x/**", "*.icr.io/**", "icr.io/x*"])

@@ -19,7 +19,7 @@ async def run_with_restarts(name: str, work: Callable[[], Awaitable[None]]) -> N
     An unexpected error would end a plain task without a message, because no other task awaits it. The process would continue
     and report itself ready, without the work of the task.
     """
-    pace = Backoff(_FIRST_PAUSE, _LONGEST_PAUSE)
+    backoff = Backoff(_FIRST_PAUSE, _LONGEST_PAUSE)
     while True:
         try:
             return await work()
@@ -32,7 +32,7 @@ async def run_with_restarts(name: str, work: Callable[[], Awaitable[None]]) -> N
             _LOG.exception("%s stopped, because a task that it waited for was cancelled; it starts again", name)
         except Exception:  # noqa: BLE001 - the reason is in the docstring
             _LOG.exception("%s stopped with an unexpected error; it starts again", name)
-        await asyncio.sleep(pace.next())
+        await asyncio.sleep(backoff.next())
 
 
 async def cancel(task: asyncio.Task[None] | None) -> None:

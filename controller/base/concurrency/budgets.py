@@ -1,8 +1,8 @@
 """Limits that all lookups (requests for images and evidence) share: their number, payload bytes, threads and connections.
 
 A `Budget` is a semaphore with fair shares; read `Budget.reserve` first. A reservation is charged to a namespace and to a
-"holder", usually a registry. Each may use only its `Share` of the total. A namespace at its share waits, and does not delay
-other namespaces. Of the waiting namespaces, the one with the lowest use is served first.
+"holder", usually a registry. Both are limited to a `Share` of the total. A namespace at its share waits, and does not delay
+other namespaces. The waiting namespace with the lowest use is served first.
 
 Small reservations may overtake a large one, but not for ever. Example: 4 of 10 units are free, and A waits for 6. Later
 requests for 2 units are granted while A waits. After three of them, they have got the 6 units that A needs. From then on,
@@ -13,25 +13,25 @@ namespace and holder, and only its first reservation is examined.
 """
 
 import asyncio
+import itertools
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
-from itertools import count as numbers
 from typing import Final, NamedTuple, Self
 
 import msgspec
 from msgspec import Struct
 
-from controller.base.concurrency.requesters import InternalDelay, Requesters
+from controller.base.concurrency.requesters import NO_NAMESPACE, InternalDelay, Requesters
 
 
 class Share(NamedTuple):
     """The largest part of a budget that a holder may use, and the setting that defines it, if any."""
 
     limit: int
-    setting: str
+    setting: str = ""
 
     @classmethod
     def of(cls, total: int, part: float, setting: str, least: int = 1) -> "Share":
@@ -39,7 +39,7 @@ class Share(NamedTuple):
         return cls(max(int(total * part), least), setting)
 
 
-UNLIMITED: Final = Share(2**63, "")
+UNLIMITED: Final = Share(limit=2**63)
 _RECALL_AFTER: Final = 0.1
 """Seconds until lent units are recalled. Most requests end sooner, and an interrupted one loses its connection."""
 
@@ -47,21 +47,17 @@ _RECALL_AFTER: Final = 0.1
 class Reservation:
     """Reserved units of a budget. Release them once."""
 
-    __slots__ = ("_budget", "_holders", "count")
+    __slots__ = ("_budget", "count", "holder", "namespace")
 
-    def __init__(self, budget: "Budget", count: int, holders: tuple[str, ...]) -> None:
-        self.count = count
+    def __init__(self, budget: "Budget", count: int, holder: str, namespace: str) -> None:
         self._budget = budget
-        self._holders = holders  # the keys of `Budget._used` that it is charged to; the last is the namespace
-
-    @property
-    def namespace(self) -> str:
-        """The namespace whose share the units use."""
-        return self._holders[-1].removeprefix("namespace ")
+        self.count = count
+        self.holder = holder
+        self.namespace = namespace
 
     def release(self) -> None:
         """Return the units to the budget."""
-        self._budget.take_back(self.count, self._holders)
+        self._budget.take_back(self.count, self.holder, self.namespace)
 
     def __enter__(self) -> Self:
         return self
@@ -72,19 +68,19 @@ class Reservation:
 
 @dataclass(slots=True, eq=False)
 class _Waiting:
-    """A reservation that waits for `count` units. It stands in the queues of all namespaces that requested it."""
+    """A reservation that waits for `count` units. It is in the queues of all namespaces that requested it."""
 
     budget: "Budget"
     count: int
     holder: str
     requesters: Requesters
     granted: asyncio.Future[Reservation]
-    skipped_since: int | None = None  # `Budget._granted` when it was first passed over; measures how far others overtook
-    queues: list[str] = field(default_factory=list)  # the namespaces in whose queues it stands
+    granted_units_at_first_skip: int | None = None  # the budget's total of granted units when it was first passed over
+    queued_in: list[str] = field(default_factory=list)  # namespaces
 
     @property
     def namespaces(self) -> list[str]:
-        return self.requesters.namespaces or [""]
+        return self.requesters.namespaces or [NO_NAMESPACE]
 
     def why(self) -> str:
         """Return why it waits, for error messages; never empty."""
@@ -130,18 +126,19 @@ class Budget:
 
     def __init__(self, total: int, what: str, each: Share = UNLIMITED, namespace: Share = UNLIMITED) -> None:
         self.what = what
-        self.examined = 0  # how often `_serve` has looked at a reservation; tests check that this stays linear
+        self.examined = 0  # how often a waiting reservation was examined; tests check that this grows linearly
         self._total = total
         self._free = total
         self._holder_share = each
         self._namespace_share = namespace
-        self._used: Counter[str] = Counter()  # reserved units, by keys such as "registry a.example" and "namespace shop"
-        self._queues: dict[str, _Queue] = {}  # by namespace; the empty name stands for requests without one
-        self._granted = 0  # units granted since the start
+        self._used_by_holder: Counter[str] = Counter()
+        self._used_by_namespace: Counter[str] = Counter()
+        self._queues: dict[str, _Queue] = {}  # by namespace
+        self._granted_units = 0  # since the start
         # While any of these three is set, an earlier reservation may have a claim on the free units, so new ones must queue.
-        self._is_scheduled = False  # something has changed, and `_serve_queues` runs in the next turn of the event loop
-        self._has_skipped = False  # its last run passed over a reservation that needs more units than were free
-        self._starved: _Waiting | None = None  # such a reservation that was overtaken enough: all free units are for it
+        self._is_serving_scheduled = False  # `_serve_queues` runs in the next turn of the event loop
+        self._has_skipped = False  # `_serve_queues` passed over a reservation that needs more units than were free
+        self._starved: _Waiting | None = None  # a skipped reservation that may not be overtaken any further
 
     @property
     def held(self) -> int:
@@ -168,7 +165,7 @@ class Budget:
 
         Args:
             count: The number of units. More than the total could never be granted, so it is reduced to the total.
-            holder: The holder whose share they use, for example `registry a.example`; may be empty.
+            holder: The holder that is charged, for example `registry a.example`; may be empty.
             requesters: The requesting namespaces. The units use the share of the first namespace with room.
         """
         if reservation := self.reserve_now(count, holder, requesters):
@@ -185,13 +182,13 @@ class Budget:
                 granted.result().release()  # the units were granted in the turn in which the task was cancelled
             else:
                 self._dequeue(waiting)
-                self._schedule()  # the reservations behind it may continue
+                self._schedule_serving()  # the reservations behind it may continue
             raise
 
     def reserve_now(self, count: int = 1, holder: str = "", requesters: Requesters | None = None) -> Reservation | None:
         """Reserve without waiting. None if the units are not free, or an earlier reservation must be served first."""
         count = min(count, self._total)
-        if self._is_scheduled or self._has_skipped or self._starved or count > self._free:
+        if self._is_serving_scheduled or self._has_skipped or self._starved or count > self._free:
             return None
         namespace = self._namespace_with_room(count, holder, requesters.namespaces if requesters else ())
         # Do not overtake a waiting reservation of the same namespace and holder.
@@ -202,38 +199,38 @@ class Budget:
     def shortage(self, count: int, holder: str, requesters: Requesters) -> str:
         """Return why `count` units are not available now, for error messages; empty if they are."""
         if not self._holder_has_room(holder, count):
-            return self._share_is_used(holder, self._holder_share)
-        if not any(self._namespace_has_room(namespace, count) for namespace in requesters.namespaces or ("",)):
-            return self._share_is_used(f"namespace {requesters.namespaces[0]}", self._namespace_share)
+            return self._describe_exhausted_share(holder, self._holder_share)
+        if not any(self._namespace_has_room(namespace, count) for namespace in requesters.namespaces or (NO_NAMESPACE,)):
+            return self._describe_exhausted_share(f"namespace {requesters.namespaces[0]}", self._namespace_share)
         return "" if count <= self._free else f"there are already {self.held} {self.what} (at most {self._total})"
 
-    def _share_is_used(self, holder: str, share: Share) -> str:
+    def _describe_exhausted_share(self, owner: str, share: Share) -> str:
         limit = f"{share.limit} of {self._total}, {share.setting}" if share.setting else f"{share.limit} at once"
-        return f"{holder} has reached its share of {self.what} ({limit})"
+        return f"{owner} has reached its share of {self.what} ({limit})"
 
     def _namespace_has_room(self, namespace: str, count: int) -> bool:
-        return not namespace or self._used[f"namespace {namespace}"] + count <= self._namespace_share.limit
+        return not namespace or self._used_by_namespace[namespace] + count <= self._namespace_share.limit
 
     def _holder_has_room(self, holder: str, count: int) -> bool:
-        return not holder or self._used[holder] + count <= self._holder_share.limit
+        return not holder or self._used_by_holder[holder] + count <= self._holder_share.limit
 
     def _namespace_with_room(self, count: int, holder: str, namespaces: Sequence[str]) -> str | None:
         """Return the first namespace with room for the reservation; None if the namespaces or the holder have no room."""
         if self._holder_has_room(holder, count):
-            for namespace in namespaces or ("",):
+            for namespace in namespaces or (NO_NAMESPACE,):
                 if self._namespace_has_room(namespace, count):
                     return namespace
         return None
 
     def enqueue(self, waiting: _Waiting, namespace: str) -> None:
-        """Add a reservation to the queue of a namespace. It may stand in the queues of several namespaces."""
+        """Add a reservation to the queue of a namespace. It may be in the queues of several namespaces."""
         if not waiting.granted.done():
             self._queues.setdefault(namespace, _Queue()).add(waiting)
-            waiting.queues.append(namespace)
-            self._schedule()
+            waiting.queued_in.append(namespace)
+            self._schedule_serving()
 
     def _dequeue(self, waiting: _Waiting) -> None:
-        for namespace in waiting.queues:
+        for namespace in waiting.queued_in:
             queue = self._queues[namespace]
             queue.remove(waiting)
             if not queue.length:
@@ -241,45 +238,51 @@ class Budget:
         if self._starved is waiting:
             self._starved = None
 
-    def _schedule(self) -> None:
+    def _schedule_serving(self) -> None:
         """Serve the queues once for all changes in this turn of the event loop."""
-        if self._queues and not self._is_scheduled:
-            self._is_scheduled = True
+        if self._queues and not self._is_serving_scheduled:
+            self._is_serving_scheduled = True
             asyncio.get_running_loop().call_soon(self._serve_queues)
 
     def _serve_queues(self) -> None:
         """Grant free units to the namespace with the lowest use. Equal namespaces take turns."""
-        self._is_scheduled = self._has_skipped = False
-        if self._starved:
-            namespace = self._namespace_with_room(self._starved.count, self._starved.holder, self._starved.namespaces)
-            if namespace is not None and self._starved.count <= self._free and not self._starved.granted.done():
-                self._grant(self._starved, namespace)
-        if self._starved or not self._free:
+        self._is_serving_scheduled = self._has_skipped = False
+        starved = self._starved
+        if starved:
+            namespace = self._namespace_with_room(starved.count, starved.holder, starved.namespaces)
+            if namespace is None or starved.count > self._free or starved.granted.done():
+                return
+            self._grant(starved, namespace)
+        if not self._free:
             return
-        number = numbers()  # among namespaces with equal use, the one that entered the heap first wins
-        order = [(self._used[f"namespace {namespace}"], next(number), namespace) for namespace in self._queues]
-        heapify(order)
-        while order and self._free and not self._starved:
-            _, _, namespace = heappop(order)
-            if self._serve(namespace):
-                heappush(order, (self._used[f"namespace {namespace}"], next(number), namespace))
+        tie_breaker = itertools.count()  # among namespaces with equal use, the first to enter the heap wins
+        heap = [(self._used_by_namespace[namespace], next(tie_breaker), namespace) for namespace in self._queues]
+        heapify(heap)
+        while heap and self._free and not self._starved:
+            _, _, namespace = heappop(heap)
+            if self._serve_namespace(namespace):
+                heappush(heap, (self._used_by_namespace[namespace], next(tie_breaker), namespace))
 
-    def _serve(self, namespace: str) -> bool:
+    def _serve_namespace(self, namespace: str) -> bool:
         """Grant units to a waiting reservation of `namespace`; return whether that was possible."""
         if namespace not in self._queues or not self._namespace_has_room(namespace, 1):
             return False
         for waiting in self._queues[namespace].first_of_each_holder():
             self.examined += 1
-            has_room = self._holder_has_room(waiting.holder, waiting.count)
-            if not has_room or not self._namespace_has_room(namespace, waiting.count) or waiting.granted.done():
-                continue  # `done` without a grant: it was cancelled and is about to leave the queue
+            if waiting.granted.done():  # it was cancelled, and is about to leave the queue
+                continue
+            if not self._holder_has_room(waiting.holder, waiting.count):
+                continue
+            if not self._namespace_has_room(namespace, waiting.count):
+                continue
             if waiting.count <= self._free:
                 self._grant(waiting, namespace)
                 return True
             self._has_skipped = True  # too few units are free: smaller reservations may overtake this one
-            if waiting.skipped_since is None:
-                waiting.skipped_since = self._granted
-            if self._granted - waiting.skipped_since >= waiting.count:  # but only until they have got as much as it needs
+            if waiting.granted_units_at_first_skip is None:
+                waiting.granted_units_at_first_skip = self._granted_units
+            overtaking_units = self._granted_units - waiting.granted_units_at_first_skip
+            if overtaking_units >= waiting.count:
                 self._starved = waiting
                 return False
         return False
@@ -292,21 +295,24 @@ class Budget:
         """Charge free units to a holder and a namespace. The caller has checked that there is room."""
         if namespace in self._queues:  # move the namespace behind the others
             self._queues[namespace] = self._queues.pop(namespace)
-        holders = (holder, f"namespace {namespace}") if holder else (f"namespace {namespace}",)
         self._free -= count
-        self._granted += count
-        for charged in holders:
-            self._used[charged] += count
-        return Reservation(self, count, holders)
+        self._granted_units += count
+        if holder:
+            self._used_by_holder[holder] += count
+        self._used_by_namespace[namespace] += count
+        return Reservation(self, count, holder, namespace)
 
-    def take_back(self, count: int, holders: tuple[str, ...]) -> None:
+    def take_back(self, count: int, holder: str, namespace: str) -> None:
         """Return units to the budget; `Reservation.release` calls this."""
         self._free += count
-        for holder in holders:
-            self._used[holder] -= count
-            if not self._used[holder]:
-                del self._used[holder]
-        self._schedule()
+        if holder:
+            self._used_by_holder[holder] -= count
+            if not self._used_by_holder[holder]:
+                del self._used_by_holder[holder]
+        self._used_by_namespace[namespace] -= count
+        if not self._used_by_namespace[namespace]:
+            del self._used_by_namespace[namespace]
+        self._schedule_serving()
 
 
 class RecalledError(Exception):
@@ -316,8 +322,8 @@ class RecalledError(Exception):
 class LendingBudget(Budget):
     """A budget for repeatable work, in which a namespace may use idle units beyond its share (ADR 0031).
 
-    A namespace becomes a borrower when a piece of its work finishes. So one whose work only hangs never exceeds its share.
-    If another namespace waits for its own share, the lent units are "recalled": the newest work on them is interrupted.
+    A namespace may borrow only after a piece of its work has finished. So if all its work hangs, it stays within its share.
+    If a namespace waits although it is below its share, lent units are "recalled": the newest work on them is interrupted.
     """
 
     def __init__(self, total: int, what: str, namespace: Share) -> None:
@@ -326,7 +332,7 @@ class LendingBudget(Budget):
         # The running blocks of `unit` by namespace, the oldest first. Each runs inside a timeout without a deadline, which
         # is only a handle: `_recall` moves its deadline into the past, and asyncio cancels the block but not its whole task.
         self._running: dict[str, dict[asyncio.Timeout, None]] = {}
-        self._will_recall = False  # whether a call of `_recall` is scheduled
+        self._is_recall_scheduled = False
 
     @asynccontextmanager
     async def unit(self, requesters: Requesters, holder: str = "") -> AsyncIterator[None]:
@@ -346,8 +352,8 @@ class LendingBudget(Budget):
             except TimeoutError:
                 if not interruption.expired():  # a timeout of the work itself, and no recall
                     raise
-                # This block waits for nothing. Passing through it records that a delay by Sigward has just ended, so that a
-                # timeout soon afterwards is not taken for an outage of the registry.
+                # Leaving `waiting` records that a delay by Sigward has just ended. So a timeout soon after the recall is not
+                # taken for an outage of the registry.
                 with requesters.waiting(InternalDelay(f"other namespaces needed their share of {self.what}")):
                     raise RecalledError from None
             finally:
@@ -362,27 +368,29 @@ class LendingBudget(Budget):
 
     def _serve_queues(self) -> None:
         super()._serve_queues()
-        if not self._will_recall and self._owed() > 0:
-            self._will_recall = True
+        if not self._is_recall_scheduled and self._count_owed_units() > 0:
+            self._is_recall_scheduled = True
             asyncio.get_running_loop().call_later(_RECALL_AFTER, self._recall)
 
-    def _owed(self) -> int:
+    def _count_owed_units(self) -> int:
         """Return how many units are missing for the namespaces that wait within their shares."""
-        share, used = self._namespace_share.limit, self._used
-        # A namespace is entitled to one unit for each waiting reservation, up to what is left of its share.
-        wanted = (min(queue.length, max(share - used[f"namespace {name}"], 0)) for name, queue in self._queues.items())
-        return sum(wanted) - self._free
+        entitled_units = 0
+        for namespace, queue in self._queues.items():
+            unused_share = max(self._namespace_share.limit - self._used_by_namespace[namespace], 0)
+            entitled_units += min(queue.length, unused_share)  # a waiting reservation needs a single unit
+        return max(entitled_units - self._free, 0)
 
     def _recall(self) -> None:
         """Interrupt work beyond the shares, until the units that are owed will be free."""
-        self._will_recall = False
+        self._is_recall_scheduled = False
         share = self._namespace_share.limit
-        lent = []
+        lent_blocks = []
         for namespace, running in self._running.items():
-            if namespace:  # requests without a namespace have no share to exceed
-                lent += [(namespace, work) for work in list(running)[share:]]  # its oldest blocks are within the share
-        newest_first = lent[::-1]
-        for namespace, work in newest_first[: max(self._owed(), 0)]:
+            if namespace != NO_NAMESPACE:
+                beyond_share = list(running)[share:]  # the oldest blocks are within the share
+                lent_blocks += [(namespace, interruption) for interruption in beyond_share]
+        lent_blocks.reverse()  # within a namespace, the newest block comes first
+        for namespace, interruption in lent_blocks[: self._count_owed_units()]:
             self._borrowers.discard(namespace)
-            if not work.expired():
-                work.reschedule(0)  # a deadline in the past: asyncio interrupts the block
+            if not interruption.expired():
+                interruption.reschedule(0)  # a deadline in the past: asyncio interrupts the block

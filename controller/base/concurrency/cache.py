@@ -12,7 +12,7 @@ lookup, and the tasks that a lookup starts inherit it. So no function has to pas
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Coroutine, Hashable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
 from functools import partial
@@ -38,9 +38,9 @@ class Entry(Struct, Generic[V], gc=False):
 
     Attributes:
         value: The value.
-        since: Its time, in POSIX seconds on the gate's clock.
+        since: The time from which its age is counted, in POSIX seconds.
         weight: The bytes of its payload.
-        passing: Whether its last verification passed.
+        passing: For cached evidence: whether the image passed its last verification. The user of the cache sets it.
     """
 
     value: V
@@ -61,12 +61,12 @@ class LruCache(Generic[K, V]):
         self._max_bytes = max(weight, 1)
         self._min_entry_bytes = max(weight // max(entries, 1), 1)
         self._weight = 0
-        # The garbage collector should never scan this large container. `gc.freeze()` at the end of the start-up exempts it,
-        # but only if the collector tracks it by then. It does track an empty `OrderedDict`, and not an empty `dict`.
+        # Keep this an `OrderedDict`, for speed. `gc.freeze()` at the end of the start-up exempts an empty `OrderedDict` from
+        # all later garbage collections. It would miss an empty `dict`, which the collector does not track yet.
         self._entries: OrderedDict[K, Entry[V]] = OrderedDict()
 
     def get(self, key: K) -> Entry[V] | None:
-        """Return the entry, whatever its age; None if there is none."""
+        """Return the entry, regardless of its age; None if there is none."""
         entry = self._entries.get(key)
         if entry is not None:
             self._entries.move_to_end(key)
@@ -75,23 +75,23 @@ class LruCache(Generic[K, V]):
     def put(self, key: K, value: V, since: float, weight: int = 0) -> Entry[V]:
         """Cache `value` and return its entry. A value heavier than the whole cache is not cached."""
         entry = Entry(value, since, weight)
-        if self._size(entry) > self._max_bytes:
+        if self._charged_bytes(entry) > self._max_bytes:
             return entry
         self.forget(key)
         self._entries[key] = entry
-        self._weight += self._size(entry)
+        self._weight += self._charged_bytes(entry)
         while self._weight > self._max_bytes:
             _, oldest = self._entries.popitem(last=False)
-            self._weight -= self._size(oldest)
+            self._weight -= self._charged_bytes(oldest)
         return entry
 
     def forget(self, key: K) -> None:
         """Remove the entry if there is one."""
         entry = self._entries.pop(key, None)
         if entry is not None:
-            self._weight -= self._size(entry)
+            self._weight -= self._charged_bytes(entry)
 
-    def _size(self, entry: Entry[V]) -> int:
+    def _charged_bytes(self, entry: Entry[V]) -> int:
         """Return the bytes that an entry is charged.
 
         The minimum is the cache's bytes divided by its number of entries. So the limit on bytes also limits the entries.
@@ -110,11 +110,12 @@ class LruCache(Generic[K, V]):
 class _Flight(Generic[V]):
     """A lookup that runs or waits in the queue, and the namespaces that requested it."""
 
-    def __init__(self, namespace: str, run: "Callable[[_Flight[V]], Coroutine[Any, Any, V]]") -> None:
+    task: asyncio.Task[V]  # `SharedLookups.join` sets it directly after creating the flight
+
+    def __init__(self, namespace: str) -> None:
         self.requesters = Requesters(namespace)
         self.running: Lookup | None = None  # None while it waits in the queue
-        self.created = asyncio.get_running_loop().time()
-        self.task = asyncio.create_task(run(self))
+        self.created_at = asyncio.get_running_loop().time()
 
 
 class SharedLookups(Generic[K, V]):
@@ -134,14 +135,19 @@ class SharedLookups(Generic[K, V]):
         what: str = "lookups",
         waiting: int | None = None,
     ) -> None:
-        """Run at most `limit` lookups at once, of them at most `each` for a registry and `namespace` for a namespace.
+        """Set the limits.
 
-        Up to `limit` lookups of a namespace may wait. If many namespaces wait, they divide `waiting` (by default `limit`)
-        among them.
+        Args:
+            limit: The maximum number of running lookups, and also of the waiting lookups of a namespace.
+            longest: The maximum seconds of a lookup.
+            each: A registry's share of the running lookups.
+            namespace: A namespace's share of the running lookups.
+            what: Names the lookups in error messages.
+            waiting: The maximum number of waiting lookups, divided equally among the waiting namespaces. Default: `limit`.
         """
-        self._limit = limit
-        self._waiting = waiting or limit
-        self._longest = longest
+        self._max_waiting_per_namespace = limit
+        self._max_waiting = waiting or limit
+        self._max_seconds = longest
         self._budget = Budget(limit, f"{what} under way", each, namespace)
         self._flights: dict[K, _Flight[V]] = {}
 
@@ -180,20 +186,20 @@ class SharedLookups(Generic[K, V]):
         flight = self._flights.get(key)
         grace = grace_for(registry)  # not None if the registry is known to be down, and the caller does not wait for it
         if flight is None:
-            # The namespaces that have waiting lookups divide the places in the queue equally, and each gets at least one.
-            queue_share = max(self._waiting // max(self._budget.namespaces, 1), 1)
-            if self._budget.queued(namespace) >= min(self._limit, queue_share):
+            waiting_namespaces = max(self._budget.namespaces, 1)
+            queue_share = max(self._max_waiting // waiting_namespaces, 1)
+            if self._budget.queued(namespace) >= min(self._max_waiting_per_namespace, queue_share):
                 if grace is not None:
-                    raise _silent(registry)
-                requester = f"namespace {namespace}" if namespace else "the controller"
-                message = f"{requester} has too many lookups in the queue to add one for {what}"
-                raise Undecided(Code.BUSY, message, source=what)
-            flight = self._flights[key] = _Flight(namespace, partial(self._run, lookup, what, holder))
+                    raise _registry_down_error(registry)
+                raise _queue_full_error(namespace, what)
+            flight = _Flight(namespace)
+            flight.task = asyncio.create_task(self._run(lookup, what, holder, flight))
+            self._flights[key] = flight
             flight.task.add_done_callback(partial(self._finish, key))
         flight.requesters.add(namespace)
 
         if grace is not None:
-            deadline = min(deadline, flight.created + grace)
+            deadline = min(deadline, flight.created_at + grace)
         remaining = deadline - asyncio.get_running_loop().time()
         if not flight.task.done():
             await asyncio.wait((flight.task,), timeout=max(remaining, 0))
@@ -202,30 +208,30 @@ class SharedLookups(Generic[K, V]):
 
         # The caller's time is over, and the lookup continues. The error says whether Sigward or the registry was slow.
         if grace is not None:
-            raise _silent(registry)
+            raise _registry_down_error(registry)
         if delay := flight.requesters.delay_within(remaining):
-            raise _busy(flight, what, holder, delay)
+            raise _delayed_error(flight, what, holder, delay)
         if remaining <= 0:
             raise Undecided(Code.BUSY, f"no time was left for {what}", source=what)
-        slow = ", ".join(flight.running.waiting_for if flight.running else ()) or what  # may be a token service or storage
-        raise Undecided(Code.DEADLINE, f"no answer in time from {slow}", source=slow)
+        raise _deadline_error(flight, what)
 
     async def _run(self, lookup: Callable[[], Awaitable[V]], what: str, holder: str, flight: _Flight[V]) -> V:
-        """Wait for the budget, then run the lookup. Each of the two may take `longest` seconds."""
+        """Wait for the budget, then run the lookup. Both steps have a separate timeout."""
         try:
             reservation = self._budget.reserve_now(1, holder, flight.requesters)
             if reservation is None:
-                async with asyncio.timeout(self._longest):
+                async with asyncio.timeout(self._max_seconds):
                     reservation = await self._budget.reserve(1, holder, flight.requesters)
-            with reservation, begin_lookup(self._longest, flight.requesters) as flight.running:
+            with reservation, begin_lookup(self._max_seconds, flight.requesters) as running:
+                flight.running = running
                 # The time starts again after the queue. If the wait counted, the registry could be left too little time to
                 # answer, and we would wrongly report it as unreachable.
-                async with asyncio.timeout(self._longest):
+                async with asyncio.timeout(self._max_seconds):
                     return await lookup()
         except TimeoutError:
-            if delay := flight.requesters.delay_within(self._longest):
-                raise _busy(flight, what, holder, delay) from None
-            raise Undecided(Code.UNREACHABLE, f"no answer within {self._longest:g} s from {what}", source=what) from None
+            if delay := flight.requesters.delay_within(self._max_seconds):
+                raise _delayed_error(flight, what, holder, delay) from None
+            raise Undecided(Code.UNREACHABLE, f"no answer within {self._max_seconds:g} s from {what}", source=what) from None
 
     def _finish(self, key: K, task: asyncio.Task[V]) -> None:
         self._flights.pop(key, None)
@@ -240,34 +246,27 @@ class SharedLookups(Generic[K, V]):
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def gather(work: Iterable[Awaitable[V]]) -> list[V]:
-    """Run all work at once, and return the results.
-
-    Unlike `asyncio.gather`, it awaits a single coroutine directly. Creating a task would take longer than the usual work, a
-    cache hit.
-    """
-    listed = list(work)
-    if len(listed) != 1:
-        return await asyncio.gather(*listed) if listed else []
-    # A cache hit returns without ever suspending, so a caller with many images could keep the event loop from other work.
-    # The callback runs only if the loop gets a turn. If it has not run afterwards, we give the loop a turn ourselves.
-    turns: list[None] = []
-    asyncio.get_running_loop().call_soon(turns.append, None)
-    result = await listed[0]
-    if not turns:
-        await asyncio.sleep(0)
-    return [result]
-
-
-def _silent(registry: str) -> Undecided:
+def _registry_down_error(registry: str) -> Undecided:
     """Return the error for a caller that does not wait for a registry that is known to be down (`unawaited.py`)."""
     return Undecided(Code.UNREACHABLE, f"{registry} did not answer", source=registry, found="no answer to Sigward's probes")
 
 
-def _busy(flight: _Flight[V], what: str, registry: str, delay: str) -> Undecided:
-    """Return the error for a lookup that Sigward itself delayed. It never counts as an outage of the registry."""
-    not_contacted = "; the registry was not contacted" if registry and not flight.running else ""
+def _queue_full_error(namespace: str, what: str) -> Undecided:
+    requester = f"namespace {namespace}" if namespace else "the controller"
+    return Undecided(Code.BUSY, f"{requester} has too many lookups in the queue to add one for {what}", source=what)
+
+
+def _delayed_error(flight: _Flight[V], what: str, holder: str, delay: str) -> Undecided:
+    """Return the error for a lookup that Sigward itself delayed. It is no outage of the registry, which `holder` names."""
+    not_contacted = "; the registry was not contacted" if holder and not flight.running else ""
     return Undecided(Code.BUSY, f"timed out in the queue for {what}{not_contacted}: {delay}", source=what)
+
+
+def _deadline_error(flight: _Flight[V], what: str) -> Undecided:
+    """Return the error that names the slow hosts. They may be a token service or a storage service, and not the registry."""
+    slow_hosts = flight.running.waiting_for if flight.running else ()
+    source = ", ".join(slow_hosts) or what
+    return Undecided(Code.DEADLINE, f"no answer in time from {source}", source=source)
 
 
 class Lookup:
@@ -276,11 +275,12 @@ class Lookup:
     Attributes:
         deadline: Its end, in event loop time.
         requesters: The namespaces that requested it.
-        image_in: The repository of the image, in a search for evidence that may be stored in another one. None means that
-            the image is in whichever repository is searched.
-        proofs: Used by the registry client, by credentials, repository and image. Some registries answer 403 for evidence
-            that does not exist. A `LoginProof` checks that the login can read the image, so that 403 can mean "absent".
-        searches: Also used by the registry client, with the same keys: tasks that find out which login can read an image.
+        image_in: The repository that holds the image, if the lookup searches a separate repository for its evidence. With
+            None, the searched repository holds the image.
+        proofs: State of the registry client: its checks that a login can read an image. Some registries answer 403 for
+            evidence that does not exist, and only after such a check does 403 mean "absent". The key identifies the
+            credentials, the repository and the image.
+        searches: State of the registry client, with the same keys: tasks that find out which login can read an image.
     """
 
     __slots__ = ("_waiting", "deadline", "image_in", "proofs", "requesters", "searches")
@@ -300,7 +300,7 @@ class Lookup:
 
     def holds_image(self, repository: Repository) -> bool:
         """Return whether `repository` holds the image; false if it holds only evidence about the image."""
-        return self.image_in in {None, repository}
+        return self.image_in is None or self.image_in == repository
 
     @property
     def waiting_for(self) -> tuple[str, ...]:
@@ -342,7 +342,7 @@ def begin_lookup(seconds: float, requesters: Requesters | None = None) -> Iterat
 
 
 def current_lookup(seconds: float) -> AbstractContextManager[Lookup]:
-    """Return the current lookup; start one of `seconds` if there is none."""
+    """Return the current lookup; if there is none, start a lookup of at most `seconds`."""
     lookup = _CURRENT.get()
     return begin_lookup(seconds) if lookup is None else nullcontext(lookup)
 
@@ -351,3 +351,24 @@ def current_requesters() -> Requesters:
     """Return the namespaces that requested the current lookup; empty without a lookup."""
     lookup = _CURRENT.get()
     return lookup.requesters if lookup else Requesters()
+
+
+async def gather(work: Iterable[Awaitable[V]]) -> list[V]:
+    """Run all work at once, and return the results.
+
+    Unlike `asyncio.gather`, it awaits a single coroutine directly. Creating a task would take longer than the usual work, a
+    cache hit.
+    """
+    awaitables = list(work)
+    if not awaitables:
+        return []
+    if len(awaitables) > 1:
+        return await asyncio.gather(*awaitables)
+    # A cache hit returns without ever suspending, so a caller with many images could keep the event loop from other work.
+    # The callback runs only if the loop gets a turn. If it has not run afterwards, we give the loop a turn ourselves.
+    loop_turns: list[str] = []
+    asyncio.get_running_loop().call_soon(loop_turns.append, "turn")
+    result = await awaitables[0]
+    if not loop_turns:
+        await asyncio.sleep(0)
+    return [result]

@@ -12,9 +12,9 @@ from typing import Any, Final
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
 """Parameters of mallopt(3), from malloc.h."""
-_KEPT_BYTES: Final = 32 << 20
-"""Free memory at the end of the heap that is not returned to the system by itself."""
-_MAPPED_BYTES: Final = 4 << 20
+_MAX_FREE_BYTES: Final = 32 << 20
+"""glibc keeps up to this much free memory at the end of the heap, and returns any more to the system."""
+_MIN_MAPPED_BYTES: Final = 4 << 20
 """A buffer of at least this size is mapped separately, and so returned as soon as it is freed."""
 _QUIET_SECONDS: Final = 1.0
 """The time without a long payload after which free memory is returned."""
@@ -29,7 +29,8 @@ class HeapTrimmer:
     def note_long_payload(self) -> None:
         """Keep freed memory for the next payload, and start the quiet time again."""
         keep_freed_memory()
-        self.close()
+        if self._timer is not None:
+            self._timer.cancel()
         self._timer = asyncio.get_running_loop().call_later(_QUIET_SECONDS, _return_free_memory)
 
     def close(self) -> None:
@@ -42,13 +43,13 @@ class HeapTrimmer:
 def keep_freed_memory() -> None:
     """Let the allocator of this process reuse the buffers of long payloads. Only the first call has an effect."""
     if glibc := _glibc():
-        glibc.mallopt(_M_TRIM_THRESHOLD, _KEPT_BYTES)
-        glibc.mallopt(_M_MMAP_THRESHOLD, _MAPPED_BYTES)
+        glibc.mallopt(_M_TRIM_THRESHOLD, _MAX_FREE_BYTES)
+        glibc.mallopt(_M_MMAP_THRESHOLD, _MIN_MAPPED_BYTES)
 
 
 def _return_free_memory() -> None:
     if glibc := _glibc():
-        # Returning 100 MiB takes several milliseconds, so it runs beside the event loop. The argument is the bytes to keep.
+        # Returning 100 MiB takes several milliseconds, so it runs in a thread. `malloc_trim(0)` keeps no spare bytes.
         asyncio.get_running_loop().run_in_executor(None, glibc.malloc_trim, 0)
 
 

@@ -34,19 +34,21 @@ async def live(start: Callable[[], Awaitable[None]], stop: Callable[[bool], Awai
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, signals.put_nowait, number)
     await start()
-    collect_seldom()
+    reduce_garbage_collection()
     first_signal = await signals.get()
-    stopping = asyncio.ensure_future(stop(first_signal is signal.SIGTERM))
+    should_keep_serving = first_signal is signal.SIGTERM
+    stopping = asyncio.ensure_future(stop(should_keep_serving))
     second_signal = asyncio.create_task(signals.get())
     await asyncio.wait((stopping, second_signal), return_when=asyncio.FIRST_COMPLETED)
     second_signal.cancel()
     if stopping.done():
         await stopping  # raises its error, if there was one
-    stopping.cancel()  # has an effect only if the second signal came first
+    else:  # the second signal came first
+        stopping.cancel()
 
 
-def collect_seldom() -> None:
-    """Exclude the objects that exist now from garbage collection, and run it less often."""
+def reduce_garbage_collection() -> None:
+    """Exclude the objects that already exist from garbage collection, and run it less often."""
     gc.collect()
     gc.freeze()
     gc.set_threshold(_GC_THRESHOLD)

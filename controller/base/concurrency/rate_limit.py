@@ -16,72 +16,77 @@ class TokenBucket:
     """
 
     def __init__(self, per_minute: int, clock: Callable[[], float] = time.monotonic) -> None:
-        self._most = float(per_minute)
-        self._left = float(per_minute)
+        self._capacity = float(per_minute)
+        self._tokens = float(per_minute)  # at the time `_updated_at`
         self._clock = clock
-        self._since = clock()
+        self._updated_at = clock()
 
     def take(self) -> bool:
         """Return whether an event may happen now, and count it."""
         now = self._clock()
-        self._left = min(self._most, self._left + (now - self._since) * self._most / _MINUTE)
-        self._since = now
-        if self._left < 1:
+        self._tokens = self._tokens_at(now)
+        self._updated_at = now
+        if self._tokens < 1:
             return False
-        self._left -= 1
+        self._tokens -= 1
         return True
 
     @property
     def is_empty(self) -> bool:
         """Whether no event may happen now."""
-        return self._left + (self._clock() - self._since) * self._most / _MINUTE < 1
+        return self._tokens_at(self._clock()) < 1
 
     @property
     def is_full(self) -> bool:
-        """Whether the bucket is full. A full bucket can be replaced by a new one without a difference."""
-        return self._left + (self._clock() - self._since) * self._most / _MINUTE >= self._most
+        """Whether the bucket is full, like a new bucket."""
+        return self._tokens_at(self._clock()) >= self._capacity
+
+    def _tokens_at(self, now: float) -> float:
+        refilled = (now - self._updated_at) * self._capacity / _MINUTE
+        return min(self._capacity, self._tokens + refilled)
 
 
 class FairRateLimit:
     """A rate limit for all callers together and a limit per caller, so that a frequent caller cannot use up all events.
 
     Args:
-        per_minute: The number of events of all callers.
-        per_share: The number of events of a caller.
-        shares: The number of callers with a limit of their own. While more callers are active, the
-            latest callers share a single limit.
+        per_minute: The events per minute of all callers together.
+        per_caller: The events per minute of a caller.
+        max_callers: The number of callers with a separate bucket. Further active callers share a single bucket.
         clock: Monotonic seconds.
     """
 
-    def __init__(self, per_minute: int, per_share: int, shares: int, clock: Callable[[], float] = time.monotonic) -> None:
-        self._all = TokenBucket(per_minute, clock)
-        self._per_share = per_share
-        self._most = shares
+    def __init__(
+        self, per_minute: int, per_caller: int, max_callers: int, clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._total_bucket = TokenBucket(per_minute, clock)
+        self._per_caller = per_caller
+        self._max_callers = max_callers
         self._clock = clock
-        self._others = TokenBucket(per_share, clock)  # for all callers that find no room in `_shares`
-        self._shares: dict[str, TokenBucket] = {}
+        self._overflow_bucket = TokenBucket(per_caller, clock)
+        self._caller_buckets: dict[str, TokenBucket] = {}
 
     def take(self, name: str) -> bool:
         """Return whether an event of the caller `name` may happen now, and count it."""
-        return self._share(name).take() and self._all.take()
+        return self._bucket_for(name).take() and self._total_bucket.take()
 
     @property
     def is_empty(self) -> bool:
         """Whether no caller may have an event now."""
-        return self._all.is_empty
+        return self._total_bucket.is_empty
 
-    def _share(self, name: str) -> TokenBucket:
+    def _bucket_for(self, name: str) -> TokenBucket:
         """Return the bucket of a caller, and create it if there is room. The buckets of idle callers make room."""
-        share = self._shares.get(name)
-        if share is not None:
-            return share
-        if len(self._shares) >= self._most:
+        bucket = self._caller_buckets.get(name)
+        if bucket is not None:
+            return bucket
+        if len(self._caller_buckets) >= self._max_callers:
             # A full bucket belongs to an idle caller. Dropping it loses nothing, because a new bucket starts full.
-            self._shares = {caller: share for caller, share in self._shares.items() if not share.is_full}
-        if len(self._shares) >= self._most:
-            return self._others
-        share = self._shares[name] = TokenBucket(self._per_share, self._clock)
-        return share
+            self._caller_buckets = {caller: bucket for caller, bucket in self._caller_buckets.items() if not bucket.is_full}
+        if len(self._caller_buckets) >= self._max_callers:
+            return self._overflow_bucket
+        bucket = self._caller_buckets[name] = TokenBucket(self._per_caller, self._clock)
+        return bucket
 
 
 class SteadyRate:
@@ -95,19 +100,19 @@ class SteadyRate:
 
     def __init__(self, per_second: float, at_once: int, clock: Callable[[], float] = time.monotonic) -> None:
         self._interval = 1 / per_second
-        self._slack = (at_once - 1) * self._interval  # how far `_next` may lag behind the clock, which permits a burst
+        self._max_lag = (at_once - 1) * self._interval  # how far `_next_due` may lag behind the clock, which permits a burst
         self._clock = clock
-        self._next = -float("inf")  # the earliest time of the next event
+        self._next_due = -float("inf")  # the earliest time of the next event
 
     def take(self) -> float:
         """Return the seconds until an event may happen; 0 if it may happen now, and then count it."""
         now = self._clock()
-        # Events are scheduled one interval apart. After a pause, the schedule resumes `_slack` in the past, so the first
+        # Events are scheduled one interval apart. After a pause, the schedule resumes `_max_lag` in the past, so the first
         # `at_once` events are all due already. At 1 per second with `at_once` 3, they are due at now-2, now-1 and now.
-        due = max(self._next, now - self._slack)
+        due = max(self._next_due, now - self._max_lag)
         if due > now:
             return due - now
-        self._next = due + self._interval
+        self._next_due = due + self._interval
         return 0.0
 
 
@@ -125,12 +130,12 @@ class Backoff:
         self._longest = longest
         self._clock = clock
         self._pause = 0.0
-        self._until = -float("inf")  # the end of the last pause
+        self._pause_end = -float("inf")
 
     def next(self) -> float:
         """Return the seconds to wait before the next repetition."""
         now = self._clock()
-        starts_again = now - self._until > 2 * self._longest
+        starts_again = now - self._pause_end > 2 * self._longest
         self._pause = self._shortest if starts_again else min(2 * self._pause, self._longest)
-        self._until = now + self._pause
+        self._pause_end = now + self._pause
         return self._pause

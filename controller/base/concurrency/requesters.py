@@ -1,16 +1,22 @@
-"""The namespaces that wait for a shared lookup, and what they are waiting for.
+"""The namespaces that wait for a shared lookup, and the reasons for their wait.
 
 `Requesters` travels with a lookup, and has two jobs. It tells a `Budget` (`budgets.py`) to which namespaces the lookup may
 be charged. And it records when the lookup waits inside Sigward, for example in the queue of a budget.
 
-The second matters after a timeout. If a registry does not answer, Sigward may use earlier evidence. If the lookup spent its
-time in Sigward's own queue, which a tenant can fill on purpose, it must not. `delay_within` tells the two apart.
+The recorded waits matter after a timeout. If a registry does not answer, Sigward may use earlier evidence. It must not do so
+if the lookup spent its time in a queue of Sigward, which a tenant can fill on purpose. `delay_within` tells the cases apart.
 """
 
 import asyncio
+import math
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
+
+from msgspec import Struct
+
+NO_NAMESPACE: Final = ""
+"""Stands for a request without a namespace. No share limits such a request."""
 
 
 class Delay(Protocol):
@@ -20,30 +26,45 @@ class Delay(Protocol):
         """Return the reason for error messages; may be empty."""
 
     def join(self, namespace: str) -> None:
-        """Add a namespace that waits for the same."""
+        """Add a namespace that requested the lookup after the delay began."""
+
+
+class _Preparation(Struct, frozen=True, gc=False):
+    """A step before the request to the registry. Its times are event loop time; `ended` is infinite while it runs."""
+
+    description: str
+    started: float
+    ended: float = math.inf
 
 
 class Requesters:
     """The namespaces that requested a lookup. The lookup uses the share of any of them that has room.
 
     Several namespaces may request the same lookup, which is made once. If it used only the share of the first namespace, a
-    namespace without room could delay an image for everyone by requesting it first. The empty namespace stands for
-    requests without a namespace, which no share limits.
+    namespace without room could delay an image for everyone by requesting it first.
 
     Attributes:
         namespaces: The namespaces in order of their requests.
     """
 
-    __slots__ = ("_delay_ended", "_delays", "_dependencies", "_gave_up", "_last_delay", "_preparation", "namespaces")
+    __slots__ = (
+        "_delays",
+        "_dependencies",
+        "_last_delay_ended",
+        "_last_delay_reason",
+        "_last_delay_was_cancelled",
+        "_preparation",
+        "namespaces",
+    )
 
     def __init__(self, *namespaces: str) -> None:
         self.namespaces = list(namespaces)
-        self._dependencies: list[Requesters] = []  # of the lookups whose results this one needs
-        self._delays: list[Delay] = []  # the delays that are going on
-        self._last_delay = ""  # the reason for waiting when the latest delay began
-        self._delay_ended = 0.0  # when a delay last ended (time of the event loop)
-        self._gave_up = False  # whether that delay ended by a cancellation, such as a timeout
-        self._preparation = ("", 0.0, 0.0)  # description, start and end of the last `preparing`; the end is inf during it
+        self._dependencies: list[Requesters] = []  # the requesters of the lookups whose results this lookup needs
+        self._delays: list[Delay] = []  # the delays in progress
+        self._last_delay_reason = ""
+        self._last_delay_ended = 0.0  # event loop time
+        self._last_delay_was_cancelled = False  # for example by a timeout
+        self._preparation: _Preparation | None = None  # the latest block of `preparing`
 
     def add(self, namespace: str) -> None:
         """Add a namespace that requests the same lookup."""
@@ -54,32 +75,37 @@ class Requesters:
             for dependency in self._dependencies:
                 dependency.add(namespace)
 
-    def depend_on(self, other: "Requesters") -> None:
-        """Add all present and future namespaces to `other`, because this lookup needs the result of that lookup."""
-        if other not in self._dependencies:
-            self._dependencies.append(other)
-        for namespace in self.namespaces or [""]:  # "" stands for a request without a namespace
-            other.add(namespace)
+    def depend_on(self, dependency: "Requesters") -> None:
+        """Add all present and future namespaces to `dependency`: the requesters of a lookup that this lookup needs."""
+        if dependency not in self._dependencies:
+            self._dependencies.append(dependency)
+        for namespace in self.namespaces or [NO_NAMESPACE]:
+            dependency.add(namespace)
 
     @property
     def delay(self) -> str:
         """Why the lookup waits for Sigward itself; empty if it waits for a registry, or does not wait."""
-        return next((delay.why() for delay in self._delays), "")
+        return self._delays[0].why() if self._delays else ""
 
     def delay_within(self, seconds: float) -> str:
-        """Return the delay by Sigward if it left less than half of `seconds` for the registry's answer, else an empty text.
+        """After a timeout of `seconds`, return the reason why Sigward itself caused it; empty if the registry caused it.
 
-        After such a delay, a missing answer does not mean that the registry is unavailable.
+        Sigward caused the timeout if it left the registry less than half of `seconds` to answer. A missing answer then does
+        not mean that the registry is unavailable.
         """
         now = asyncio.get_running_loop().time()
-        what, started, ended = self._preparation
-        # Blame the preparation if the registry has since had less time than it took, and less than half of `seconds`. While
-        # the preparation is still going on, `ended` is infinite, so this is always true.
-        if what and now - ended < min(ended - started, seconds / 2):
-            return what
-        # Otherwise blame a delay that is still going on, that was ended by the timeout, or that ended in the second half.
-        ended_late = self._last_delay and now - self._delay_ended < seconds / 2
-        return self.delay or (self._last_delay if self._gave_up or ended_late else "")
+        half_of_timeout = seconds / 2
+        preparation = self._preparation
+        if preparation is not None and preparation.description:
+            preparation_seconds = preparation.ended - preparation.started
+            registry_seconds = now - preparation.ended  # negative while the preparation still runs
+            if registry_seconds < preparation_seconds and registry_seconds < half_of_timeout:
+                return preparation.description
+        if current_reason := self.delay:
+            return current_reason
+        if self._last_delay_was_cancelled or now - self._last_delay_ended < half_of_timeout:
+            return self._last_delay_reason
+        return ""
 
     @contextmanager
     def preparing(self, what: str) -> Iterator[None]:
@@ -90,25 +116,25 @@ class Requesters:
         """
         loop = asyncio.get_running_loop()
         started = loop.time()
-        self._preparation = what, started, float("inf")
+        self._preparation = _Preparation(what, started)
         try:
             yield
         finally:
-            self._preparation = what, started, loop.time()
+            self._preparation = _Preparation(what, started, ended=loop.time())
 
     @contextmanager
     def waiting(self, delay: Delay) -> Iterator[None]:
         """Record the time inside the block as a delay by Sigward. Namespaces that are added meanwhile join the delay."""
         self._delays.append(delay)
-        self._last_delay = self.delay  # keep the text, because the reason may be gone when an error needs it
+        self._last_delay_reason = self.delay  # keep the text, because the reason may be gone when an error needs it
         try:
             yield
-            self._gave_up = False
+            self._last_delay_was_cancelled = False
         except asyncio.CancelledError:
-            self._gave_up = True
+            self._last_delay_was_cancelled = True
             raise
         finally:
-            self._delay_ended = asyncio.get_running_loop().time()
+            self._last_delay_ended = asyncio.get_running_loop().time()
             self._delays.remove(delay)
 
 

@@ -1,7 +1,8 @@
 """Lets a task start lookups in registries that do not answer, without waiting for them (ADR 0057).
 
 Sigward may know from its probes that a registry is down ("silent"). Waiting for the timeout of every lookup there would be
-wasted time. Inside `with not_awaiting(...)`, `SharedLookups.join` starts such a lookup, but gives up after a short grace.
+wasted time. Inside `with not_awaiting(...)`, a task still starts such a lookup (`SharedLookups.join` in `cache.py`), but
+stops waiting for it after a short grace period.
 
 The choice belongs to the task, and not to the lookup: other requests that share the lookup wait for it as usual.
 """

@@ -1,11 +1,13 @@
 """The results of a search for evidence: attachments, and gaps where something was not read.
 
 A search in a registry returns a `Discovery`. An `Attachment` is a signature or attestation as raw bytes, before it is
-parsed into `Evidence`. A `Gap` records what could not be read, so that "not read" is never mistaken for "does not exist".
+parsed into `Evidence`. A `Gap` records a failed read, so that "not read" is never mistaken for "does not exist".
 
 Anyone who can push may attach thousands of entries to an image. So they are read in "rounds" of a limited size, and a gap
-keeps the rest as `Unread`. `HeldDocuments` are SBOMs and provenance without a signature of their own: the signature of
-their "holder", the manifest or index around them, covers them (`document_places.py`).
+keeps the rest as `Unread`.
+
+`HeldDocuments` are SBOMs and provenance that are not signed themselves. They are trusted if their "holder" is signed: the
+manifest that contains them, or the index that lists this manifest.
 """
 
 import hashlib
@@ -38,7 +40,7 @@ class Listed(Struct, frozen=True, gc=False):
         listing: The name of the tag, listing or store.
         digest: The digest of the layer, referrer or stored signature.
         annotations: Python's `hash()` of a layer's annotations, which is valid only within this process. cosign stores the
-            signature itself in an annotation, so two signatures of one payload have the same layer digest.
+            signature itself in an annotation, so two signatures of the same payload have the same layer digest.
     """
 
     listing: str
@@ -53,9 +55,9 @@ class Attachment(Struct, frozen=True):
         origin: Where it is stored.
         media_type: The media type of the layer.
         artifact_type: The artifact type of the manifest.
-        annotations: The annotations of the manifest, replaced by those of the layer where both have the same key.
+        annotations: The annotations of the manifest and the layer. For a key in both, the layer's value wins.
         payload: The content.
-        listed: The entry that leads to it.
+        listed: The entry of a tag, listing or signature store through which it was found.
     """
 
     origin: Origin
@@ -73,8 +75,8 @@ class Unread:
     Attributes:
         origin: Where it is stored.
         descriptor: A layer, or the manifest of a referrer.
-        listed: The entry that leads to it.
-        is_referrer: Whether it is a manifest.
+        listed: The entry of a tag, listing or signature store through which it was found.
+        is_referrer: Whether `descriptor` is the manifest of a referrer.
         artifact_type: The artifact type of a layer's manifest.
         inherited: The annotations of a layer's manifest.
         inherited_hash: Identifies `artifact_type` and `inherited`, which all layers of a tag share.
@@ -91,12 +93,13 @@ class Unread:
     @cached_property
     def id(self) -> str:
         """A hash of everything that determines the evidence. It stays the same when a tag gets further layers."""
-        # `ascii` is `repr` with other characters escaped, so that any text from a registry can be encoded.
-        return hashlib.sha256(ascii((str(self.origin), self.descriptor, self.inherited_hash)).encode()).hexdigest()
+        fields = (str(self.origin), self.descriptor, self.inherited_hash)
+        # `ascii` is `repr` with non-ASCII characters escaped, so that any text from a registry can be encoded.
+        return hashlib.sha256(ascii(fields).encode()).hexdigest()
 
 
 class Gap(Struct, frozen=True):
-    """A source that did not answer, whose answer was refused, or that was read only in part.
+    """A source that did not answer, gave an invalid answer, or was read only in part.
 
     Attributes:
         source: Names the source in error messages.
@@ -106,11 +109,11 @@ class Gap(Struct, frozen=True):
         hides_attestations: Whether attestations stayed unread because other content used up a limit. An attacker may have
             pushed that content to hide a failing attestation, such as a newer scan.
         unread: The entries that further rounds can read, in order.
-        per_round: How many of them a round reads.
-        weight: The memory of these entries in bytes.
-        unfetched: The digests of what could not be fetched: a referrer, or a blob together with the manifest that names it.
+        per_round: The number of entries of `unread` that a round reads.
+        weight: The memory of `unread` in bytes.
+        unfetched: After a failed download: the digest of the referrer, or the digests of the blob and of its manifest.
         listed: The entry that could not be fetched.
-        holder: Set if all that is unread are further signatures of a holder (see `HeldDocuments`): the holder's digest.
+        holder: The digest of a holder (see `HeldDocuments`), if the gap contains only unread signatures of this holder.
     """
 
     source: str
@@ -154,12 +157,12 @@ class HeldDocuments(Struct, frozen=True):
     Attributes:
         place: How the manifest was found.
         origin: Where it is stored.
-        listed: The entry that leads to it.
-        attached_to: The image among whose referrers the manifest is listed, or, in an index, the platform image that its
-            entry points to.
+        listed: The entry of a tag, listing or signature store through which it was found.
+        attached_to: The image to which the manifest belongs. For a referrer, this is the image that lists it as a referrer.
+            For a manifest in an index, it is the platform image that the index entry points to.
         manifest: The manifest.
         layers: The documents.
-        holder: What must be signed: the manifest, or the index that lists it.
+        holder: The object that must be signed: `manifest` itself, or the index that lists it.
         signatures: The attachments of the holder.
     """
 
@@ -179,9 +182,9 @@ class Discovery(Struct, frozen=True):
     Attributes:
         attachments: Signatures and attestations.
         gaps: The sources that failed.
-        referrers: All listed referrers, also those that were not read.
-        documents: Documents without a signature of their own (`storedAs`).
-        uncounted: Such documents that were seen but not read. They only help to explain a refusal.
+        referrers: All listed referrers, including the unread referrers.
+        documents: Documents that are not signed themselves. A policy accepts them with the field `storedAs`.
+        uncounted: Documents of the same kind that were listed but not read. They only help to explain a refusal.
     """
 
     attachments: tuple[Attachment, ...]

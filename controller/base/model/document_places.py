@@ -22,7 +22,7 @@ class StoredAs(StrEnum):
 
 
 class DocumentPlace(StrEnum):
-    """Where documents are searched, and what must be signed. Each place is fetched and cached separately."""
+    """The location of documents, together with the holder that must be signed. Places are fetched and cached separately."""
 
     # The document is in a manifest that the image's index lists, as BuildKit stores it. The index must be signed.
     SIGNED_INDEX = "attestation manifests of a signed index"
@@ -33,7 +33,7 @@ class DocumentPlace(StrEnum):
 
     @property
     def stored_as(self) -> StoredAs:
-        """The value of `storedAs` with which documents in this place count."""
+        """The value of `storedAs` with which a policy accepts documents in this place."""
         return StoredAs.SIGNED_INDEX if self is DocumentPlace.SIGNED_INDEX else StoredAs.SIGNED_MANIFEST
 
     @property
@@ -43,11 +43,11 @@ class DocumentPlace(StrEnum):
 
 
 class UncountedDocument(Struct, frozen=True):
-    """A document that was seen and not read. It only explains a refusal: no outcome depends on it.
+    """A document that a registry lists, but that was not read. It only explains a refusal: no outcome depends on it.
 
     Attributes:
         place: Where it is stored.
-        predicate_type: Its type, by unverified annotations and media types; empty if it is unknown.
+        predicate_type: Its type according to unverified annotations and media types; empty if it is unknown.
         repository: The repository of its holder.
         holder: The index or manifest whose signature would cover it.
         is_unsigned: Whether signatures of the holder were searched, and none was found.

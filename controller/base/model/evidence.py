@@ -1,7 +1,7 @@
-"""`Evidence`: the signatures and attestations that are stored beside an image, before their verification.
+"""`Evidence`: the signatures and attestations that are stored with an image, before their verification.
 
-`verify/formats/` parses them into these types, and trusts nothing in them. An authority turns them into the facts of
-`verified.py`.
+`verify/formats/` parses them into these types, and trusts nothing in them. An authority (the trusted signers of a policy)
+verifies them, and turns them into the facts of `verified.py`.
 """
 
 import hashlib
@@ -202,21 +202,21 @@ class Material(Struct, frozen=True, gc=False):
 
 
 class Holder(Struct, frozen=True):
-    """The index or manifest whose signature covers a document, and what it states about the document.
+    """The signed index or manifest that covers an unsigned document, such as an SBOM that a builder put into an index.
 
-    It exists only for a document without a signature of its own, such as an SBOM that a builder put into an index. The
-    document is a layer of a manifest, called "its manifest" below. The holder is that manifest, or the index that lists it.
+    The document is a layer of a manifest, the "document manifest". The holder is either the document manifest, or the index
+    that lists the document manifest.
 
     Attributes:
         place: How the document was found.
         digest: The digest of the holder, which must be signed.
-        attached_to: Where its manifest was found: the image among whose referrers it is listed, or, in an index, the
-            platform image that its entry points to.
-        subject: The image that the document is taken to describe, and for which it is verified.
-        manifest_subject: The OCI field `subject` of its manifest, if any. It must be `attached_to` or `subject`.
-        predicate_type: The type that its manifest states for the document; empty for a statement without an annotation.
+        attached_to: The image to which the document manifest belongs. For a referrer, this is the image that lists it as a
+            referrer. For a manifest in an index, it is the platform image that the index entry points to.
+        subject: The image for which the document is verified.
+        manifest_subject: The OCI field `subject` of the document manifest, if any. It must equal `attached_to` or `subject`.
+        predicate_type: The type according to the document manifest; empty for a statement without an annotation.
         is_statement: Whether the document is an in-toto statement, and not a plain SBOM or scan.
-        is_first_of_type: Whether no earlier layer of the manifest has the same type.
+        is_first_of_type: Whether no earlier layer of the document manifest has the same type.
         signature: A signature of `digest`, not verified yet.
     """
 
@@ -232,10 +232,10 @@ class Holder(Struct, frozen=True):
 
 
 class Evidence(Struct, frozen=True, gc=False):
-    """A signature or an attestation that is stored beside an image and not verified yet.
+    """A signature or an attestation that is stored with an image and not verified yet.
 
     Attributes:
-        id: A hash of the format, the content and the material, which is everything that an `EvidenceVerifier` may read. So a
+        id: A hash of the format, the content and the material, which is everything that an authority may read. So a
             cached result can never be used for other bytes.
         format: The format in which it is stored.
         origin: Its location.
@@ -245,8 +245,8 @@ class Evidence(Struct, frozen=True, gc=False):
         size: The number of bytes that `id` covers.
         claimed_type: The predicate type that the unverified payload names, for display only.
         defect: Why the bundle or the layer around the content was rejected. Such evidence never yields a fact.
-        holder: Set for a document without a signature of its own. Its `content` is an envelope without signatures, which
-            only a `DocumentAuthority` can accept.
+        holder: Set for a document without a signature of its own. Its `content` is an envelope without signatures, so
+            the holder's signature is verified instead.
     """
 
     id: str
@@ -275,17 +275,18 @@ class Evidence(Struct, frozen=True, gc=False):
         parts = (*content_parts, *_material_parts(material))
         # The number of content parts marks where the content ends and the material begins. Without it, the second signature
         # of an envelope could hash like the first fields of the material, and different evidence would share an `id`.
-        state = hashlib.sha256(f"{form} {type(content).__name__} {len(content_parts)}".encode())
+        hasher = hashlib.sha256(f"{form} {type(content).__name__} {len(content_parts)}".encode())
         for part in parts:  # the length precedes every part, so that different lists of parts have different hashes
-            state.update(len(part).to_bytes(8, "big"))
-            state.update(part)
-        return cls(state.hexdigest(), form, origin, content, material, annotations, sum(map(len, parts)), claimed_type)
+            hasher.update(len(part).to_bytes(8, "big"))
+            hasher.update(part)
+        size = sum(map(len, parts))
+        return cls(hasher.hexdigest(), form, origin, content, material, annotations, size, claimed_type)
 
     def without_payload(self) -> "Evidence":
         """Return the evidence without content and material, to display it and to find cached results. Never verify it."""
-        holder = self.holder and replace(self.holder, signature=None)
+        holder = None if self.holder is None else replace(self.holder, signature=None)
         # `content` cannot be None, so an empty `SimpleSigning` is the placeholder, whatever the format was.
-        return replace(self, content=SimpleSigning(b"", b""), material=Material(), holder=holder)
+        return replace(self, content=SimpleSigning(payload=b"", signature=b""), material=Material(), holder=holder)
 
 
 def _content_parts(content: Content) -> tuple[bytes, ...]:
@@ -293,12 +294,14 @@ def _content_parts(content: Content) -> tuple[bytes, ...]:
     match content:
         case SimpleSigning(payload, signature):
             return (payload, signature)
-        case Envelope(payload_type, payload, signatures, stored):
-            parts = (part for entry in signatures for part in (entry.keyid.encode(), entry.signature))
-            return (payload_type.encode(), payload, stored, *parts)
+        case Envelope(payload_type, payload, signatures, stored_sha256):
+            parts = [payload_type.encode(), payload, stored_sha256]
+            for entry in signatures:
+                parts += (entry.keyid.encode(), entry.signature)
+            return tuple(parts)
         case MessageSignature(algorithm, digest, signature, artifact, by_file_tool):
-            marks = (b"file",) if by_file_tool else ()
-            return (algorithm.encode(), digest, signature, artifact or b"", *marks)
+            file_tool_marker = (b"file",) if by_file_tool else ()
+            return (algorithm.encode(), digest, signature, artifact or b"", *file_tool_marker)
         case OpenPgpMessage(message):
             return (message,)
         case NotationEnvelope(media_type, raw, target):

@@ -1,7 +1,7 @@
-"""Names of keys in a key management service (KMS), and what such a service answers.
+"""Names of keys in a key management service (KMS), and the answers of such a service.
 
-The names are those of `cosign sign --key` (https://github.com/sigstore/sigstore/tree/main/pkg/signature/kms, `client.go` of
-each service). A name selects at most a cloud, a region and an Azure vault, and never another address. So a policy
+The names have the form of `cosign sign --key` (https://github.com/sigstore/sigstore/tree/main/pkg/signature/kms, `client.go`
+of the service). A name selects at most a cloud, a region and an Azure vault, and never another address. So a policy
 cannot make Sigward send its cloud credentials to a host of the author's choice.
 """
 
@@ -14,30 +14,42 @@ from controller.base.errors import Code, Invalid, Reason
 
 _AWS_ID: Final = r"(?:mrk-[0-9a-f]{32}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})"
 _AWS_ALIAS: Final = r"alias/[\w/-]+"
-_AWS_ARN: Final = rf"arn:aws[a-z-]*:kms:(?P<place>[a-z0-9-]+):[0-9]{{12}}:(?:key/{_AWS_ID}|{_AWS_ALIAS})"
+_AWS_ARN: Final = rf"arn:aws[a-z-]*:kms:(?P<region_or_host>[a-z0-9-]+):[0-9]{{12}}:(?:key/{_AWS_ID}|{_AWS_ALIAS})"
 _AZURE_DOMAINS: Final = r"(?:vault|managedhsm)\.(?:azure\.net|azure\.cn|usgovcloudapi\.net)"
-_FORMS: Final = {
-    "awskms": (
-        rf"/(?P<key>{_AWS_ID}|{_AWS_ALIAS}|{_AWS_ARN})",
-        "awskms:///ARN, awskms:///ID or awskms:///alias/NAME, without a host (AWS_ENDPOINT_URL_KMS sets another one)",
+
+
+class _NameForm(Struct, frozen=True):
+    """The form of a key name: the pattern of the text after `://`, and a description for error messages."""
+
+    pattern: str
+    description: str
+
+
+_FORMS_BY_SCHEME: Final = {
+    "awskms": _NameForm(
+        pattern=rf"/(?P<key>{_AWS_ID}|{_AWS_ALIAS}|{_AWS_ARN})",
+        description=(
+            "awskms:///ARN, awskms:///ID or awskms:///alias/NAME, without a host (AWS_ENDPOINT_URL_KMS sets another one)"
+        ),
     ),
-    "gcpkms": (
-        (
+    "gcpkms": _NameForm(
+        pattern=(
             r"(?P<key>projects/[a-z0-9][a-z0-9.:-]*/locations/[a-z0-9-]+/keyRings/[\w-]+/cryptoKeys/[\w-]+)"
             r"(?:/(?:cryptoKeyVersions|versions)/(?P<version>[1-9][0-9]*))?"
         ),
-        "gcpkms://projects/PROJECT/locations/LOCATION/keyRings/RING/cryptoKeys/KEY, optionally with /versions/NUMBER",
+        description=(
+            "gcpkms://projects/PROJECT/locations/LOCATION/keyRings/RING/cryptoKeys/KEY, optionally with /versions/NUMBER"
+        ),
     ),
-    "azurekms": (
-        rf"(?P<place>[A-Za-z0-9-]+\.{_AZURE_DOMAINS})/(?P<key>[A-Za-z0-9-]+)(?:/(?P<version>[a-z0-9]*))?",
-        "azurekms://VAULT.vault.azure.net/KEY, optionally with /VERSION",
+    "azurekms": _NameForm(
+        pattern=rf"(?P<region_or_host>[A-Za-z0-9-]+\.{_AZURE_DOMAINS})/(?P<key>[A-Za-z0-9-]+)(?:/(?P<version>[a-z0-9]*))?",
+        description="azurekms://VAULT.vault.azure.net/KEY, optionally with /VERSION",
     ),
-    "hashivault": (
-        r"(?P<key>\w(?:[\w.-]*\w)?)(?:/(?P<version>[1-9][0-9]*))?",
-        "hashivault://KEY, optionally with /VERSION; the setting kms.vault has the address",
+    "hashivault": _NameForm(
+        pattern=r"(?P<key>\w(?:[\w.-]*\w)?)(?:/(?P<version>[1-9][0-9]*))?",
+        description="hashivault://KEY, optionally with /VERSION; the setting kms.vault has the address",
     ),
 }
-"""For each scheme: the pattern of the text after `://`, and a description of that form for error messages."""
 
 
 class KmsKeyName(Struct, frozen=True, order=True):
@@ -47,15 +59,15 @@ class KmsKeyName(Struct, frozen=True, order=True):
         uri: The name as the policy spells it.
         scheme: `awskms`, `gcpkms`, `azurekms` or `hashivault`.
         key: The name of the key in its service.
-        version: The version of the key; empty for the one that signs at present.
-        place: The region in an ARN, or the host of an Azure vault; otherwise empty.
+        version: The version of the key; empty for the version that signs at present.
+        region_or_host: The region in an ARN, or the host of an Azure vault; otherwise empty.
     """
 
     uri: str
     scheme: str
     key: str
     version: str
-    place: str
+    region_or_host: str
 
     @classmethod
     def parse(cls, uri: str) -> "KmsKeyName":
@@ -65,19 +77,27 @@ class KmsKeyName(Struct, frozen=True, order=True):
             Invalid: `InvalidKey`, with the form that its service expects.
         """
         scheme, _, rest = uri.partition("://")
-        pattern, expected = _FORMS.get(scheme, ("", "awskms://, gcpkms://, azurekms:// or hashivault://"))
-        match = re.fullmatch(pattern, rest, re.ASCII)
-        if not pattern or match is None:  # an unknown scheme has the empty pattern
-            raise Invalid(Code.INVALID_KEY, "names no key of a KMS", expected=expected, found=uri[:200])
-        parts = match.groupdict("")
-        return cls(uri, scheme, parts["key"], parts.get("version", ""), parts.get("place", "").lower())
+        form = _FORMS_BY_SCHEME.get(scheme)
+        if form is None:
+            raise _invalid_name(uri, expected="awskms://, gcpkms://, azurekms:// or hashivault://")
+        match = re.fullmatch(form.pattern, rest, re.ASCII)
+        if match is None:
+            raise _invalid_name(uri, expected=form.description)
+        parts = match.groupdict(default="")
+        return cls(
+            uri=uri,
+            scheme=scheme,
+            key=parts["key"],
+            version=parts.get("version", ""),
+            region_or_host=parts.get("region_or_host", "").lower(),
+        )
 
     @property
     def is_fixed(self) -> bool:
         """Whether the name always means the same public key.
 
-        At AWS, a key ID does, while an alias can be moved. Elsewhere, a name needs a version: without one, it follows the
-        rotation of the key.
+        At AWS, a key ID is fixed, while an alias can be moved. At the remaining services, a name without a version follows
+        the rotation of the key.
         """
         if self.scheme == "awskms":
             return "alias/" not in self.key
@@ -85,6 +105,10 @@ class KmsKeyName(Struct, frozen=True, order=True):
 
     def __str__(self) -> str:
         return self.uri
+
+
+def _invalid_name(uri: str, expected: str) -> Invalid:
+    return Invalid(Code.INVALID_KEY, "names no key of a KMS", expected=expected, found=uri[:200])
 
 
 class DisabledKey(Struct, frozen=True):

@@ -63,7 +63,7 @@ OPENPGP_MESSAGE: Final = "application/x-openpgp-message"
 """A media type that Sigward assigns to OpenPGP signatures, because lookaside servers and registries give them none."""
 
 SIGNED_ARTIFACTS: Final = frozenset({COSIGN_SIGNATURE_ARTIFACT, SIMPLE_SIGNING, DSSE, NOTATION})
-"""The artifact types of signatures and attestations, beside those of bundles."""
+"""The artifact types of signatures and attestations. Bundles are recognized by `BUNDLE_PREFIX` instead."""
 
 SCAN_PREDICATE: Final = "https://cosign.sigstore.dev/attestation/vuln/v1"
 DOCUMENTS: Final = {
@@ -78,9 +78,9 @@ DOCUMENTS: Final = {
 UNSPECIFIC_LAYERS: Final = frozenset(
     {"application/vnd.oci.image.layer.v1.tar", "application/json", "application/octet-stream"}
 )
-"""Layer types that say nothing about the content. For such a layer, the artifact type of its manifest counts instead.
+"""Layer types that say nothing about the content. For such a layer, the artifact type of its manifest is used instead.
 
-`oras attach` uses the first of them for a file that was given no type.
+`oras attach` uses `application/vnd.oci.image.layer.v1.tar` for a file that was given no type.
 """
 
 PREDICATE_TYPE_ANNOTATION: Final = "in-toto.io/predicate-type"

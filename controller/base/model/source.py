@@ -33,8 +33,8 @@ class Descriptor:
 class Manifest(Struct, frozen=True):
     """A valid image manifest or image index. `digest` was computed from `raw`.
 
-    An image manifest has `config` and `layers`; an index has `manifests`, and in `unsupported` the digests of its
-    entries with an algorithm that Sigward cannot compute.
+    An image manifest has `config` and `layers`. An index has `manifests` and `unsupported`, which holds the digests of the
+    entries with a hash algorithm that Sigward cannot compute.
     """
 
     digest: Digest
@@ -51,7 +51,7 @@ class Manifest(Struct, frozen=True):
 
 
 class PartialListing(Undecided):
-    """The referrers API answered with `listed`, but the request for the fallback tag failed.
+    """The referrers API answered, but the request for the fallback tag failed. `listed` has the referrers from the API.
 
     The fallback tag (`sha256-<hex>`) is a second list of referrers, and may have entries that the API lacks.
     """
@@ -106,11 +106,11 @@ class Source(Protocol):
         """Like `resolve`, but possibly cheaper: it may return only the digest that the registry announces for the tag.
 
         Sigward has not computed such a digest from the manifest, so the registry could be lying. Use it only if the Pod is
-        then pinned to this digest. The node then pulls exactly the image that was verified, whatever the tag really names.
+        then pinned to this digest. The node then pulls exactly the image that was verified, even if the tag names another.
         """
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
-        """Return a manifest that may well be absent, such as that of a signature tag. Unlike `resolve`, return None then.
+        """Return an optional manifest, such as the manifest of a signature tag; None if it does not exist.
 
         Raises:
             Refused: For the reasons that `resolve` lists, without `NotFound`.

@@ -52,7 +52,8 @@ class Time(Struct, frozen=True):
 
 def unproven(now: float, why: str = "") -> Time:
     """Return the current time, for a signature without a proven time. `why` explains the missing proof."""
-    return Time(now, f"now, nothing proves another time{f': {why}' if why else ''}", is_now=True)
+    explanation = f": {why}" if why else ""
+    return Time(now, f"now, nothing proves another time{explanation}", is_now=True)
 
 
 class Period(Struct, frozen=True):
@@ -77,27 +78,30 @@ def check(times: Iterable[Time], periods: Iterable[Period]) -> None:
     for period in periods:
         for time in times:
             if not period.window.contains(time.seconds, time.seconds):
-                start, until = period.window.start, math.inf
-                # `until` says how long the refusal holds. A proven time never changes, so for ever. But if the current time
-                # is before the period, only until the period starts.
-                if time.is_now and start is not None and start > time.seconds:
-                    until = start
-                raise _outside(period, time, until)
+                raise _outside_validity_error(period, time, until=_end_of_refusal(period, time))
+
+
+def _end_of_refusal(period: Period, time: Time) -> float:
+    """Return when `time` enters the period; infinity for never. Only the current time moves, and a proven time does not."""
+    start = period.window.start
+    if time.is_now and start is not None and time.seconds < start:
+        return start
+    return math.inf
 
 
 def check_future(times: Iterable[Time], now: float, skew: float) -> None:
     """Check that no time is in the future. The clock of its source may be `skew` seconds ahead.
 
     Raises:
-        Refused: `OutsideValidity`, until the time has come.
+        Refused: `OutsideValidity`. The refusal ends when our clock is within `skew` of the time.
     """
-    clock = Period(Window(None, now + skew), "our clock")
+    past = Period(Window(end=now + skew), owner="our clock")
     for time in times:
-        if not clock.window.contains(time.seconds, time.seconds):
-            raise _outside(clock, time, time.seconds - skew)  # refused until our clock is within `skew` of that time
+        if not past.window.contains(time.seconds, time.seconds):
+            raise _outside_validity_error(past, time, until=time.seconds - skew)
 
 
-def _outside(period: Period, time: Time, until: float) -> Refused:
+def _outside_validity_error(period: Period, time: Time, until: float) -> Refused:
     message = f"signed outside the validity of {period.owner[:160]}"
     return Refused(Code.OUTSIDE_VALIDITY, message, expected=str(period), found=str(time), until=until)
 
@@ -105,7 +109,7 @@ def _outside(period: Period, time: Time, until: float) -> Refused:
 def earliest(times: Iterable[Time]) -> float | None:
     """Return the earliest proven time (POSIX seconds); None if there is none.
 
-    The earliest counts, so that adding a fresh timestamp to an old signature does not make it look recent.
+    The earliest time is used, so that adding a fresh timestamp to an old signature does not make it look recent.
     """
     return min((time.seconds for time in times), default=None)
 

@@ -1,7 +1,7 @@
-"""The result of a verification, and what an authority must provide to create it.
+"""The result of a verification, and the interface of the authorities that create it.
 
 `Verified` is a fact about a digest: a trusted signer made a signature or an attestation. Only `verify/` creates it, and the
-requirements of a policy count nothing else.
+requirements of a policy accept nothing else.
 
 An "authority" is an entry of a policy that names trusted signers, such as a public key or a keyless identity. In the code it
 is an `EvidenceVerifier`, which turns `Evidence` into facts.
@@ -28,15 +28,15 @@ _T = TypeVar("_T")
 
 
 class Signer(Struct, frozen=True, gc=False):
-    """A signer. If a policy requires several signers, two signatures by the same signer count as one.
+    """A signer. If a policy requires several signers, two signatures by the same signer count only once.
 
     Attributes:
         id: Equal for two signatures by the same signer. For keys it is `key:sha256:<hex of SPKI>`.
         name: The signer's name for people.
         key: The SHA-256 (hex) of the public key that signed, if the format contains it. Two signers with the same key count
-            as one. A signer may have several keys.
+            only once. A signer may have several keys.
         other_keys: Further keys of the signer, such as the subkeys of an OpenPGP key, in the same form as `key`.
-        other_ids: Further IDs. Two signatures by the same signer have at least one of them in common.
+        other_ids: Further IDs of the signer. Two signatures by the same signer have at least one of these IDs in common.
         identity: The verified subject of the certificate; empty without a certificate.
         issuer: The authority that confirmed the identity; empty without a certificate.
         claims: The Fulcio extensions of a keyless signer's certificate, by their documented names.
@@ -79,7 +79,7 @@ class Opinion(Struct, frozen=True):
 
 
 class RemotePredicate(ABC):
-    """Stands for a long predicate that was parsed in another process. Code that reads the predicate is sent there."""
+    """A handle for a long predicate that a worker process has parsed. Functions that read the predicate run there."""
 
     @abstractmethod
     def apply(self, function: Callable[[Any], _T]) -> _T:
@@ -87,7 +87,7 @@ class RemotePredicate(ABC):
 
 
 class Verified(Struct, frozen=True, gc=False):
-    """A verified fact: `signer`, whom `authority` trusts, signed `digest` or made a statement about it.
+    """A verified fact: `signer` signed `digest` or made a statement about it, and `authority` trusts this signer.
 
     Only `verify/` creates it, and `predicates/` adds the result of its content checks.
 
@@ -100,28 +100,29 @@ class Verified(Struct, frozen=True, gc=False):
         origin: The location of the evidence.
         format: The format of the evidence.
         predicate_type: The predicate type of an attestation.
-        predicate: The decoded predicate of an attestation (a JSON value), or a `RemotePredicate` that stands for it.
+        predicate: The decoded predicate of an attestation (a JSON value), or a `RemotePredicate` as its handle.
         statement: Further members of the statement, by their names in CEL expressions.
         annotations: The signed annotations of a signature.
         valid_until: When the fact must be verified again (POSIX seconds).
         signed_name: The signed image name, if the format contains one (OpenPGP). The fact applies only to images with this
             name: `decision/` compares it.
-        named_repositories: The repositories that a signature names for the image. Only `signedName` compares them.
-        warnings: Failed checks that the authority only reports (levels of the Notary Project).
-        depends_on: The keys that the fact depends on, the signer's and those of its chain, as `key:sha256:<hex of SPKI>`,
-            and the certificates, as `certificate:sha256:<hex of DER>`. If one of them is revoked, the fact does not count.
+        named_repositories: The repositories that a signature names for the image. They are compared with the image's name
+            only if the policy has the field `signedName`.
+        warnings: Failed checks that are only reported, because the Notary Project verification level does not enforce them.
+        depends_on: The keys (`key:sha256:<hex of SPKI>`) and certificates (`certificate:sha256:<hex of DER>`) of the signer
+            and its chain. If any of them is revoked, the fact satisfies no requirement.
         signed_at: The earliest proven time of the signature (POSIX seconds); None without a proof.
         problem: Why the content of a verified statement does not meet the requirement. Such a fact satisfies no requirement.
-        content: The values that a reader in `predicates/` took from the predicate.
+        content: Values that `predicates/` extracted from the predicate for the checks of a requirement.
         subject_hashes: The SHA-256 digests (hex) by which the content of a document, such as an SBOM, names its image. If
-            there are any, one must belong to this image.
+            there are any, at least one must be a digest of this image.
         platform_hashes: Further digests in the document, which need not belong to this image. They only help to find out
             which platform of an index it describes.
         payload_sha256: The SHA-256 (hex) of the statement's bytes.
-        note: What the statement leaves open, for people.
+        note: A remark for people about information that the statement lacks.
         holder: The signed index or manifest, if the document has no signature of its own (`storedAs`).
-        keyless_trust: What a keyless authority trusted when it verified the evidence (a `KeylessTrust`), so that the second
-            opinion can use the same. None for other authorities.
+        keyless_trust: The trust configuration (a `KeylessTrust`) with which a keyless authority verified the evidence.
+            sigstore-python verifies with the same configuration. None if the authority is not keyless.
         second_opinion: The opinion of sigstore-python, if the setting `secondOpinion` asks for it.
         is_unconfirmed: Whether sigstore-python has to agree (`secondOpinion: Require`) and does not. Then `problem` is set.
     """
@@ -203,7 +204,7 @@ class NeedsStatus(Exception):  # noqa: N818 - a request, not an error
         super().__init__(", ".join(request.url for request in requests))
 
 
-Facts = tuple["Verified", ...]
+Facts = tuple[Verified, ...]
 
 
 def map_facts(verify: Callable[[], Facts], read: Callable[[Facts], Facts]) -> Facts:
@@ -218,8 +219,12 @@ def map_facts(verify: Callable[[], Facts], read: Callable[[Facts], Facts]) -> Fa
     try:
         facts = verify()
     except NeedsStatus as needs:
-        requests, resume = needs.requests, needs.resume
-        raise NeedsStatus(requests, lambda answers: map_facts(partial(resume, answers), read)) from None
+        resume = needs.resume
+
+        def resume_and_read(responses: StatusResponses) -> Facts:
+            return map_facts(partial(resume, responses), read)
+
+        raise NeedsStatus(needs.requests, resume_and_read) from None
     return read(facts)
 
 
@@ -237,7 +242,7 @@ class Trusted(Struct, frozen=True):
 
 @runtime_checkable
 class ListsTrusted(Protocol):
-    """An `EvidenceVerifier` with keys or certificates of its own policy. Status and warnings show them."""
+    """An `EvidenceVerifier` that can list the keys or certificates that its policy names, for the status and warnings."""
 
     @property
     def trusted(self) -> tuple[Trusted, ...]:
@@ -249,7 +254,7 @@ class Incomplete(Protocol):
     """An `EvidenceVerifier` without some of its trusted keys or roots, because they could not be loaded."""
 
     def undecided(self) -> Undecided:
-        """Return what is missing, and why."""
+        """Return an error that names the missing keys or roots, and the cause."""
 
 
 class EvidenceVerifier(Protocol):
@@ -261,7 +266,7 @@ class EvidenceVerifier(Protocol):
 
     @property
     def fingerprint(self) -> str:
-        """A hash of everything that it trusts. It changes if, and only if, one of these values changes."""
+        """A hash of everything that it trusts. It changes if, and only if, a trusted value changes."""
 
     @property
     def description(self) -> str:

@@ -1,4 +1,4 @@
-"""Choose the proxy for a URL by the rules of Go, which the other programs in a cluster follow.
+"""Choose the proxy for a URL by the rules of Go, which most programs in a cluster follow.
 
 See https://pkg.go.dev/golang.org/x/net/http/httpproxy. aiohttp and urllib3 read `NO_PROXY` differently (no CIDR, no port),
 so every client passes the result of `Proxies.of` with its request.
@@ -18,40 +18,50 @@ from controller.base.settings.registries import ProxySettings, proxy_url
 
 
 class Proxies:
-    """The proxies of the settings. Without settings, those of the environment.
+    """The proxies of the settings, or the proxies of the environment variables if there are no settings.
 
     Raises:
         Invalid: `InvalidSettings` if the settings name an unusable CA file, or ask for variables that are invalid.
     """
 
     def __init__(self, settings: ProxySettings | None = None) -> None:
-        effective = settings or ProxySettings(from_environment=True)
-        self._urls: dict[str, URL] = {}
-        for scheme, configured in (("https", effective.https_proxy), ("http", effective.http_proxy)):
-            name = f"{scheme.upper()}_PROXY"
+        is_configured = settings is not None
+        if settings is None:
+            settings = ProxySettings(from_environment=True)
+        self._proxy_by_scheme: dict[str, URL] = {}
+        for scheme, configured_url in (("https", settings.https_proxy), ("http", settings.http_proxy)):
+            variable = f"{scheme.upper()}_PROXY"
+            text = configured_url
+            if not text and settings.from_environment:
+                text = _read_variable(variable)
+            if not text:
+                continue
             try:
-                if text := configured or (effective.from_environment and _variable(name)):
-                    self._urls[scheme] = _with_latin1_login(URL(proxy_url(text, name)))
+                self._proxy_by_scheme[scheme] = _with_latin1_login(URL(proxy_url(text, variable)))
             except ValueError as error:
-                # Without settings, nobody asked Sigward to use the variable. It may be meant for other programs, so an
-                # invalid value is ignored.
-                if settings:
+                # Without settings, the variable may be meant for other programs, so an invalid value is ignored.
+                if is_configured:
                     raise Invalid(Code.INVALID_SETTINGS, str(error), field="proxy.fromEnvironment") from None
-        # The hosts that are reached without a proxy. Each item is a comma-separated list in the form of `NO_PROXY`.
-        self._direct = [*effective.no_proxy, _variable("NO_PROXY") if effective.from_environment else ""]
-        if settings:  # the API server's Service has a cluster-internal address, which a configured proxy cannot reach
-            self._direct.append(os.environ.get("KUBERNETES_SERVICE_HOST", ""))
-        self._ca_file = effective.ca_file
+
+        self._no_proxy_lists = list(settings.no_proxy)  # an item may have several hosts, separated by commas
+        if settings.from_environment:
+            self._no_proxy_lists.append(_read_variable("NO_PROXY"))
+        if is_configured:  # the API server's Service has a cluster-internal address, which a configured proxy cannot reach
+            self._no_proxy_lists.append(os.environ.get("KUBERNETES_SERVICE_HOST", ""))
+
+        self._ca_file = settings.ca_file
         # Load the CA file into a throwaway context, so that a wrong path is reported at the start and not at the first
         # request.
         self.trust(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
 
     def of(self, url: URL) -> URL | None:
         """Return the proxy for `url`; None for a direct connection."""
-        address = _address(url.raw_host or "")
-        if url.raw_host == "localhost" or (address and address.is_loopback) or is_listed(url, self._direct):
+        address = _parse_address(url.raw_host or "")
+        if url.raw_host == "localhost" or (address and address.is_loopback):
             return None
-        return self._urls.get(url.scheme)
+        if is_listed(url, self._no_proxy_lists):
+            return None
+        return self._proxy_by_scheme.get(url.scheme)
 
     def trust(self, context: ssl.SSLContext) -> ssl.SSLContext:
         """Add the proxy's CA to a context for connections through the proxy, and return the context."""
@@ -72,34 +82,41 @@ def _with_latin1_login(url: URL) -> URL:
     """
     if url.raw_user is None:
         return url
-    user, password = (unquote(part or "", encoding="latin-1") for part in (url.raw_user, url.raw_password))
+    user = unquote(url.raw_user, encoding="latin-1")
+    password = unquote(url.raw_password or "", encoding="latin-1")
     return url if f"{user}{password}".isascii() else url.with_user(user).with_password(password)
 
 
 def is_listed(url: URL, lists: Iterable[str]) -> bool:
-    """Return whether the host of `url` matches one of the lists, which have the form of `NO_PROXY`. No name is resolved."""
+    """Return whether the host of `url` matches any of the lists, which have the form of `NO_PROXY`. No name is resolved."""
     host = (url.raw_host or "").lower()
-    return any(_matches(entry.strip().lower(), host, url.port) for entries in lists for entry in entries.split(","))
+    for entries in lists:
+        for entry in entries.split(","):
+            if _matches(entry.strip().lower(), host, url.port):
+                return True
+    return False
 
 
 def _matches(entry: str, host: str, port: int | None) -> bool:
-    """Return whether one entry of `NO_PROXY` matches a host.
+    """Return whether an entry of `NO_PROXY` matches a host.
 
     An entry is `*`, an IP address, a CIDR range or a domain. Addresses and domains may have a port. `example.com` matches
     this host and its subdomains; `.example.com` and `*.example.com` match only the subdomains.
     """
-    address = _address(host)
+    address = _parse_address(host)
     if entry == "*":
         return True
-    with suppress(ValueError):
-        # An entry that is a plain address or a CIDR range is decided here. For any other, parsing fails and we go on below.
-        network = ipaddress.ip_network(entry, strict=False)
+    network = _parse_network(entry)
+    if network is not None:
         return address is not None and address in network
-    name, _, wanted_port = entry.rpartition(":") if ":" in entry else (entry, "", "")
-    if not name or wanted_port not in {"", str(port)}:
+    name, entry_port = entry, ""
+    if ":" in entry:
+        name, _, entry_port = entry.rpartition(":")
+    is_wrong_port = entry_port not in {"", str(port)}
+    if not name or is_wrong_port:
         return False
     if address:
-        return address == _address(name.strip("[]"))
+        return address == _parse_address(name.strip("[]"))
     with suppress(UnicodeError):  # `host` is in Punycode, so the entry must be too
         name = ".".join(label.encode("idna").decode() for label in name.split("."))
     if name.startswith((".", "*.")):
@@ -107,14 +124,24 @@ def _matches(entry: str, host: str, port: int | None) -> bool:
     return host == name or host.endswith(f".{name}")
 
 
-def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+def _parse_network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
+    """Parse a CIDR range or an IP address; None for a domain, or for an address with a port."""
+    try:
+        return ipaddress.ip_network(text, strict=False)
+    except ValueError:
+        return None
+
+
+def _parse_address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     """Parse an IP address; None for a name. `::ffff:10.0.0.1` becomes `10.0.0.1`."""
     try:
         address = ipaddress.ip_address(text)
     except ValueError:
         return None
-    return getattr(address, "ipv4_mapped", None) or address
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped is not None:
+        return address.ipv4_mapped
+    return address
 
 
-def _variable(name: str) -> str:
+def _read_variable(name: str) -> str:
     return (os.environ.get(name) or os.environ.get(name.lower(), "")).strip()

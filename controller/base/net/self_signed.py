@@ -17,6 +17,7 @@ from controller.base.errors import Code, Invalid
 
 _BACKDATED: Final = dt.timedelta(minutes=5)
 """Certificates are valid from a few minutes ago, because the clocks of other machines may be behind."""
+_MAX_COMMON_NAME_LENGTH: Final = 64
 _OWNER_ONLY: Final = 0o600
 
 
@@ -42,13 +43,14 @@ def self_signed(hosts: Sequence[str], lifetime: dt.timedelta = dt.timedelta(days
     Clients must trust the certificate itself. It cannot sign further certificates.
     """
     key = ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, hosts[0][:64])])
+    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, hosts[0][:_MAX_COMMON_NAME_LENGTH])])
+    serial = x509.random_serial_number()
     now = dt.datetime.now(dt.UTC)
     certificate = (
-        x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
+        x509.CertificateBuilder(issuer_name=name, subject_name=name, public_key=key.public_key(), serial_number=serial)
         .not_valid_before(now - _BACKDATED)
         .not_valid_after(now + lifetime)
-        .add_extension(x509.SubjectAlternativeName([_alternative(host) for host in hosts]), critical=False)
+        .add_extension(x509.SubjectAlternativeName([_subject_alternative_name(host) for host in hosts]), critical=False)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
         .sign(key, hashes.SHA256())
@@ -70,7 +72,7 @@ def expiry(pem: bytes) -> float:
         raise Invalid(Code.INVALID_FILE, f"not a PEM certificate: {error}") from None
 
 
-def _alternative(host: str) -> x509.GeneralName:
+def _subject_alternative_name(host: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:

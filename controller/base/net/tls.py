@@ -7,14 +7,14 @@ from pathlib import Path
 from typing import Final
 
 LARGE_BUFFER: Final = 128 * 1024
-"""Bytes that a connection with long answers reads at once. Other connections of a server have a quarter (`lifecycle.py`)."""
+"""Bytes that a connection with long answers reads at once. The default in a Sigward server is 32 KiB."""
 
 
 def client_context(cafile: str | Path | None = None, cadata: str | None = None) -> ssl.SSLContext:
     """Return a context that verifies chain and host name, with the given CAs or else the system's CAs.
 
     From version 3.13, Python also demands details of RFC 5280, such as a key usage in the CA. The certificates of
-    `openssl req -x509` lack them, and container runtimes accept those. So this context accepts them in every version.
+    `openssl req -x509` lack these details. Container runtimes accept such certificates, so this context does too.
     """
     context = ssl.create_default_context(cafile=cafile, cadata=cadata)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT

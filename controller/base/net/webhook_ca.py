@@ -22,10 +22,10 @@ from controller.base.net.self_signed import KeyPair
 
 _BACKDATED: Final = dt.timedelta(minutes=5)
 """Certificates are valid from a few minutes ago, because the clocks of other machines may be behind."""
-_MAX_NAME: Final = 64
+_MAX_NAME_LENGTH: Final = 64
 """The maximum length of a common name (RFC 5280, ub-common-name)."""
 _SERIAL_DIGITS: Final = 8
-_UNREADABLE: Final = (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm, x509.DuplicateExtension)
+_CERTIFICATE_ERRORS: Final = (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm, x509.DuplicateExtension)
 
 
 class Issued(Struct, frozen=True):
@@ -54,7 +54,7 @@ class Issued(Struct, frozen=True):
         """Return whether `authority` issued the certificate: issuer name and signature match."""
         try:
             self.parsed.verify_directly_issued_by(authority.parsed)
-        except _UNREADABLE:
+        except _CERTIFICATE_ERRORS:
             return False
         return True
 
@@ -71,7 +71,7 @@ def new_ca(name: str, lifetime: float, now: float) -> KeyPair:
     serial = x509.random_serial_number()
     # The common name is `name` and the leading hex digits of the serial number, such as `sigward.sigward CA 3fa94c01`.
     digits = f"{serial:0{_SERIAL_DIGITS}x}"[:_SERIAL_DIGITS]
-    common_name = f"{name[: _MAX_NAME - _SERIAL_DIGITS - 1]} {digits}"
+    common_name = f"{name[: _MAX_NAME_LENGTH - _SERIAL_DIGITS - 1]} {digits}"
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
     usage = x509.KeyUsage(
         digital_signature=False,
@@ -85,12 +85,12 @@ def new_ca(name: str, lifetime: float, now: float) -> KeyPair:
         decipher_only=False,
     )
     certificate = (
-        _builder(subject, subject, key.public_key(), serial, lifetime, now)
+        _start_certificate(subject=subject, issuer=subject, key=key.public_key(), serial=serial, lifetime=lifetime, now=now)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(usage, critical=True)
         .sign(key, hashes.SHA256())
     )
-    return _pair(certificate, key)
+    return _encode_pair(certificate, key)
 
 
 def issue(authority: KeyPair, names: Sequence[str], lifetime: float, now: float) -> KeyPair:
@@ -99,30 +99,30 @@ def issue(authority: KeyPair, names: Sequence[str], lifetime: float, now: float)
     Raises:
         ValueError: The authority's key or certificate cannot be read.
     """
-    ca_key = _private(authority.key)
+    ca_key = _load_ca_private_key(authority.key)
     ca_certificate = x509.load_pem_x509_certificate(authority.certificate)
     key = ec.generate_private_key(ec.SECP256R1())
     ca_seconds_left = ca_certificate.not_valid_after_utc.timestamp() - now
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, names[0][:_MAX_NAME])])
+    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, names[0][:_MAX_NAME_LENGTH])])
     certificate = (
-        _builder(
-            subject,
-            ca_certificate.subject,
-            key.public_key(),
-            x509.random_serial_number(),
-            min(lifetime, ca_seconds_left),
-            now,
+        _start_certificate(
+            subject=subject,
+            issuer=ca_certificate.subject,
+            key=key.public_key(),
+            serial=x509.random_serial_number(),
+            lifetime=min(lifetime, ca_seconds_left),
+            now=now,
         )
         .add_extension(x509.SubjectAlternativeName([x509.DNSName(name) for name in names]), critical=False)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH]), critical=False)
         .add_extension(
-            x509.AuthorityKeyIdentifier.from_issuer_public_key(_public(ca_certificate)),
+            x509.AuthorityKeyIdentifier.from_issuer_public_key(_ca_public_key(ca_certificate)),
             critical=False,
         )
         .sign(ca_key, hashes.SHA256())
     )
-    return _pair(certificate, key)
+    return _encode_pair(certificate, key)
 
 
 def read_pair(certificate: bytes, key: bytes) -> Issued | None:
@@ -131,24 +131,26 @@ def read_pair(certificate: bytes, key: bytes) -> Issued | None:
     try:
         private = load_pem_private_key(key, password=None)
         public_of_key = private.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    except _UNREADABLE:
+    except _CERTIFICATE_ERRORS:
         return None
     if not certificates:
         return None
-    public_of_certificate = certificates[0].parsed.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
-    return certificates[0] if public_of_certificate == public_of_key else None
+    leaf = certificates[0]
+    public_of_leaf = leaf.parsed.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    return leaf if public_of_leaf == public_of_key else None
 
 
 def read_bundle(pem: bytes) -> tuple[Issued, ...]:
     """Return the certificates of a PEM bundle without duplicates; none if the bundle cannot be read."""
     try:
         parsed = x509.load_pem_x509_certificates(pem)
-    except _UNREADABLE:
+    except _CERTIFICATE_ERRORS:
         return ()
-    certificates = (
-        Issued(certificate.public_bytes(Encoding.PEM), certificate, _names(certificate)) for certificate in parsed
-    )
-    return tuple({issued.sha256: issued for issued in certificates}.values())
+    by_sha256: dict[str, Issued] = {}
+    for certificate in parsed:
+        issued = Issued(certificate.public_bytes(Encoding.PEM), certificate, _dns_names(certificate))
+        by_sha256[issued.sha256] = issued
+    return tuple(by_sha256.values())
 
 
 def chains_to(chain: Sequence[Issued], authorities: Sequence[Issued]) -> bool:
@@ -156,18 +158,28 @@ def chains_to(chain: Sequence[Issued], authorities: Sequence[Issued]) -> bool:
 
     Only the signatures are verified, not the validity periods.
     """
-    intermediates, current = list(chain[1:]), chain[0] if chain else None
-    while current is not None:
+    if not chain:
+        return False
+    current, *intermediates = chain
+    while True:
         if any(current.sha256 == authority.sha256 or current.signed_by(authority) for authority in authorities):
             return True
-        issuer = next((candidate for candidate in intermediates if current.signed_by(candidate)), None)
+        issuer = _find_issuer(current, intermediates)
+        if issuer is None:
+            return False
         # Use each intermediate only once, so that certificates that sign each other cause no endless loop.
         intermediates = [candidate for candidate in intermediates if candidate is not issuer]
         current = issuer
-    return False
 
 
-def _builder(
+def _find_issuer(certificate: Issued, candidates: Sequence[Issued]) -> Issued | None:
+    for candidate in candidates:
+        if certificate.signed_by(candidate):
+            return candidate
+    return None
+
+
+def _start_certificate(
     subject: x509.Name,
     issuer: x509.Name,
     key: ec.EllipticCurvePublicKey,
@@ -175,37 +187,37 @@ def _builder(
     lifetime: float,
     now: float,
 ) -> x509.CertificateBuilder:
-    since = dt.datetime.fromtimestamp(now, dt.UTC)
+    issued_at = dt.datetime.fromtimestamp(now, dt.UTC)
     return (
         x509.CertificateBuilder(issuer, subject, key, serial)
-        .not_valid_before(since - _BACKDATED)
-        .not_valid_after(since + dt.timedelta(seconds=lifetime))
+        .not_valid_before(issued_at - _BACKDATED)
+        .not_valid_after(issued_at + dt.timedelta(seconds=lifetime))
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
     )
 
 
-def _private(pem: bytes) -> ec.EllipticCurvePrivateKey:
+def _load_ca_private_key(pem: bytes) -> ec.EllipticCurvePrivateKey:
     key = load_pem_private_key(pem, password=None)
     if not isinstance(key, ec.EllipticCurvePrivateKey):
         raise ValueError("the CA's key is not an elliptic curve key")  # noqa: TRY004 - wrong content, not a wrong type
     return key
 
 
-def _public(certificate: x509.Certificate) -> ec.EllipticCurvePublicKey:
+def _ca_public_key(certificate: x509.Certificate) -> ec.EllipticCurvePublicKey:
     key = certificate.public_key()
     if not isinstance(key, ec.EllipticCurvePublicKey):
-        raise ValueError("the CA's key is not an elliptic curve key")  # noqa: TRY004 - as above
+        raise ValueError("the CA's key is not an elliptic curve key")  # noqa: TRY004 - wrong content, not a wrong type
     return key
 
 
-def _pair(certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> KeyPair:
+def _encode_pair(certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> KeyPair:
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     return KeyPair(certificate.public_bytes(Encoding.PEM), private)
 
 
-def _names(certificate: x509.Certificate) -> frozenset[str]:
+def _dns_names(certificate: x509.Certificate) -> frozenset[str]:
     try:
         extension = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
-    except (x509.ExtensionNotFound, *_UNREADABLE):
+    except (x509.ExtensionNotFound, *_CERTIFICATE_ERRORS):
         return frozenset()
     return frozenset(extension.value.get_values_for_type(x509.DNSName))

@@ -26,12 +26,17 @@ SEQUENCE: Final = 0x30
 SET: Final = 0x31
 
 _LONG_FORM: Final = 0x80
-"""The top bit of an octet. In a length or an arc of an OID, it says that further octets follow; in an INTEGER, the sign."""
+"""Set in the first octet of a length if further octets hold the real length."""
+_SIGN_BIT: Final = 0x80
+"""Set in the first octet of a negative INTEGER."""
+_ARC_CONTINUES: Final = 0x80
+"""Set in all octets but the last of a number (arc) in an OBJECT IDENTIFIER. The low seven bits are a digit in base 128."""
+_MAX_OID_OCTETS: Final = 64
+"""The known identifiers are far shorter."""
 _LONG_TAG: Final = 0x1F
 """If these bits of a tag are all set, the tag number follows in further octets."""
-_LENGTH_OCTETS: Final = 4
-_SEVEN_BITS: Final = 7
-_GENERALIZED: Final = re.compile(rb"([0-9]{14})(?:\.([0-9]{1,9}))?Z", re.ASCII)
+_MAX_LENGTH_OCTETS: Final = 4
+_TIME_FORM: Final = re.compile(rb"(?P<seconds>[0-9]{14})(?:\.(?P<fraction>[0-9]{1,9}))?Z", re.ASCII)
 
 
 def implicit(number: int) -> int:
@@ -69,10 +74,7 @@ class Element(Struct, frozen=True):
         Raises:
             Refused: `Malformed`.
         """
-        head = self.content[:2]
-        # A leading 0x00 or 0xFF is redundant if the next octet has the same top bit, which is the sign.
-        # For example, `00 7F` must be written `7F`, while `00 80` needs its zero. The XOR is below 0x80 for equal top bits.
-        if not head or (len(head) > 1 and head[0] in {0x00, 0xFF} and (head[0] ^ head[1]) < _LONG_FORM):
+        if not self.content or _has_redundant_first_octet(self.content):
             raise _malformed(self.what, "an INTEGER that is not in its shortest form")
         return int.from_bytes(self.content, "big", signed=True)
 
@@ -82,20 +84,25 @@ class Element(Struct, frozen=True):
         Raises:
             Refused: `Malformed`.
         """
-        # Each number (arc) is written in base 128. The top bit is set in all its octets but the last.
         arcs: list[int] = []
-        value, arc_is_complete = 0, True
-        for octet in self.content[:64]:
-            if arc_is_complete and octet == _LONG_FORM:  # an arc that begins with 0x80 has a leading zero
+        arc = 0
+        is_between_arcs = True
+        for octet in self.content[:_MAX_OID_OCTETS]:
+            digit = octet & 0x7F
+            is_last_octet = not octet & _ARC_CONTINUES
+            if is_between_arcs and digit == 0 and not is_last_octet:  # a leading zero
                 raise _malformed(self.what, "an OBJECT IDENTIFIER that is not in its shortest form")
-            value, arc_is_complete = value << _SEVEN_BITS | octet & 0x7F, octet < _LONG_FORM
-            if arc_is_complete:
-                arcs.append(value)
-                value = 0
-        if not arcs or not arc_is_complete or len(self.content) > 64:  # noqa: PLR2004 - the known identifiers are far shorter
+            arc = arc * 128 + digit
+            if is_last_octet:
+                arcs.append(arc)
+                arc = 0
+            is_between_arcs = is_last_octet
+        if not arcs or not is_between_arcs or len(self.content) > _MAX_OID_OCTETS:
             raise _malformed(self.what, "an OBJECT IDENTIFIER that is cut short or too long")
-        first = min(arcs[0] // 40, 2)  # the first two arcs are stored as one: 40 * first + second
-        return ".".join(map(str, (first, arcs[0] - 40 * first, *arcs[1:])))
+        # The first two arcs are stored as a single number, 40 * first + second, and the first is at most 2.
+        first = min(arcs[0] // 40, 2)
+        second = arcs[0] - 40 * first
+        return ".".join(map(str, (first, second, *arcs[1:])))
 
     def time(self) -> float:
         """Return a GeneralizedTime in POSIX seconds. It must have the form of RFC 3161 section 2.4.2: UTC, fraction allowed.
@@ -103,15 +110,24 @@ class Element(Struct, frozen=True):
         Raises:
             Refused: `Malformed`.
         """
-        match = _GENERALIZED.fullmatch(self.content)
-        # DER forbids a trailing zero in the fraction. `b"1"` stands in for an absent fraction, and passes this test.
-        if not match or (match[2] or b"1").endswith(b"0"):
+        match = _TIME_FORM.fullmatch(self.content)
+        fraction = match["fraction"] if match else None
+        if not match or (fraction and fraction.endswith(b"0")):  # DER forbids a trailing zero in the fraction
             raise _malformed(self.what, "a time in another form than YYYYMMDDhhmmss[.s]Z")
         try:
-            moment = dt.datetime.strptime(match[1].decode(), "%Y%m%d%H%M%S").replace(tzinfo=dt.UTC)
+            moment = dt.datetime.strptime(match["seconds"].decode(), "%Y%m%d%H%M%S").replace(tzinfo=dt.UTC)
         except ValueError:
             raise _malformed(self.what, "a time that does not exist") from None
-        return moment.timestamp() + (int(match[2]) / 10 ** len(match[2]) if match[2] else 0.0)
+        fraction_seconds: float = int(fraction) / 10 ** len(fraction) if fraction else 0.0
+        return moment.timestamp() + fraction_seconds
+
+
+def _has_redundant_first_octet(integer: bytes) -> bool:
+    """Return whether the first octet only repeats the sign: `00 7F` must be written `7F`, while `00 80` needs its zero."""
+    if len(integer) == 1:
+        return False
+    sign_octet = 0xFF if integer[1] & _SIGN_BIT else 0x00
+    return integer[0] == sign_octet
 
 
 class Reader:
@@ -137,7 +153,7 @@ class Reader:
             Refused: `Malformed`.
         """
         data, start = self._data, self._position
-        if len(data) < start + 2 or data[start] & _LONG_TAG == _LONG_TAG:
+        if len(data) < start + 2 or (data[start] & _LONG_TAG) == _LONG_TAG:
             raise _malformed(self.what, "an element that is cut short or has a high tag number")
         length, content_start = data[start + 1], start + 2
         if length >= _LONG_FORM:  # the low bits give the number of octets that hold the real length
@@ -145,14 +161,14 @@ class Reader:
             content_start += octets
             length = int.from_bytes(data[start + 2 : content_start], "big")
             # A length below 128 must use the short form, and the first length octet must not be zero.
-            is_shortest = length >= _LONG_FORM and length >= 1 << 8 * (octets - 1)
-            if not 1 <= octets <= _LENGTH_OCTETS or not is_shortest:
+            is_shortest = length >= _LONG_FORM and length >= 1 << (8 * (octets - 1))
+            if not 1 <= octets <= _MAX_LENGTH_OCTETS or not is_shortest:
                 raise _malformed(self.what, "a length that is indefinite or not in its shortest form")
         end = content_start + length
         if end > len(data):
             raise _malformed(self.what, "an element longer than its parent")
         self._position = end
-        return Element(data[start], data[content_start:end], data[start:end], self.what)
+        return Element(tag=data[start], content=data[content_start:end], raw=data[start:end], what=self.what)
 
     def take(self, *tags: int) -> Element:
         """Return the next element, which must have one of `tags`.

@@ -1,7 +1,7 @@
-"""All errors of a policy or a settings file together, each with the path of its field.
+"""All errors of a policy or a settings file together, with the paths of their fields.
 
 `Problems` collects them. `problems_of` rewrites the errors of pydantic for the author of the file. For an unknown field, it
-searches the models for what was probably meant: a similar name, or the same name at another level. For example:
+searches the models for the intended field: a similar name, or the same name at another level. For example:
 
     spec.authoritys: unknown field: expected authorities (did you mean it?)
 
@@ -22,7 +22,7 @@ from pydantic_core import ErrorDetails
 
 from controller.base.errors import Code, Invalid, Reason
 
-SHOWN: Final = 8
+MAX_DESCRIBED_PROBLEMS: Final = 8
 """How many problems a message describes. Further problems are only counted."""
 _MAX_VALUE_LENGTH: Final = 60
 _MAX_NAME_LENGTH: Final = 80
@@ -44,7 +44,7 @@ class Problem(Struct, frozen=True):
 
 
 class InvalidFields(Invalid):
-    """All wrong fields. `code`, `field`, `expected` and `found` are those of the first. It describes up to eight."""
+    """An error for all wrong fields. Its code and `field` come from the first problem. Its message describes up to eight."""
 
     def __init__(self, problems: Sequence[Problem]) -> None:
         self.problems = tuple(problems)
@@ -52,29 +52,30 @@ class InvalidFields(Invalid):
         if len(self.problems) == 1:
             super().__init__(first.code, first.message, field=first.field, expected=first.expected, found=first.found)
             return
-        shown = "; also ".join(map(str, self.problems[:SHOWN]))
-        more = f"; and {len(self.problems) - SHOWN} more" if len(self.problems) > SHOWN else ""
-        # `Invalid` puts the field in front of the message. `shown` begins with it already, so it is removed here.
-        super().__init__(first.code, (shown + more).removeprefix(f"{first.field}: "), field=first.field)
+        message = "; also ".join(map(str, self.problems[:MAX_DESCRIBED_PROBLEMS]))
+        if len(self.problems) > MAX_DESCRIBED_PROBLEMS:
+            message += f"; and {len(self.problems) - MAX_DESCRIBED_PROBLEMS} more"
+        # The message begins with the first field. `Invalid` puts this field in front again, so it is removed here.
+        super().__init__(first.code, message.removeprefix(f"{first.field}: "), field=first.field)
 
 
 class Problems:
     """Collects problems, so that an author sees all of them at once."""
 
-    __slots__ = ("_found",)
+    __slots__ = ("_problems",)
 
     def __init__(self) -> None:
-        self._found: list[Problem] = []
+        self._problems: list[Problem] = []
 
     def add(
         self, field: str, message: str, *, expected: str = "", found: str = "", code: Code = Code.INVALID_POLICY
     ) -> None:
         """Add a problem."""
-        self._found.append(Problem(field, message, expected, found, code))
+        self._problems.append(Problem(field, message, expected, found, code))
 
     def extend(self, problems: Iterable[Problem]) -> None:
         """Add several problems."""
-        self._found.extend(problems)
+        self._problems.extend(problems)
 
     @contextmanager
     def at(self, field: str) -> Iterator[None]:
@@ -85,10 +86,10 @@ class Problems:
             reason = error.reason
             # `Invalid` has put its field in front of its message, and `Problem` would add it a second time.
             message = reason.message.removeprefix(f"{error.field}: ") if error.field else reason.message
-            self._found.append(Problem(error.field or field, message, reason.expected, reason.found, reason.code))
+            self._problems.append(Problem(error.field or field, message, reason.expected, reason.found, reason.code))
 
     def __bool__(self) -> bool:
-        return bool(self._found)
+        return bool(self._problems)
 
     def check(self) -> None:
         """Raise an error if there are problems.
@@ -96,21 +97,21 @@ class Problems:
         Raises:
             InvalidFields: All problems.
         """
-        if self._found:
-            raise InvalidFields(self._found)
+        if self._problems:
+            raise InvalidFields(self._problems)
 
 
 def problems_of(error: ValidationError, model: type[BaseModel]) -> list[Problem]:
     """Describe the errors of pydantic. For a misspelt field, suggest the name that was probably meant."""
-    details = [detail for detail in error.errors(include_url=False) if not _is_follow_up(detail)]
+    details = [detail for detail in error.errors(include_url=False) if not _is_caused_by_invalid_items(detail)]
     # Missing fields go last: often a field is missing only because it is misspelt, and that error is the helpful one.
     details.sort(key=lambda detail: detail["type"] == "missing")
-    # Describing is slow, and a tenant could submit a hundred thousand misspelt fields. So describe only those shown.
-    described = [_describe(detail, model) for detail in details[:SHOWN]]
-    return described + [Problem(path(detail["loc"]), "is wrong") for detail in details[SHOWN:]]
+    # Describing is slow, and a tenant could submit a hundred thousand misspelt fields. So describe only the first few.
+    described = [_describe(detail, model) for detail in details[:MAX_DESCRIBED_PROBLEMS]]
+    return described + [Problem(path(detail["loc"]), "is wrong") for detail in details[MAX_DESCRIBED_PROBLEMS:]]
 
 
-def _is_follow_up(detail: ErrorDetails) -> bool:
+def _is_caused_by_invalid_items(detail: ErrorDetails) -> bool:
     """Return whether a list is only too short because some of its items are invalid. They have errors of their own."""
     return detail["type"] == "too_short" and len(detail["input"]) >= detail["ctx"]["min_length"]
 
@@ -140,36 +141,39 @@ def show(value: object) -> str:
         return f"a list of {len(value)}" if value else "an empty list"
     if value is None:
         return "nothing"
-    shown = value[:_MAX_VALUE_LENGTH] if isinstance(value, str) else value
-    text = json.dumps(shown, ensure_ascii=False, default=str)
+    shortened = value[:_MAX_VALUE_LENGTH] if isinstance(value, str) else value
+    text = json.dumps(shortened, ensure_ascii=False, default=str)
     return text if len(text) <= _MAX_VALUE_LENGTH else text[: _MAX_VALUE_LENGTH - 1] + "…"
 
 
 def _describe(detail: ErrorDetails, model: type[BaseModel]) -> Problem:
-    """Turn one error of pydantic into a `Problem`."""
+    """Turn an error of pydantic into a `Problem`."""
     location, kind, context = detail["loc"], detail["type"], detail.get("ctx", {})
     field, found = path(location), show(detail["input"])
     if kind == "missing":
         return Problem(field, "is missing")
     if kind == "extra_forbidden":
-        return Problem(field, "unknown field", expected=_known_names(model, location))
+        return Problem(field, "unknown field", expected=_advise_on_unknown_field(model, location))
     if kind == "value_error":
-        # One of our validators raised it, usually with a text of the form "expected X, found Y".
-        message, _, found_by_validator = str(context["error"]).partition(", found ")
-        # A validator of a whole mapping says in its text which member is wrong, and with which value. That is more useful
-        # than our `found`, which would be just "a mapping".
-        is_mapping = isinstance(detail["input"], Mapping)
-        if is_mapping and not message.startswith("expected "):
-            return Problem(field, message, found=found_by_validator)
-        return Problem(
-            field, "is wrong", expected=message.removeprefix("expected "), found=found_by_validator if is_mapping else found
-        )
+        return _describe_validator_error(field, str(context["error"]), detail["input"])
     if kind in {"model_type", "model_attributes_type"} and (required := _required_names(model, location)):
         return Problem(field, "is wrong", expected=f"a mapping with {' and '.join(required)}", found=found)
-    return Problem(field, "is wrong", expected=_expected(kind, context, detail["msg"]), found=found)
+    return Problem(field, "is wrong", expected=_describe_expected(kind, context, detail["msg"]), found=found)
 
 
-_EXPECTED: Final = {  # by the type of pydantic's error, with fields of its context
+def _describe_validator_error(field: str, error_text: str, value: object) -> Problem:
+    """Describe the `ValueError` of a validator of Sigward. Its text usually has the form "expected X, found Y"."""
+    message, _, found_by_validator = error_text.partition(", found ")
+    expected = message.removeprefix("expected ")
+    if not isinstance(value, Mapping):
+        return Problem(field, "is wrong", expected=expected, found=show(value))
+    # The validator of a whole mapping quotes the wrong member. That is more useful than `show(value)`, which is "a mapping".
+    if message.startswith("expected "):
+        return Problem(field, "is wrong", expected=expected, found=found_by_validator)
+    return Problem(field, message, found=found_by_validator)
+
+
+_EXPECTED_BY_ERROR_TYPE: Final = {  # the placeholders are filled from the context of pydantic's error
     "string_type": "text (in quotes, if it looks like a number or a boolean)",
     "tuple_type": "a list",
     "dict_type": "a mapping",
@@ -197,52 +201,51 @@ _EXPECTED: Final = {  # by the type of pydantic's error, with fields of its cont
 }
 
 
-def _expected(kind: str, context: Mapping[str, Any], message: str) -> str:
-    """Return what a type of error expects, with "1 item" for "1 items". For other types, return pydantic's message."""
-    text = _EXPECTED.get(kind)
-    return re.sub(r"\b1 (character|item)s", r"1 \1", text.format(**context).replace("'", "")) if text else message
+def _describe_expected(kind: str, context: Mapping[str, Any], message: str) -> str:
+    """Describe the expected value for a type of error. For an unknown type, return pydantic's `message`."""
+    template = _EXPECTED_BY_ERROR_TYPE.get(kind)
+    if template is None:
+        return message
+    text = template.format(**context).replace("'", "")
+    return re.sub(r"\b1 (character|item)s", r"1 \1", text)  # "1 items" becomes "1 item"
 
 
-def _known_names(model: type[BaseModel], location: tuple[int | str, ...]) -> str:
+def _advise_on_unknown_field(model: type[BaseModel], location: tuple[int | str, ...]) -> str:
     """Return the advice for the unknown field at `location`: where it belongs, a similar name, or all valid names."""
     *parents, last = location
-    names, written = _names(model, parents), str(last)[:_MAX_VALUE_LENGTH]
-    similar = difflib.get_close_matches(written, names, n=1, cutoff=0.6)
-    differ_only_in_case = [name for name in names if name.casefold() == written.casefold()]
-    if not differ_only_in_case and (place := _place_of(written, model)):
-        return f"{place} (move it there)"
-    if not differ_only_in_case and (wrong_parent := _misplaced_in(written, model, parents)):
-        return f"{written} beside {wrong_parent}, not inside it (move it there)"
-    if differ_only_in_case or similar:
-        return f"{(differ_only_in_case or similar)[0]} (did you mean it?)"
-    return "one of " + ", ".join(names) if names else "no such field"
+    unknown_name = str(last)[:_MAX_VALUE_LENGTH]
+    valid_names = _field_names(model, parents)
+    for name in valid_names:
+        if name.casefold() == unknown_name.casefold():
+            return f"{name} (did you mean it?)"
+    if right_path := _find_unique_path(unknown_name, model):
+        return f"{right_path} (move it there)"
+    if wrong_parent := _find_wrong_parent(unknown_name, model, parents):
+        return f"{unknown_name} beside {wrong_parent}, not inside it (move it there)"
+    if similar_names := difflib.get_close_matches(unknown_name, valid_names, n=1, cutoff=0.6):
+        return f"{similar_names[0]} (did you mean it?)"
+    if valid_names:
+        return "one of " + ", ".join(valid_names)
+    return "no such field"
 
 
-def _misplaced_in(name: str, model: type[BaseModel], parents: Sequence[int | str]) -> str:
-    """Return the enclosing field from which the field `name` must be moved out; empty if there is none.
-
-    For `a.b.name`, this is `b` if the model of `a` has a field `name`. The nearest such field wins.
-    """
-    for depth, parent in reversed(list(enumerate(parents))):
-        siblings_of_parent = _names(model, parents[:depth])
-        if name in siblings_of_parent and parent in siblings_of_parent and name != parent:
-            return str(parent)
-    return ""
-
-
-def _place_of(name: str, model: type[BaseModel]) -> str:
-    """Return the only place in `model` with a field of exactly this name; empty if there is none, or more than one."""
-    places: list[str] = []
-    level: list[tuple[str, type[BaseModel]]] = [("", model)]
+def _find_unique_path(name: str, model: type[BaseModel]) -> str:
+    """Return the path of the only nested field with exactly this name; empty if there is none, or if there are several."""
+    matching_paths: list[str] = []
+    models_at_depth: list[tuple[str, type[BaseModel]]] = [("", model)]  # pairs of path and model
     for _ in range(_SEARCH_DEPTH):
-        # Breadth first: `level` has the models at this depth, each with its path.
-        level = [(place, inner) for prefix, parent in level for place, inner in _below(prefix, parent)]
-        places += [f"{prefix}.{name}" for prefix, candidate in level if name in _names(candidate, ())]
-    return places[0] if len(places) == 1 else ""
+        children: list[tuple[str, type[BaseModel]]] = []
+        for parent_path, parent in models_at_depth:
+            children += _child_models(parent_path, parent)
+        for child_path, child in children:
+            if name in _field_names(child, parents=()):
+                matching_paths.append(f"{child_path}.{name}")
+        models_at_depth = children
+    return matching_paths[0] if len(matching_paths) == 1 else ""
 
 
-def _below(prefix: str, model: type[BaseModel]) -> Iterator[tuple[str, type[BaseModel]]]:
-    """Yield the path and the model of each field of `model` that holds a model. A list is marked: `spec.authorities[]`."""
+def _child_models(prefix: str, model: type[BaseModel]) -> Iterator[tuple[str, type[BaseModel]]]:
+    """Yield the path and the model of every field of `model` that holds a model. A list is marked: `spec.authorities[]`."""
     for name, info in model.model_fields.items():
         inner = _model_in(info.annotation)
         if inner:
@@ -252,10 +255,25 @@ def _below(prefix: str, model: type[BaseModel]) -> Iterator[tuple[str, type[Base
 
 def _is_list(annotation: Any) -> bool:
     """Return whether a field is a list in the file. The models declare lists as tuples."""
-    return get_origin(annotation) is tuple or any(_is_list(part) for part in get_args(annotation) if get_origin(part))
+    if get_origin(annotation) is tuple:
+        return True
+    generic_arguments = [argument for argument in get_args(annotation) if get_origin(argument)]  # as in `tuple[X] | None`
+    return any(map(_is_list, generic_arguments))
 
 
-def _names(model: type[BaseModel], parents: Iterable[int | str]) -> list[str]:
+def _find_wrong_parent(name: str, model: type[BaseModel], parents: Sequence[int | str]) -> str:
+    """Return the enclosing field from which the field `name` must be moved out; empty if there is none.
+
+    For `a.b.name`, this is `b` if the model of `a` has a field `name`. The nearest such field wins.
+    """
+    for depth, parent in reversed(list(enumerate(parents))):
+        siblings_of_parent = _field_names(model, parents[:depth])
+        if name in siblings_of_parent and parent in siblings_of_parent and name != parent:
+            return str(parent)
+    return ""
+
+
+def _field_names(model: type[BaseModel], parents: Iterable[int | str]) -> list[str]:
     """Return the field names of the model at the path `parents`."""
     inner = _model_at(model, parents)
     return [info.alias or name for name, info in inner.model_fields.items()] if inner else []
@@ -268,18 +286,29 @@ def _required_names(model: type[BaseModel], parents: Iterable[int | str]) -> lis
 
 def _model_at(model: type[BaseModel], parents: Iterable[int | str]) -> type[BaseModel] | None:
     """Follow a path through nested models, and return the model at its end; None if there is none."""
-    current: type[BaseModel] | None = model
+    current = model
     next_is_key = False
     for part in parents:
-        if current is None or isinstance(part, int):
+        if isinstance(part, int):
             continue  # a list index changes nothing: `current` is the model of the items already
         if next_is_key:  # a key of a mapping, which the author chose; `current` is the model of its value already
             next_is_key = False
             continue
-        field = next((info for name, info in current.model_fields.items() if (info.alias or name) == part), None)
-        current = _model_in(field.annotation) if field else None
-        next_is_key = field is not None and get_origin(field.annotation) is dict
+        annotation = _annotation_of(current, part)
+        inner = _model_in(annotation)
+        if inner is None:
+            return None
+        current = inner
+        next_is_key = get_origin(annotation) is dict
     return current
+
+
+def _annotation_of(model: type[BaseModel], name_in_file: str) -> Any:
+    """Return the type annotation of a field; None if the model has no such field."""
+    for name, info in model.model_fields.items():
+        if (info.alias or name) == name_in_file:
+            return info.annotation
+    return None
 
 
 def _model_in(annotation: Any) -> type[BaseModel] | None:
@@ -287,5 +316,7 @@ def _model_in(annotation: Any) -> type[BaseModel] | None:
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         return annotation
     if get_origin(annotation) in {Union, UnionType, tuple, dict, Annotated}:
-        return next((inner for inner in map(_model_in, get_args(annotation)) if inner), None)
+        for argument in get_args(annotation):
+            if inner := _model_in(argument):
+                return inner
     return None

@@ -26,22 +26,22 @@ MAX_DEPTH: Final = 64
 _SURROGATE: Final = re.compile(rb"\\u[dD][89a-fA-F]")
 _STRING: Final = re.compile(rb'"[^"]*"')
 _FEW_QUOTES: Final = 512
-"""Up to this many quotation marks, `_has_every_name` counts strings by walking the value; above, by encoding it."""
-_BEGINNING: Final = 1 << 15
-"""`_count` uses `bytes.count` for this many bytes at the start of a document, and `bytes.find` for the rest."""
+"""With up to this many quotation marks in a document, walking its decoded value is faster than encoding the value."""
+_HEAD_BYTES: Final = 32 * 1024
+"""Bytes at the start of a document that are cheap to scan completely. A document of at most this size is short."""
 _NOT_STRUCTURE: Final = bytes(byte for byte in range(256) if byte not in b'[]{}"')
 _TO_BRACES: Final = bytes.maketrans(b"[]", b"{}")
-_TYPES: Final = {dict: "an object", list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
-_GROUP: Final = 4
+_TYPE_NAMES: Final = {dict: "an object", list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
+_BASE64_GROUP: Final = 4
 """Characters that encode three bytes."""
 _LONG_BASE64: Final = 1 << 14
-"""Characters from which pybase64 decodes: it is fifty times as fast as binascii, and does not block other threads."""
+"""A text of at least this length is decoded by pybase64, which is fifty times as fast as binascii and releases the GIL."""
 _TO_STANDARD: Final = str.maketrans("-_", "+/")
 
 
 def json_type(value: object) -> str:
     """Return the type of a JSON or YAML value, for messages."""
-    return _TYPES.get(type(value), "a number")
+    return _TYPE_NAMES.get(type(value), "a number")
 
 
 def read_json(raw: bytes, what: str, *, limit: int, max_depth: int = MAX_DEPTH, fold_names: bool = True) -> Any:
@@ -65,21 +65,12 @@ def read_json(raw: bytes, what: str, *, limit: int, max_depth: int = MAX_DEPTH, 
         value = msgspec.json.decode(raw)
         if _has_every_name(raw, value) and (not fold_names or _is_unique_ignoring_case(value)):
             return value
-        # msgspec accepted the document, but our checks suspect a repeated name. Decode it again with the slower standard
-        # decoder, whose hooks raise the precise error. Its result is returned only if it finds nothing wrong.
-        value = json.loads(
-            raw.decode("utf-8"),
-            object_pairs_hook=_unique_ignoring_case if fold_names else _unique,
-            parse_constant=_refuse_constant,
-            parse_float=_finite,
-        )
-        if _SURROGATE.search(raw):
-            json.dumps(value, ensure_ascii=False).encode("utf-8")  # fails for a lone surrogate
+        # The fast checks suspect a repeated name. The slow decoder raises the precise error, if there is any.
+        return _decode_with_hooks(raw, fold_names=fold_names)
     except Refused as error:
         raise Refused(error.reason.code, f"{what}: {error.reason.message}", found=error.reason.found) from None
     except (ValueError, RecursionError) as error:
         raise Refused(Code.MALFORMED, f"{what} is not JSON", found=str(error)[:120]) from None
-    return value
 
 
 def read_object(raw: bytes, what: str, *, limit: int, max_depth: int = MAX_DEPTH, fold_names: bool = True) -> dict[str, Any]:
@@ -166,9 +157,9 @@ def check_known(document: Mapping[str, Any], names: Collection[str], what: str) 
     Raises:
         Refused: `Malformed`.
     """
-    unknown = next((name for name in document if name not in names), None)
-    if unknown is not None:
-        raise Refused(Code.MALFORMED, f"{what} has an unknown member", expected=", ".join(names), found=repr(unknown[:64]))
+    for name in document:
+        if name not in names:
+            raise Refused(Code.MALFORMED, f"{what} has an unknown member", expected=", ".join(names), found=repr(name[:64]))
 
 
 def check_unique_ignoring_case(document: Mapping[str, Any], what: str) -> None:
@@ -186,29 +177,38 @@ def _has_every_name(raw: bytes, value: Any) -> bool:
 
     This compares the number of strings. `{"a":1,"a":2}` has four quotation marks, and the decoded `{"a":2}` only two.
     """
-    # Encode the value again if that is cheap, or if its many strings must be counted that way anyway. If it gives the same
-    # bytes, nothing was dropped. `b""` stands for "not encoded yet".
-    encodes_first = len(raw) <= _BEGINNING or raw.count(b'"', 0, _BEGINNING) > _FEW_QUOTES
-    encoded = msgspec.json.encode(value) if encodes_first else b""
-    if encoded == raw:  # this is common: most programs write JSON without spaces, as msgspec does
-        return True
+    encoded = None
+    is_short = len(raw) <= _HEAD_BYTES
+    if is_short or raw.count(b'"', 0, _HEAD_BYTES) > _FEW_QUOTES:
+        # A shortcut: most programs write JSON without spaces, as msgspec does. If encoding gives the same bytes, nothing was
+        # dropped. Encoding is cheap for a short document, and is needed below anyway for a document with many strings.
+        encoded = msgspec.json.encode(value)
+        if encoded == raw:
+            return True
     unescaped = _without_escaped_quotes(raw)
-    quotes = _count(unescaped, b'"', _FEW_QUOTES)
+    quotes = _count_up_to(unescaped, b'"', _FEW_QUOTES)
     if quotes <= _FEW_QUOTES:  # the strings may be long: count them without encoding them
         return quotes == 2 * _count_strings(value)
     # Many strings: compare the quotation marks of the document with those of the value encoded again.
-    return unescaped.count(b'"') == _without_escaped_quotes(encoded or msgspec.json.encode(value)).count(b'"')
+    if encoded is None:
+        encoded = msgspec.json.encode(value)
+    return unescaped.count(b'"') == _without_escaped_quotes(encoded).count(b'"')
 
 
-def _count(raw: bytes, character: bytes, most: int) -> int:
-    """Count a character, but stop early: any result above `most` only means "more than `most`".
+def _count_up_to(raw: bytes, character: bytes, limit: int) -> int:
+    """Count a character, but stop early: any result above `limit` only means "more than `limit`".
 
-    The first `_BEGINNING` bytes are counted with `bytes.count`. In the rest, `bytes.find` jumps from one occurrence to the
-    next, which is much faster where they are rare, as in the long base64 text of an envelope.
+    The first `_HEAD_BYTES` bytes are counted with `bytes.count`. In the rest, `bytes.find` jumps to the next
+    occurrence, which is much faster where they are rare, as in the long base64 text of an envelope.
     """
-    count, position = raw.count(character, 0, _BEGINNING), _BEGINNING
-    while count <= most and (position := raw.find(character, position) + 1):  # `find` gives -1 at the end, so this is 0
+    count = raw.count(character, 0, _HEAD_BYTES)
+    position = _HEAD_BYTES
+    while count <= limit:
+        position = raw.find(character, position)
+        if position < 0:
+            break
         count += 1
+        position += 1
     return count
 
 
@@ -241,7 +241,20 @@ def _is_unique_ignoring_case(value: Any) -> bool:
     return True
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _decode_with_hooks(raw: bytes, *, fold_names: bool) -> Any:
+    """Decode with Python's slower decoder, which shows every name and number to a hook that can refuse it."""
+    value = json.loads(
+        raw.decode("utf-8"),
+        object_pairs_hook=_build_object_ignoring_case if fold_names else _build_object,
+        parse_constant=_refuse_constant,
+        parse_float=_parse_finite_float,
+    )
+    if _SURROGATE.search(raw):
+        json.dumps(value, ensure_ascii=False).encode("utf-8")  # fails for a lone surrogate
+    return value
+
+
+def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     document = dict(pairs)
     if len(document) != len(pairs):
         seen: set[str] = set()
@@ -252,8 +265,8 @@ def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     return document
 
 
-def _unique_ignoring_case(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    document = _unique(pairs)
+def _build_object_ignoring_case(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    document = _build_object(pairs)
     check_unique_ignoring_case(document, "object")
     return document
 
@@ -262,7 +275,7 @@ def _refuse_constant(value: str) -> float:
     raise Refused(Code.MALFORMED, "a number is not JSON", found=value)
 
 
-def _finite(value: str) -> float:
+def _parse_finite_float(value: str) -> float:
     number = float(value)
     if math.isinf(number):
         raise Refused(Code.MALFORMED, "a number is out of range", found=value[:32])
@@ -278,35 +291,39 @@ def check_depth(raw: bytes, what: str, max_depth: int) -> None:
         Refused: `LimitExceeded` if arrays and objects are nested deeper than `max_depth`.
     """
     # A document with few brackets cannot be deep.
-    if _count(raw, b"{", max_depth) + _count(raw, b"[", max_depth) <= max_depth:
+    if _count_up_to(raw, b"{", max_depth) + _count_up_to(raw, b"[", max_depth) <= max_depth:
         return
+    braces = _brackets_outside_strings(raw)
 
-    # Keep only the brackets outside strings, all written as braces: `{"a":[1,"]"]}` becomes `{{}}`.
-    structure = _without_escaped_quotes(raw).translate(_TO_BRACES, _NOT_STRUCTURE)
-    # `structure` has only brackets and quotation marks, so a string without brackets has shrunk to `""`.
-    braces = structure.translate(None, b'"')
-    quotes = len(structure) - len(braces)
-    some_string_has_brackets = 2 * structure.count(b'""') != quotes
-    if some_string_has_brackets:
-        # Remove the strings with a regular expression. Dropping adjacent quotation marks first leaves it less work, and is
-        # safe: every bracket still has an odd or even number of them before it, as it had.
-        structure = structure.replace(b'""', b"")
-        braces = _STRING.sub(b"", structure).replace(b'"', b"")
-
-    # Each round removes the innermost level: `{{}{}}` becomes `{}`. If nothing is left within `max_depth` rounds, the depth
-    # is fine. If a round removes little, the loop over single bytes below is faster: "little" is less than 1/64.
+    # A shortcut for speed. A round removes the innermost level: `{{}{}}` becomes `{}`. If nothing is left after at most
+    # `max_depth` rounds, the depth is within the limit.
     remaining = braces
     for _ in range(max_depth):
-        length_before, remaining = len(remaining), remaining.replace(b"{}", b"")
+        length_before = len(remaining)
+        remaining = remaining.replace(b"{}", b"")
         if not remaining:
             return
-        if length_before - len(remaining) < length_before // 64:
+        if length_before - len(remaining) < length_before // 64:  # with so little progress, the loop below is faster
             break
+
     depth = 0
     for byte in braces:
         depth += 1 if byte in b"{" else -1
         if depth > max_depth:
             raise Refused(Code.LIMIT_EXCEEDED, f"{what} is nested too deeply", expected=f"at most {max_depth} levels")
+
+
+def _brackets_outside_strings(raw: bytes) -> bytes:
+    """Return the brackets outside strings, all written as braces: `{"a":[1,"]"]}` becomes `{{}}`."""
+    # `structure` has only braces and quotation marks: `{""{"}"}}`. A string without brackets has shrunk to `""`.
+    structure = _without_escaped_quotes(raw).translate(_TO_BRACES, _NOT_STRUCTURE)
+    braces = structure.translate(None, delete=b'"')
+    quotes = len(structure) - len(braces)
+    if quotes == 2 * structure.count(b'""'):  # no string contains a bracket
+        return braces
+    # Removing `""` first leaves the regular expression less work. It is safe: a brace is inside a string if an odd number of
+    # quotation marks precedes it, and removing a pair does not change that.
+    return _STRING.sub(b"", structure.replace(b'""', b"")).replace(b'"', b"")
 
 
 def decode64(encoded: str, what: str) -> bytes:
@@ -326,26 +343,28 @@ def decode64(encoded: str, what: str) -> bytes:
         if "+" in encoded or "/" in encoded:
             raise _not_base64(what, "two alphabets")
         encoded = encoded.translate(_TO_STANDARD)
-    if not encoded.endswith("=") and len(encoded) % _GROUP:
-        encoded += "=" * (-len(encoded) % _GROUP)
+    if not encoded.endswith("=") and len(encoded) % _BASE64_GROUP:
+        encoded += "=" * (-len(encoded) % _BASE64_GROUP)
     try:
         decoded = _decode_standard(encoded)
     except binascii.Error as error:
         raise _not_base64(what, str(error).lower()[:80]) from None
     # The decoders accept some wrong padding and trailing bits. Encoding the last bytes again finds them.
     bytes_in_last_group = len(decoded) % 3 or 3
-    end = decoded[-bytes_in_last_group:]
+    last_bytes = decoded[-bytes_in_last_group:]
     groups = (len(decoded) + 2) // 3
-    has_right_length = len(encoded) == _GROUP * groups
-    if not has_right_length or binascii.b2a_base64(end, newline=False).decode() != encoded[-_GROUP:]:
+    has_right_length = len(encoded) == _BASE64_GROUP * groups
+    if not has_right_length or binascii.b2a_base64(last_bytes, newline=False).decode() != encoded[-_BASE64_GROUP:]:
         raise _not_base64(what, "wrong padding or trailing bits")
     return decoded
 
 
 def kubernetes_bytes(text: object) -> bytes | None:
     """Decode a value of a Secret, or another base64 field of Kubernetes such as `caBundle`. None if it is invalid."""
+    if not isinstance(text, str):
+        return None
     try:
-        return binascii.a2b_base64(text, strict_mode=True) if isinstance(text, str) else None
+        return binascii.a2b_base64(text, strict_mode=True)
     except ValueError:
         return None
 

@@ -39,18 +39,21 @@ def decode(raw: bytes, name: str, limit: int, code: Code = Code.INVALID_FILE) ->
 def as_utf8(raw: bytes) -> bytes:
     """Return a complete text as UTF-8 without a byte order mark. Content that cannot be decoded stays as it is."""
     try:
-        return decode(raw, "", len(raw)).encode()  # no name, because errors are dropped; a limit that always holds
+        return decode(raw, name="", limit=len(raw)).encode()
     except Invalid:
         return raw
 
 
 def describe(character: str) -> str:
     """Name a misplaced character and the correction."""
-    cure = "replace it with an ordinary space" if unicodedata.category(character) == "Zs" else "remove it"
     if re.fullmatch(CURLY_QUOTE, character):
-        cure = "replace it with a straight quote"
+        correction = "replace it with a straight quote"
+    elif unicodedata.category(character) == "Zs":  # the Unicode category of spaces
+        correction = "replace it with an ordinary space"
+    else:
+        correction = "remove it"
     name = "byte order mark" if character == "\ufeff" else unicodedata.name(character, "control character").lower()
-    return f"the character U+{ord(character):04X} ({name}); {cure}"
+    return f"the character U+{ord(character):04X} ({name}); {correction}"
 
 
 def find_paste_error(text: str, first: int = 1, last: int | None = None) -> str:
@@ -58,24 +61,35 @@ def find_paste_error(text: str, first: int = 1, last: int | None = None) -> str:
     for number, line in enumerate(text.split("\n")[first - 1 : last], start=first):
         if line.startswith("```"):
             return f"line {number} is a Markdown code fence; remove it"
-        if found := _LOOKALIKE.search(line):
-            return f"line {number} has {describe(found[0])}"
+        if match := _LOOKALIKE.search(line):
+            return f"line {number} has {describe(match[0])}"
     return ""
 
 
 def json_problem(error: json.JSONDecodeError) -> str:
     """Describe a syntax error with its line. The text is not quoted: it may hold a password."""
-    before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
-    problem = error.msg
+    if paste_error := find_paste_error(error.doc, first=error.lineno, last=error.lineno):
+        return paste_error
+    before = error.doc[: error.pos].rstrip()
+    rest = error.doc[error.pos :]
     if not before and not rest:
         problem = "the file is empty"
     elif rest.startswith(("//", "/*", "#")):
         problem = "JSON has no comments; remove this one"
-    # A trailing comma, as in `[1,]`. Python 3.13 reports the position of the comma, and earlier versions that of the
-    # bracket. So the match starts one character before the position, and the comma may be its first or second character.
-    elif re.match(r".?,\s*[]}]", before[-1:] + rest):
+    elif _is_at_trailing_comma(before, rest):
         problem = "remove the comma before the closing bracket"
-    return find_paste_error(error.doc, error.lineno, error.lineno) or f"line {error.lineno}, column {error.colno}: {problem}"
+    else:
+        problem = error.msg
+    return f"line {error.lineno}, column {error.colno}: {problem}"
+
+
+def _is_at_trailing_comma(before: str, rest: str) -> bool:
+    """Return whether the error between the texts `before` and `rest` is a trailing comma, as in `[1,]`.
+
+    Python 3.13 reports the position of the comma, and earlier versions the position of the bracket. So the comma is the
+    first character of `rest`, or the last character of `before`.
+    """
+    return re.match(r".?,\s*[]}]", before[-1:] + rest) is not None
 
 
 def read_json(raw: bytes, name: str, limit: int, code: Code = Code.INVALID_FILE) -> Any:
@@ -98,6 +112,8 @@ def _syntax_error(content: bytes) -> str:
     """Describe the syntax error that Python's decoder finds, because it knows the line; empty if it finds none."""
     try:
         json.loads(content)
-    except (ValueError, RecursionError) as error:
-        return json_problem(error) if isinstance(error, json.JSONDecodeError) else ""
+    except json.JSONDecodeError as error:
+        return json_problem(error)
+    except (ValueError, RecursionError):  # these errors have no position
+        pass
     return ""

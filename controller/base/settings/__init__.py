@@ -15,14 +15,14 @@ from controller.base.model.reference import Reference, Repository
 from controller.base.parsing.field_errors import Problems, problems_of
 from controller.base.parsing.strict_json import json_type
 from controller.base.settings.kms import KmsSettings
-from controller.base.settings.limits import MAY_BE_NONE, Limits
+from controller.base.settings.limits import MAY_BE_ZERO, Limits
 from controller.base.settings.operator import CertificateSettings, NotificationSettings, ReverificationSettings
 from controller.base.settings.registries import ProxySettings, RegistrySettings, RootSettings, check_remap
 from controller.base.structs import replace
 from controller.base.units import KIB, MIB, HelpText, HelpUrl, Seconds, SettingsPart
 
 __all__ = [
-    "MAY_BE_NONE",
+    "MAY_BE_ZERO",
     "CacheSettings",
     "ImagePath",
     "Limits",

@@ -1,7 +1,7 @@
 """Limits for the Kubernetes API server, the operator, Events and notifications.
 
-Every field is a key of the setting `limits`, and a maximum unless it says otherwise. Its description says what is counted or
-measured. Input above a limit is rejected, unless the description states another effect.
+Every field is a key of the setting `limits`, and a maximum unless it says otherwise. Its description names the limited
+quantity. Input above a limit is rejected, unless the description states another effect.
 
 A "replica" is a Pod of the admission webhook. The "operator" is the process that writes statuses and verifies running Pods
 again.

@@ -1,7 +1,7 @@
 """Limits for manifests, signatures, attestations and certificates.
 
-Every field is a key of the setting `limits`, and a maximum unless it says otherwise. Its description says what is counted or
-measured. Input above a limit is rejected, unless the description states another effect.
+Every field is a key of the setting `limits`, and a maximum unless it says otherwise. Its description names the limited
+quantity. Input above a limit is rejected, unless the description states another effect.
 
 "Evidence" is the signatures and attestations of an image. If there is much of it, it is read in portions, called "rounds".
 `storedAs` is the policy field that accepts documents without a signature of their own, inside a signed index or manifest.

@@ -1,7 +1,7 @@
 """The setting `limits`: a bound for every count, size and time that an image, a registry or a tenant controls.
 
 Times are in seconds and sizes in bytes, unless the description gives another unit. The descriptions become the table in
-docs/reference/settings.md, and a part of the chart's schema. Each names what is bounded. Input above a limit is
+docs/reference/settings.md, and a part of the chart's schema. They name the bounded quantity. Input above a limit is
 rejected, unless the description states another effect.
 """
 
@@ -15,8 +15,8 @@ from controller.base.settings.evidence_limits import EvidenceLimits
 from controller.base.settings.policy_limits import PolicyLimits
 from controller.base.settings.request_limits import RequestLimits
 
-MAY_BE_NONE: Final = frozenset({"retries", "redirects", "retry_after_longest"})
-"""The limits that may be 0, as in "no retries". The name does not refer to Python's `None`."""
+MAY_BE_ZERO: Final = frozenset({"retries", "redirects", "retry_after_longest"})
+"""The limits that may be 0, as in "no retries"."""
 _IMAGES_AT_ONCE: Final = 4
 
 
@@ -31,7 +31,8 @@ class Limits(ClusterLimits, PolicyLimits, EvidenceLimits, RequestLimits):  # pyd
             ValueError: Names the limit.
         """
         for name, info in type(self).model_fields.items():
-            value, minimum = getattr(self, name), 0 if name in MAY_BE_NONE else 1
+            value = getattr(self, name)
+            minimum = 0 if name in MAY_BE_ZERO else 1
             if info.annotation is int and value < minimum:
                 raise ValueError(f"{to_camel(name)} must be at least {minimum}, found {value}")
         return self

@@ -82,7 +82,7 @@ class ReverificationSettings(SettingsPart):
     )
 
 
-def _https(url: str) -> str:
+def _check_https_url(url: str) -> str:
     parts = urlsplit(url)
     if parts.scheme != "https" or not parts.hostname or parts.fragment or "@" in parts.netloc:
         raise ValueError("expected an https URL without user and fragment")
@@ -92,7 +92,7 @@ def _https(url: str) -> str:
 class NotificationSettings(SettingsPart):
     """An HTTPS receiver of JSON notifications."""
 
-    url: Annotated[str, AfterValidator(_https)] = Field(
+    url: Annotated[str, AfterValidator(_check_https_url)] = Field(
         max_length=2048,
         description="URL for the POST requests. Its host may have a private address. Redirects are not followed.",
     )

@@ -1,7 +1,7 @@
 """Limits for policies, their files, expressions and keys.
 
-Every field is a key of the setting `limits`, and a maximum unless it says otherwise. Its description says what is counted or
-measured. Input above a limit is rejected, unless the description states another effect.
+Every field is a key of the setting `limits`, and a maximum unless it says otherwise. Its description names the limited
+quantity. Input above a limit is rejected, unless the description states another effect.
 
 A ClusterTrustPolicy is written by an administrator. A TrustPolicy belongs to a namespace and is written by a tenant, so it
 has further limits.
@@ -14,7 +14,7 @@ from pydantic import Field
 from controller.base.units import KIB, MIB, Seconds, SettingsPart
 
 STORE_BYTES: Final = 256 * KIB
-"""The maximum length of a trust store."""
+"""The maximum size of a trust store: the PEM certificates that a policy trusts as CAs."""
 
 
 class PolicyLimits(SettingsPart):

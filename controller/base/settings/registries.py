@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, Field, model_validator
 
 from controller.base.errors import Invalid
-from controller.base.model.reference import Repository
+from controller.base.model.reference import Repository, is_registry_host
 from controller.base.units import Seconds, SettingsPart
 
 
@@ -131,20 +131,25 @@ def check_remap(prefixes: dict[str, str]) -> dict[str, str]:
     """Check the setting `remap`. Keys and values are a registry, or complete segments of a canonical repository name.
 
     Raises:
-        ValueError: No canonical name can start with a prefix, so it would silently have no effect.
+        ValueError: A prefix is not canonical. It would match no repository, and so silently have no effect.
     """
     for prefix in (*prefixes, *prefixes.values()):
-        host, slash, _ = prefix.partition("/")
-        # Complete the prefix with a dummy path. It is canonical if parsing leaves this name unchanged. A bare registry gets
-        # two segments, because parsing would turn `docker.io/x` into `docker.io/library/x`.
-        name = f"{prefix}/x" if slash else f"{prefix}/x/x"
-        try:
-            canonical = str(Repository.parse(name)) if "." in host or ":" in host or host == "localhost" else ""
-        except Invalid:
-            canonical = ""
-        if canonical != name:
+        if not _is_canonical_prefix(prefix):
             raise ValueError(f"expected a registry host or a canonical repository prefix, found {prefix[:120]!r}")
     return prefixes
+
+
+def _is_canonical_prefix(prefix: str) -> bool:
+    """Complete the prefix with a dummy path, and return whether parsing leaves this name unchanged."""
+    host, slash, _ = prefix.partition("/")
+    if not is_registry_host(host):
+        return False
+    # A bare registry gets two segments, because parsing would turn `docker.io/x` into `docker.io/library/x`.
+    name = f"{prefix}/x" if slash else f"{prefix}/x/x"
+    try:
+        return str(Repository.parse(name)) == name
+    except Invalid:
+        return False
 
 
 class RootSettings(SettingsPart):

@@ -1,10 +1,10 @@
 """Limits for admission requests, registries and connections.
 
-Every field is a key of the setting `limits`, and a maximum unless it says otherwise. Its description says what is counted or
-measured. Input above a limit is rejected, unless the description states another effect.
+Every field is a key of the setting `limits`, and a maximum unless it says otherwise. Its description names the limited
+quantity. Input above a limit is rejected, unless the description states another effect.
 
-A "lookup" is the work of fetching a digest or evidence from a registry. Requests for the same image share one. `Busy` is the
-reason code with which Sigward turns work away when it is overloaded.
+A "lookup" is the work of fetching a digest or evidence from a registry. Requests for the same image share a lookup. `Busy`
+is the reason code with which Sigward turns work away when it is overloaded.
 """
 
 from pydantic import Field

@@ -5,7 +5,7 @@ import re
 import sys
 
 from controller.base.errors import API_SERVER, Invalid, SigwardError, Undecided
-from controller.base.parsing.field_errors import SHOWN, InvalidFields
+from controller.base.parsing.field_errors import MAX_DESCRIBED_PROBLEMS, InvalidFields
 from controller.cli.output import annotations, json
 from controller.cli.output.tree import TerminalStyle, write
 from controller.report import output_schema
@@ -38,9 +38,9 @@ def _error_lines(error: SigwardError) -> list[str]:
     """Return a line per wrong field, because editors link a line that starts with a file and its line number."""
     if not isinstance(error, InvalidFields):
         return [str(error)]
-    lines = [str(problem) for problem in error.problems[:SHOWN]]
-    if len(error.problems) > SHOWN:
-        lines.append(f"and {len(error.problems) - SHOWN} more")
+    lines = [str(problem) for problem in error.problems[:MAX_DESCRIBED_PROBLEMS]]
+    if len(error.problems) > MAX_DESCRIBED_PROBLEMS:
+        lines.append(f"and {len(error.problems) - MAX_DESCRIBED_PROBLEMS} more")
     return lines
 
 

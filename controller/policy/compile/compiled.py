@@ -16,8 +16,9 @@ from msgspec import Struct, field
 from controller.base.errors import Reason
 from controller.base.model.attachments import EvidenceKind
 from controller.base.model.document_places import DocumentPlace
+from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.kms import KmsKeyName
-from controller.base.model.reference import Digest, ImagePattern, Repository
+from controller.base.model.reference import Digest, Repository
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Limits
 from controller.base.structs import replace

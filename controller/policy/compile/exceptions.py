@@ -10,7 +10,7 @@ from typing import Final, cast
 from pydantic import ValidationError
 
 from controller.base.errors import Code, Invalid, Reason
-from controller.base.model.reference import ImagePattern
+from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.validity import format_time
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problems

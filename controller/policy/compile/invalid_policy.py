@@ -15,7 +15,8 @@ from typing import Any, Final, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from controller.base.errors import Invalid, Reason
-from controller.base.model.reference import Digest, ImagePattern
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Digest
 from controller.base.settings import Limits
 from controller.policy.api.field_types import DigestText, Fingerprint, KeyFingerprint, Mode
 from controller.policy.api.resources import LabelSelector, MatchCondition

@@ -18,7 +18,8 @@ from pydantic import ValidationError
 
 from controller.base import on_demand
 from controller.base.errors import Code, Invalid, Reason
-from controller.base.model.reference import Digest, ImagePattern, Repository
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Digest, Repository
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problems
 from controller.base.settings import Limits

@@ -12,7 +12,7 @@ from typing import Final
 
 from controller.base.errors import Invalid
 from controller.base.model.validity import format_time
-from controller.base.parsing.field_errors import SHOWN, InvalidFields
+from controller.base.parsing.field_errors import MAX_DESCRIBED_PROBLEMS, InvalidFields
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
@@ -115,11 +115,11 @@ def _check_exception(
 
 
 def _report_invalid(document: Document, error: Invalid) -> Iterator[LintFinding]:
-    """Yield a finding per invalid field for at most `SHOWN` fields, and a single finding for all further fields."""
+    """Yield a finding per invalid field up to `MAX_DESCRIBED_PROBLEMS`, and a single finding for all further fields."""
     if isinstance(error, InvalidFields):
-        for problem in error.problems[:SHOWN]:
+        for problem in error.problems[:MAX_DESCRIBED_PROBLEMS]:
             yield finding(document, INVALID, problem.field, str(problem).removeprefix(f"{problem.field}: "))
-        omitted_problems = error.problems[SHOWN:]
+        omitted_problems = error.problems[MAX_DESCRIBED_PROBLEMS:]
         if omitted_problems:
             first_omitted, *further_omitted = omitted_problems
             summary = f"is wrong, and so are {len(further_omitted)} further fields"

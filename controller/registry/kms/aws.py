@@ -26,7 +26,7 @@ _FINAL_ERRORS: Final[dict[str, KmsAnswer]] = {
 async def fetch_from_aws(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     """Fetch a key from the region in its ARN, or else from the region of this process."""
     account = AwsAccount(access.environment, access.services)
-    region_in_arn = name.place
+    region_in_arn = name.region_or_host
     region = region_in_arn or account.own_region
     url = account.url("kms", region)
     body = json.dumps({"KeyId": name.key}).encode()

@@ -29,7 +29,7 @@ async def fetch_from_azure(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     account = AzureAccount(access.environment, access.services)
     if problem := account.missing():
         raise misconfigured(problem)
-    vault_host = name.place
+    vault_host = name.region_or_host
     domain = _VAULT_DOMAINS[account.country()]
     if not vault_host.endswith(domain):
         raise misconfigured(f"the Azure identity is for vaults in {domain[1:]} (see {AUTHORITY})")

@@ -19,7 +19,8 @@ import re2
 from msgspec import Struct
 
 from controller.base.errors import Invalid
-from controller.base.model.reference import ImagePattern, registry_name
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import registry_name
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import EVERY_IMAGE, Draft, ImageSet, Translation
 

@@ -10,7 +10,8 @@ import yaml
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
-from controller.base.model.reference import ImagePattern, Repository
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Repository
 from controller.verify.authorities.identity import IdentityPattern
 
 BUILT_IN_LIST: Final = Path(__file__).with_name("publishers.yaml")

@@ -3,7 +3,8 @@
 import pytest
 
 from controller.base.errors import Code, Invalid, Refused
-from controller.base.model.reference import Digest, ImagePattern, Reference, Repository
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Digest, Reference, Repository
 
 _HEX = "3f2a" * 16
 _SHA512 = "ab" * 64

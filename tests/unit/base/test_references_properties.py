@@ -9,7 +9,8 @@ from hypothesis import assume, example, given
 from hypothesis import strategies as st
 
 from controller.base.errors import Code, Invalid
-from controller.base.model.reference import Digest, ImagePattern, Reference, Repository
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Digest, Reference, Repository
 
 T = TypeVar("T")
 

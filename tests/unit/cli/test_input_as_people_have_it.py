@@ -13,7 +13,8 @@ import yaml
 from cryptography.hazmat.primitives.asymmetric import dsa
 
 from controller.base.errors import Invalid
-from controller.base.model.reference import ImagePattern, Repository
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Repository
 from controller.base.settings import Limits, Settings
 from controller.cli.inputs import manifests, settings_file
 from controller.cli.inputs.docker_logins import user_logins

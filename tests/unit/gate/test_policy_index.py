@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from controller.base.model.reference import ImagePattern, Reference
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Reference
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.matching import Candidates, PolicyIndex, PolicySelector
 from controller.policy.api.selectors import Selector

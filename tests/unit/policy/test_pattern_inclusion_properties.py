@@ -4,7 +4,8 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from controller.base.errors import Invalid
-from controller.base.model.reference import ImagePattern, Repository
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Repository
 from controller.policy.lint.patterns import covers, overlap
 
 HOSTS = ["a.io", "*.io", "*", "b.io", "a.*"]
