@@ -42,7 +42,7 @@ COSIGN_TYPE: Final = "cosign container image signature"
 
 _PAYLOAD: Final = "signature payload"
 _HASHES: Final = {"SHA2_256": "sha256", "SHA2_384": "sha384", "SHA2_512": "sha512"}
-_SHOWN: Final = 2  # digests in a message
+_MAX_DIGESTS_IN_MESSAGE: Final = 2
 _EMPTY: Final[Mapping[str, str]] = MappingProxyType({})
 
 
@@ -53,10 +53,10 @@ class SignedContent(Struct, frozen=True):
         claim: Whether they are a signature or an attestation.
         predicate_type: The predicate type of a statement.
         predicate: The predicate of an attestation.
-        statement: Further members of an attestation, by the names that expressions use.
+        statement: Further members of an attestation, by their names in the CEL expressions of policies.
         annotations: The signed annotations with string values.
-        payload: The SHA-256 (hex) of an attestation's bytes.
-        problem: Why no more than the type and the subject of an attestation could be read.
+        payload_sha256: The SHA-256 (hex) of an attestation's bytes.
+        problem: Why an attestation is malformed. Then only its type and its subject are known.
         named_repositories: The repositories that a signature names for the image.
     """
 
@@ -65,7 +65,7 @@ class SignedContent(Struct, frozen=True):
     predicate: Any = None
     statement: Mapping[str, Any] = _EMPTY
     annotations: Mapping[str, str] = _EMPTY
-    payload: str = ""
+    payload_sha256: str = ""
     problem: Reason | None = None
     named_repositories: frozenset[Repository] = frozenset()
 
@@ -102,7 +102,7 @@ class SignedContent(Struct, frozen=True):
             predicate_type=self.predicate_type,
             predicate=self.predicate,
             statement=self.statement,
-            payload_sha256=self.payload,
+            payload_sha256=self.payload_sha256,
             annotations=self.annotations,
             named_repositories=self.named_repositories,
             depends_on=depends_on,
@@ -126,9 +126,9 @@ def signed_message(content: Content, digest: Digest) -> Message:
             return Message(content.payload)
         case Envelope():
             return Message(dsse.pae(content.payload_type, content.payload))
-        # A message signature is over the image manifest. Without its bytes (`artifact`), the image's digest is their hash.
+        # A message signature is over the image manifest (`artifact`). If that was not fetched, its hash is enough: `digest`.
         case MessageSignature(artifact=None):
-            return Message(None, {digest.algorithm: bytes.fromhex(digest.hex)})
+            return Message(raw=None, digests={digest.algorithm: bytes.fromhex(digest.hex)})
         case MessageSignature():
             digest.check(content.artifact or b"", "image manifest")
             return Message(content.artifact, any_hash=content.by_file_tool)
@@ -175,7 +175,7 @@ def _read_simple_signing(payload: bytes, digest: Digest, limits: Limits) -> Sign
     optional = object_member(document, "optional", _PAYLOAD)
     annotations = {name: value for name, value in optional.items() if isinstance(value, str)}
     return SignedContent(
-        Claim.SIGNATURE, annotations=annotations, named_repositories=signed_names.of_simple_signing(critical)
+        Claim.SIGNATURE, annotations=annotations, named_repositories=signed_names.repositories_in_cosign_payload(critical)
     )
 
 
@@ -191,7 +191,7 @@ def _read_statement(envelope: Envelope, digest: Digest, limits: Limits) -> Signe
     try:
         parsed = statement.parse_signed(envelope.payload, limits)
     except Refused as error:
-        return _read_head(envelope.payload, digest, error.reason)
+        return _read_malformed_statement(envelope.payload, digest, error.reason)
     subjects = [subject for subject in parsed.subjects if subject.is_about(digest)]
     if not subjects:
         digests = [
@@ -202,14 +202,10 @@ def _read_statement(envelope: Envelope, digest: Digest, limits: Limits) -> Signe
         ]
         raise _wrong_digest("statement", digest, digests, predicate_type=parsed.predicate_type)
     if parsed.predicate_type == COSIGN_SIGN_PREDICATE:
-        # Several subjects may have this digest. An annotation counts only if it is equal in all of them.
-        first, *others = (subject.annotations for subject in subjects)
-        common_annotations = {
-            name: value for name, value in first.items() if all(other.get(name) == value for other in others)
-        }
-        repositories = signed_names.of_subjects(subject.name for subject in subjects)
+        annotations = _common_annotations(subjects)
+        repositories = signed_names.repositories_in_subjects(subject.name for subject in subjects)
         return SignedContent(
-            Claim.SIGNATURE, parsed.predicate_type, annotations=common_annotations, named_repositories=repositories
+            Claim.SIGNATURE, parsed.predicate_type, annotations=annotations, named_repositories=repositories
         )
     return SignedContent(
         Claim.ATTESTATION,
@@ -219,11 +215,19 @@ def _read_statement(envelope: Envelope, digest: Digest, limits: Limits) -> Signe
             "statement.type": parsed.type,
             "statement.subject": [{"name": subject.name, "digest": subject.digests} for subject in parsed.subjects],
         },
-        payload=hashlib.sha256(envelope.payload).hexdigest(),
+        payload_sha256=hashlib.sha256(envelope.payload).hexdigest(),
     )
 
 
-def _read_head(payload: bytes, digest: Digest, problem: Reason) -> SignedContent:
+def _common_annotations(subjects: Sequence[statement.StatementSubject]) -> dict[str, str]:
+    """Return the annotations that are equal in all subjects. Several subjects may have the image's digest."""
+    common = dict(subjects[0].annotations)
+    for subject in subjects[1:]:
+        common = {name: value for name, value in common.items() if subject.annotations.get(name) == value}
+    return common
+
+
+def _read_malformed_statement(payload: bytes, digest: Digest, problem: Reason) -> SignedContent:
     """Return an unreadable statement as an attestation with a `problem`, if its type and its subject are certain.
 
     An attacker can copy the statement of another image. So a statement with an uncertain type or subject is only refused,
@@ -233,7 +237,7 @@ def _read_head(payload: bytes, digest: Digest, problem: Reason) -> SignedContent
     if head.predicate_type in {"", COSIGN_SIGN_PREDICATE} or not head.is_about(digest):
         raise _refusal(problem, head.predicate_type)
     sha256 = hashlib.sha256(payload).hexdigest()
-    return SignedContent(Claim.ATTESTATION, head.predicate_type, payload=sha256, problem=problem)
+    return SignedContent(Claim.ATTESTATION, head.predicate_type, payload_sha256=sha256, problem=problem)
 
 
 def _refusal(reason: Reason, predicate_type: str) -> Refused:
@@ -242,7 +246,10 @@ def _refusal(reason: Reason, predicate_type: str) -> Refused:
 
 
 class OtherImage(Struct, frozen=True):
-    """The image that a message signature names, if that is not the image in question. The digests are for messages."""
+    """A message signature names another image than the image that is being verified.
+
+    `message` is the hash of that other image's manifest. `expected` and `found` are the two digests, for error messages.
+    """
 
     message: Message
     expected: str
@@ -257,12 +264,17 @@ def message_of_another_image(content: Content, message: Message) -> OtherImage |
     """
     if not isinstance(content, MessageSignature) or not content.digest:
         return None
-    algorithm = _HASHES.get(content.algorithm, "")
-    expected = message.digest(algorithm) if algorithm else None
+    algorithm = _HASHES.get(content.algorithm)
+    if algorithm is None:
+        return None
+    expected = message.digest(algorithm)
     if expected is None or expected == content.digest:
         return None
-    other = Message(None, {algorithm: content.digest})
-    return OtherImage(other, f"{algorithm}:{expected.hex()}", f"{algorithm}:{content.digest.hex()}")
+    return OtherImage(
+        message=Message(raw=None, digests={algorithm: content.digest}),
+        expected=f"{algorithm}:{expected.hex()}",
+        found=f"{algorithm}:{content.digest.hex()}",
+    )
 
 
 def _wrong_format() -> Refused:
@@ -271,7 +283,9 @@ def _wrong_format() -> Refused:
 
 
 def _wrong_digest(what: str, expected: Digest, found: Sequence[str], predicate_type: str | None = None) -> Refused:
-    shown = ", ".join(value[:80] for value in found[:_SHOWN]) or "no sha256 or sha512 digest"
-    more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
+    listed_digests = ", ".join(value[:80] for value in found[:_MAX_DIGESTS_IN_MESSAGE]) or "no sha256 or sha512 digest"
+    more = f" and {len(found) - _MAX_DIGESTS_IN_MESSAGE} more" if len(found) > _MAX_DIGESTS_IN_MESSAGE else ""
     message = f"the {what} is about another image"
-    return Refused(Code.WRONG_DIGEST, message, expected=str(expected), found=shown + more, predicate_type=predicate_type)
+    return Refused(
+        Code.WRONG_DIGEST, message, expected=str(expected), found=listed_digests + more, predicate_type=predicate_type
+    )

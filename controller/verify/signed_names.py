@@ -7,7 +7,6 @@ same repository.
 """
 
 from collections.abc import Iterable, Mapping
-from contextlib import suppress
 from typing import Any
 
 from controller.base.errors import Invalid, Refused
@@ -16,16 +15,18 @@ from controller.base.parsing.strict_json import check_unique_ignoring_case, obje
 from controller.base.structs import shared
 
 
-def of_simple_signing(critical: Mapping[str, Any]) -> frozenset[Repository]:
+def repositories_in_cosign_payload(critical: Mapping[str, Any]) -> frozenset[Repository]:
     """Return the repository in `identity.docker-reference` of a cosign payload. cosign 2 writes it into every signature."""
-    with suppress(Invalid, Refused):
+    try:
         identity = object_member(critical, "identity", "critical")
         check_unique_ignoring_case(identity, "identity")
-        return shared(frozenset({Reference.parse(string_member(identity, "docker-reference", "identity")).repository}))
-    return shared(frozenset())
+        reference = Reference.parse(string_member(identity, "docker-reference", "identity"))
+    except (Invalid, Refused):
+        return shared(frozenset())
+    return shared(frozenset({reference.repository}))
 
 
-def of_subjects(names: Iterable[str]) -> frozenset[Repository]:
+def repositories_in_subjects(names: Iterable[str]) -> frozenset[Repository]:
     """Return the repositories in the names of the subjects that have the image's digest.
 
     cosign 3 writes no name (https://github.com/sigstore/cosign/issues/5014). The name of a subject is free text, so it must
@@ -33,12 +34,20 @@ def of_subjects(names: Iterable[str]) -> frozenset[Repository]:
     """
     repositories = set()
     for name in names:
-        with suppress(Invalid):
-            reference = Reference.parse(name)
-            # `Reference.parse` turns `nginx` into `docker.io/library/nginx`, so it only serves to find the tag. Cut off tag
-            # and digest, and give the rest to `Repository.exact`, which raises `Invalid` if the registry is missing.
-            written = name.partition("@")[0].removesuffix(f":{reference.tag}" if reference.tag else "")
-            repositories.add(Repository.exact(written))
-    named = frozenset(repositories)
-    # Only the usual sets, with one repository or none, are shared. Larger ones are rare and could be of any size.
-    return named if len(named) > 1 else shared(named)
+        try:
+            repositories.add(_parse_exact_repository(name))
+        except Invalid:
+            continue
+    if len(repositories) > 1:
+        return frozenset(repositories)  # not shared: such sets are rare, and could be of any size
+    return shared(frozenset(repositories))
+
+
+def _parse_exact_repository(name: str) -> Repository:
+    """Return the repository of `registry/path:tag@digest`. Raise `Invalid` if the name is malformed or has no registry."""
+    # `Reference.parse` would turn `nginx` into `docker.io/library/nginx`, so it only serves to find the tag.
+    tag = Reference.parse(name).tag
+    repository = name.partition("@")[0]
+    if tag:
+        repository = repository.removesuffix(f":{tag}")
+    return Repository.exact(repository)

@@ -1,7 +1,7 @@
 """The checks that AWS Signer's plugin for notation adds to a Notary Project signature. This module does no I/O.
 
 All customers of AWS Signer sign with certificates of the same subject. A signed header names the signing profile, and the
-service itself says what is revoked. The plugin's checks are in
+service itself reports revocations. The plugin's checks are in
 https://github.com/aws/aws-signer-notation-plugin/blob/d83ff921/internal/verifier/verifier.go.
 
 `notation.py` calls `read_job` and `check_profile` while it verifies a signature. `x509.py` then calls `examine`, first to
@@ -11,7 +11,6 @@ learn which request must be sent to AWS Signer, and again with the answer.
 import hashlib
 import math
 from datetime import UTC, datetime
-from itertools import pairwise
 from typing import Final
 from urllib.parse import quote, urlencode
 
@@ -29,11 +28,11 @@ _JOB: Final = "com.amazonaws.signer.signingJob"
 PLUGIN_HEADERS: Final = frozenset({PLUGIN, _PROFILE_VERSION, _JOB})
 """The headers that this module processes."""
 _PLATFORM: Final = "Notation-OCI-SHA384-ECDSA"
-_SHOWN: Final = 2  # trusted profiles in a message
+_MAX_PROFILES_IN_MESSAGE: Final = 2
 
 
 class SigningJob(Struct, frozen=True):
-    """What AWS Signer states about a signature: two ARNs, and the signing time (POSIX seconds)."""
+    """The signed headers of AWS Signer: the ARNs of job and profile version, and the signing time (POSIX seconds)."""
 
     arn: str
     profile_version: str
@@ -61,19 +60,20 @@ def read_job(headers: SignedHeaders) -> SigningJob:
     return SigningJob(headers.texts[_JOB], headers.texts[_PROFILE_VERSION], headers.authentic_time)
 
 
-def check_profile(job: SigningJob, trusted: tuple[str, ...]) -> None:
+def check_profile(job: SigningJob, trusted_arns: tuple[str, ...]) -> None:
     """Check that the policy names the job's profile, or this version of it.
 
-    Unlike the plugin, this does not ignore case: it must not take two profiles for the same.
+    Unlike the plugin, this does not ignore case: `ci` and `CI` may be different profiles.
 
     Raises:
         Refused: `WrongSubject`.
     """
     # The ARN of a version is `arn:aws:signer:REGION:ACCOUNT:/signing-profiles/NAME/VERSION`, and `job.profile` is this
     # without `/VERSION`. So `job.profile` has exactly two slashes if the header is a well-formed ARN of a version.
-    is_version = job.profile.count("/") == "/signing-profiles/NAME".count("/")
-    if not is_version or {job.profile, job.profile_version}.isdisjoint(trusted):
-        expected, found = " or ".join(trusted[:_SHOWN]), job.profile_version[:200]
+    is_well_formed = job.profile.count("/") == "/signing-profiles/NAME".count("/")
+    is_trusted = job.profile in trusted_arns or job.profile_version in trusted_arns
+    if not is_well_formed or not is_trusted:
+        expected, found = " or ".join(trusted_arns[:_MAX_PROFILES_IN_MESSAGE]), job.profile_version[:200]
         raise Refused(Code.WRONG_SUBJECT, "signed with another signing profile", expected=expected, found=found)
 
 
@@ -86,19 +86,18 @@ def examine(job: SigningJob, chain: Chain, inquiry: Inquiry) -> ChainStatus:
         Refused: `Revoked`.
     """
     request = status_request(job, chain)
-    # A `ChainStatus` has the requests to send, the errors that leave the status unknown, and the time of the next check.
     if inquiry.unanswered((request,)):
-        return ChainStatus((request,), (), math.inf)  # the caller must send the request first
+        return ChainStatus(requests=(request,), unknown=(), until=math.inf)  # the caller must send the request first
     try:
         revoked = _read_answer(inquiry.answer(request), inquiry.limits.token_bytes)
     except Undecided as error:
-        return ChainStatus((), (error,), math.inf)  # no usable answer: the status is unknown
+        return ChainStatus(requests=(), unknown=(error,), until=math.inf)
     if revoked:
         # A revoked job or profile is listed by its ARN, and a revoked certificate by a hash that tells a reader nothing.
         names = (entity[:200] if entity.startswith("arn") else "a certificate of the chain" for entity in revoked)
         refusal = Refused(Code.REVOKED, "AWS Signer has revoked the signature", found=", ".join(dict.fromkeys(names)))
         raise refusal.advising("sign the image again, with an active signing profile that the policy names")
-    return ChainStatus((), (), inquiry.now + inquiry.limits.aws_signer_status_age)
+    return ChainStatus(requests=(), unknown=(), until=inquiry.now + inquiry.limits.aws_signer_status_age)
 
 
 def status_request(job: SigningJob, chain: Chain) -> AwsSignerRequest:
@@ -112,12 +111,11 @@ def status_request(job: SigningJob, chain: Chain) -> AwsSignerRequest:
         ("platformId", _PLATFORM),
         ("profileVersionArn", job.profile_version),
         ("jobArn", job.arn),
-        *(
-            ("certificateHashes", certificate_hash + issuer_hash)
-            for certificate_hash, issuer_hash in pairwise([*hashes, hashes[-1]])
-        ),
     ]
-    region = job.profile.split(":")[3]
+    issuer_hashes = [*hashes[1:], hashes[-1]]
+    for certificate_hash, issuer_hash in zip(hashes, issuer_hashes, strict=True):
+        query.append(("certificateHashes", certificate_hash + issuer_hash))
+    region = job.profile.split(":")[3]  # arn:aws:signer:REGION:…
     return AwsSignerRequest(f"aws://signer.{region}/revocations?{urlencode(query, quote_via=quote)}")
 
 

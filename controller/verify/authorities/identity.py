@@ -1,6 +1,6 @@
 """The identities that a keyless authority trusts: the issuer, the subject and the claims that a certificate must have.
 
-Issuer and subject are both required. Each is compared as a whole: exactly, with a glob, or with a regular expression in
+Issuer and subject are both required, and are compared as a whole: exactly, with a glob, or with a regular expression in
 linear time. Other software has ignored them (CVE-2025-29778) or compared only a part (CVE-2026-22772).
 
 `keyless.py` calls `read` to get the `CertifiedIdentity` from a Fulcio certificate, and `check` to compare it with the
@@ -24,14 +24,13 @@ from controller.verify.certificates import FULCIO_CLAIMS, AlternativeName, Certi
 Kind = Literal["exact", "glob", "regex"]
 
 _NAME_KINDS: Final = frozenset({"URI", "email", "DNS", "otherName"})
-_MAX_PATTERN: Final = 1024
+_MAX_PATTERN_LENGTH: Final = 1024
 _MAX_WILDCARDS: Final = 16
-_SHOWN: Final = 512
-"""Characters of a certificate's issuer or subject in a message."""
+_MAX_CHARACTERS_IN_MESSAGE: Final = 512  # of a certificate's issuer or subject
 # For `IdentityPattern.advice`: regular expressions that are plain text, like `^https://github.com/acme/` or `@acme.com$`.
 _PATH_PREFIX: Final = re2.compile(r"\^?\w+://([-\w]|\\?\.)+(/([-\w]|\\?\.)+)+[/@]")
 _MAIL_DOMAIN: Final = re2.compile(r"@([-\w]|\\?\.)+\$?")
-_PROBES: Final = (
+_IMPOSSIBLE_IDENTITIES: Final = (
     "https://sigward.invalid/a/b/.github/workflows/c.yml@refs/heads/main",
     "https://sigward.invalid",
     "spiffe://sigward.invalid/a",
@@ -39,8 +38,8 @@ _PROBES: Final = (
     "sigward.invalid",
     "nobody!sigward.invalid",
 )
-"""Identities on a host that cannot exist (RFC 6761 section 6.4). Nobody means to trust them, so a pattern that matches
-one of them is taken to match every host."""
+"""Identities on a host that cannot exist (RFC 6761 section 6.4). No policy means to trust them, so a pattern that
+matches any of them is taken to match every host."""
 
 _NO_CLAIMS: Final[Mapping[str, str]] = MappingProxyType({})
 
@@ -56,8 +55,8 @@ class IdentityPattern:
         Raises:
             Invalid: `InvalidPolicy` if the pattern is empty, too long or malformed.
         """
-        if not text or len(text) > _MAX_PATTERN:
-            raise _invalid(kind, text, f"has 1 to {_MAX_PATTERN} characters")
+        if not text or len(text) > _MAX_PATTERN_LENGTH:
+            raise _invalid(kind, text, f"has 1 to {_MAX_PATTERN_LENGTH} characters")
         self.kind: Kind = kind
         self.text = text
         self._expression = None if kind == "exact" else _compile(kind, text)
@@ -74,28 +73,26 @@ class IdentityPattern:
         """Whether the value matches if case is ignored. Never use this to trust a signer."""
         if self._expression is None:
             return value.casefold() == self.text.casefold()
-        return bool(value) and _compile("regex", f"(?i){self._expression.pattern}").fullmatch(value) is not None
+        if not value:
+            return False
+        return _compile("regex", f"(?i){self._expression.pattern}").fullmatch(value) is not None
 
     def advice(self, name: str, value: str) -> str:
         """Return advice for an error message if a regular expression matches only a part of `value`; else "".
 
         Cosign accepts a partial match, so patterns that are copied from it often fail here. The advice proposes a pattern
-        for the policy field `name` that matches all of `value`: `…/acme/` becomes `…/acme/.*`.
-
-        An attacker may have chosen `value`. So a wildcard is proposed only after a complete path segment or before a
-        complete mail domain: `…/acme/shop.*` would also trust `…/acme/shop-evil`. Otherwise the exact value is proposed.
+        for the policy field `name` that matches all of `value`: `…/acme/` becomes `…/acme/.*`. If no wildcard is safe,
+        it proposes the exact value.
         """
-        if self.kind != "regex" or self._expression is None or len(value) > _SHOWN or not self._expression.search(value):
+        if self.kind != "regex" or self._expression is None:
             return ""
-        # Remove the escapes of dots, then escape all dots, so that each has exactly one backslash. An unescaped dot matches
-        # any character: the proposal `ci.acme` would also trust `ci-acme`.
-        literal = self.text.replace(r"\.", ".").replace(".", r"\.")
-        wider = ""
-        if _PATH_PREFIX.fullmatch(self.text):
-            wider = f"{literal}.*"
-        elif _MAIL_DOMAIN.fullmatch(self.text):
-            wider = f"[^@/]+{literal}"
-        kind, text = ("regex", wider) if wider and _compile("regex", wider).fullmatch(value) else ("exact", value)
+        if len(value) > _MAX_CHARACTERS_IN_MESSAGE or not self._expression.search(value):
+            return ""
+        widened = _widen_regex(self.text)
+        if widened is not None and _compile("regex", widened).fullmatch(value):
+            kind, text = "regex", widened
+        else:
+            kind, text = "exact", value
         quoted = text.replace("'", "''")  # YAML doubles a quote inside single quotes
         return (
             f"unlike in cosign, a regular expression must match the whole {name}: only if this signer is correct, "
@@ -105,7 +102,7 @@ class IdentityPattern:
     @property
     def matches_everything(self) -> bool:
         """Whether the pattern matches all identities, or all identities of one kind on every host."""
-        return any(self.matches(probe) for probe in _PROBES)
+        return any(self.matches(identity) for identity in _IMPOSSIBLE_IDENTITIES)
 
     def __str__(self) -> str:
         return self.text if self.kind == "exact" else f"{self.kind} {self.text}"
@@ -154,17 +151,19 @@ class TrustedIdentity:
         """
         if not self.issuer.matches(certified.issuer):
             message = "signed with a token of another issuer"
-            error = Refused(Code.WRONG_ISSUER, message, expected=str(self.issuer), found=certified.issuer[:_SHOWN])
+            error = Refused(
+                Code.WRONG_ISSUER, message, expected=str(self.issuer), found=certified.issuer[:_MAX_CHARACTERS_IN_MESSAGE]
+            )
             raise error.advising(self.issuer.advice("issuer", certified.issuer))
         if not self.subject.matches(certified.name.value):
-            found = f"{certified.name.kind} {certified.name.value[:_SHOWN]}"
+            found = f"{certified.name.kind} {certified.name.value[:_MAX_CHARACTERS_IN_MESSAGE]}"
             error = Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=str(self.subject), found=found)
             raise error.advising(self.subject.advice("subject", certified.name.value))
         for name, expected in self.claims.items():
             claim = claims.get(name)
             if claim != expected:
-                shown = "no such extension" if claim is None else claim[:200]
-                raise Refused(Code.WRONG_CLAIM, f"claim {name} differs", expected=expected, found=shown)
+                found = "no such extension" if claim is None else claim[:200]
+                raise Refused(Code.WRONG_CLAIM, f"claim {name} differs", expected=expected, found=found)
 
     def __str__(self) -> str:
         claims = "".join(f", {name} {value}" for name, value in self.claims.items())
@@ -172,12 +171,12 @@ class TrustedIdentity:
 
     @property
     def matches_any_subject(self) -> bool:
-        """Whether it matches every user who can get a token of the issuer."""
+        """Whether it matches every user with a token of the issuer."""
         return self.subject.matches_everything
 
     @property
     def canonical(self) -> str:
-        """A text that is equal exactly for identities that match the same certificates."""
+        """The patterns and claims as a text that does not depend on the order of the claims."""
         parts = (self.issuer.kind, self.issuer.text, self.subject.kind, self.subject.text, sorted(self.claims.items()))
         return json.dumps(parts)
 
@@ -189,12 +188,12 @@ def read(certificate: Certificate) -> CertifiedIdentity:
         Refused: `WrongSubject` for no name, several names or an unsupported kind; `WrongIssuer` for no issuer;
             `CertificateInvalid` if the two issuer extensions (.1.8, .1.1) differ.
     """
-    # Fulcio writes the issuer into two extensions. The dict removes the duplicate, so equal values leave a single key.
-    issuers = dict.fromkeys(certificate.issuers)
+    # Fulcio writes the issuer into two extensions. Equal values count once.
+    issuers = list(dict.fromkeys(certificate.issuers))
     if len(issuers) > 1:
         found = " and ".join(issuers)[:200]
         raise Refused(Code.CERTIFICATE_INVALID, "the certificate names two issuers", expected="one", found=found)
-    if not issuers or not next(iter(issuers)):
+    if not issuers or not issuers[0]:
         raise Refused(
             Code.WRONG_ISSUER, "the certificate names no token issuer", expected="extension 1.3.6.1.4.1.57264.1.8 or .1.1"
         )
@@ -206,18 +205,17 @@ def read(certificate: Certificate) -> CertifiedIdentity:
             expected="one subject alternative name: a URI, an email address, a DNS name or a Fulcio user name",
             found=", ".join(f"{name.kind} {name.value}"[:80] for name in names[:3]) or "none",
         )
-    return CertifiedIdentity(next(iter(issuers)), names[0])
+    return CertifiedIdentity(issuers[0], names[0])
 
 
 def check(identities: Sequence[TrustedIdentity], certified: CertifiedIdentity, claims: Mapping[str, str]) -> TrustedIdentity:
     """Return the first of `identities` that matches.
 
-    Identities that match every subject are tried last, because the caller warns if one of them is returned.
+    Identities that match every subject are tried last, because the caller warns if such an identity is returned.
 
     Raises:
         Refused: For the reasons that `TrustedIdentity.check` lists. The error of the identity that matched most is raised.
     """
-    order_of_checks = (Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM)
     errors: list[Refused] = []
     for identity in sorted(identities, key=lambda trusted: trusted.matches_any_subject):
         try:
@@ -226,11 +224,15 @@ def check(identities: Sequence[TrustedIdentity], certified: CertifiedIdentity, c
             errors.append(error)
         else:
             return identity
-    # An identity that failed at a later check has matched more. Among equals, prefer an error with advice.
-    closest = max(
-        errors, key=lambda error: (order_of_checks.index(error.reason.code), bool(error.reason.advice)), default=None
-    )
-    raise closest or Refused(Code.WRONG_SUBJECT, "no identity is trusted")
+    if not errors:
+        raise Refused(Code.WRONG_SUBJECT, "no identity is trusted")
+    raise max(errors, key=_closeness)
+
+
+def _closeness(error: Refused) -> tuple[int, bool]:
+    """Rank a mismatch: an identity that failed at a later check has matched more. In a tie, an error with advice wins."""
+    order_of_checks = (Code.WRONG_ISSUER, Code.WRONG_SUBJECT, Code.WRONG_CLAIM)
+    return order_of_checks.index(error.reason.code), bool(error.reason.advice)
 
 
 def signer_id(certified: CertifiedIdentity) -> str:
@@ -244,8 +246,23 @@ def signer_id(certified: CertifiedIdentity) -> str:
     return "keyless:sha256:" + hashlib.sha256(json.dumps([certified.issuer, subject]).encode()).hexdigest()
 
 
+def _widen_regex(regex: str) -> str | None:
+    """Add a wildcard after a complete path segment or before a complete mail domain. Return None for all other patterns.
+
+    A wildcard elsewhere is unsafe: `…/acme/shop.*` would also trust an attacker's `…/acme/shop-evil`.
+    """
+    # Remove the escapes of dots, then escape all dots, so that every dot has exactly one backslash. An unescaped dot matches
+    # any character: the proposal `ci.acme` would also trust `ci-acme`.
+    escaped = regex.replace(r"\.", ".").replace(".", r"\.")
+    if _PATH_PREFIX.fullmatch(regex):
+        return f"{escaped}.*"
+    if _MAIL_DOMAIN.fullmatch(regex):
+        return f"[^@/]+{escaped}"
+    return None
+
+
 def _compile(kind: Kind, text: str) -> "re2._Regexp":
-    """Compile a glob or a regular expression with RE2, whose matching time is linear in the input."""
+    """Compile a glob or a regular expression with RE2, which matches in linear time."""
     if kind == "glob":
         if text.count("*") > _MAX_WILDCARDS or "**" in text:
             raise _invalid(kind, text, f"has at most {_MAX_WILDCARDS} '*', no two side by side")

@@ -3,7 +3,7 @@
 This is Sigstore's keyless signing. Fulcio issues a certificate that is valid for minutes, so the certificate has usually
 expired when the image is verified. It is therefore checked at the *proven times*: the signing times that a trusted
 transparency log or timestamp authority has signed. `KeylessAuthority.verify` lists the steps. Its result is a *fact*
-(`Verified`), which says who signed what about the image.
+(`Verified`), which records the signer and the signed content.
 
 The `fingerprint` of an authority is a hash of everything that it trusts. Results are cached by it.
 """
@@ -33,22 +33,31 @@ from controller.verify.transparency import proofs, sct
 from controller.verify.transparency.log import VerifiedSignature
 from controller.verify.transparency.proofs import Proofs
 
-_ENGINE: Final = "keyless 5"
+_CHECKS_VERSION: Final = "keyless 5"
 """Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _FORMATS: Final = frozenset({Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
-_INSTANCES: Final = {
-    r",O=GitHub\, Inc.": ("github", "GitHub's Sigstore instance for private repositories"),
-    ",O=sigstore.dev": ("public-good", "the public Sigstore instance"),
-}
-"""For advice in errors: how the names of a Sigstore instance's CAs end -> the name of its built-in root, a description."""
-_SHOWN: Final = 2  # identities or CAs in a message
+_MAX_NAMES_IN_MESSAGE: Final = 2  # of identities or CAs
+
+
+class _SigstoreInstance(Struct, frozen=True):
+    """A Sigstore instance with a built-in trusted root, for advice in errors."""
+
+    ca_name_suffix: str
+    root_name: str
+    description: str
+
+
+_KNOWN_INSTANCES: Final = (
+    _SigstoreInstance(r",O=GitHub\, Inc.", "github", "GitHub's Sigstore instance for private repositories"),
+    _SigstoreInstance(",O=sigstore.dev", "public-good", "the public Sigstore instance"),
+)
 
 
 class _TrustedChain(Struct, frozen=True):
     """A chain that passed all checks, with the validity periods that were checked.
 
-    `depends_on` has the IDs of the keys and certificates in the chain and the proofs. Revoking one voids the result.
+    `depends_on` has the IDs of the keys and certificates in the chain and the proofs. Revoking any voids the result.
     """
 
     chain: Chain
@@ -57,7 +66,7 @@ class _TrustedChain(Struct, frozen=True):
 
 
 class KeylessTrust(Struct, frozen=True):
-    """What the optional *second verifier* (`second_opinion/`) needs to verify the same evidence again, independently."""
+    """The settings with which the optional *second verifier*, sigstore-python, checks the same evidence again."""
 
     root: TrustedRoot
     log_required: bool
@@ -100,11 +109,11 @@ class KeylessAuthority:
         self._log_required = log_required
         self._revoked = revoked
         self._limits = limits or Limits()
-        more = f" or {len(identities) - _SHOWN} more" if len(identities) > _SHOWN else ""
-        self.description = "identity " + ", ".join(map(str, identities[:_SHOWN])) + more
+        more = f" or {len(identities) - _MAX_NAMES_IN_MESSAGE} more" if len(identities) > _MAX_NAMES_IN_MESSAGE else ""
+        self.description = "identity " + ", ".join(map(str, identities[:_MAX_NAMES_IN_MESSAGE])) + more
         # The authority's name is left out, so that authorities with the same trust share their cached results.
         trusted = (
-            _ENGINE,
+            _CHECKS_VERSION,
             f"root={root.fingerprint if root else ''}",
             f"log={log_required}",
             *sorted(trusted_identity.canonical for trusted_identity in identities),
@@ -115,7 +124,7 @@ class KeylessAuthority:
     def names(self, fact: Verified) -> bool:
         """Return whether an identity has the signer's subject, regardless of issuer, claims and trusted root.
 
-        `fact` may come from another authority. Approval rules use this to recognize a signer, never to trust one.
+        `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.
         """
         subjects = (trusted.subject for trusted in self._identities if not trusted.matches_any_subject)
         return any(subject.matches_in_any_case(fact.signer.identity) for subject in subjects)
@@ -124,13 +133,13 @@ class KeylessAuthority:
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
         """Verify a signature or an attestation about the image `digest` at `now` (POSIX seconds).
 
-            1. Certificate  read the signing certificate                                        certificate_chain.py
+            1. Certificate  read the signing certificate (`leaf`) and its intermediates         certificate_chain.py
             2. Signature    verify the signature with the key of the certificate
-            3. Proofs       verify the log entries and timestamps beside the signature          proofs.py
+            3. Proofs       verify the log entries and timestamps of the signature              proofs.py
             4. Chain        find a chain to a CA of the trusted root, valid at every proven time
                             and included in a certificate transparency log                      certificate_chain.py, sct.py
             5. Identity     compare the certificate's issuer, subject and claims                identity.py
-            6. Content      read what the signed bytes state about the image                    signed_content.py
+            6. Content      parse the signed bytes, and check that they name the image          signed_content.py
 
         Returns:
             Exactly one fact, for the identity that signed.
@@ -147,32 +156,28 @@ class KeylessAuthority:
 
         # 1. Certificate.
         trusted_cas = (certificate for authority in root.authorities for certificate in authority.chain)
-        signing, supplied = certificate_chain.read_supplied(
-            evidence.material, trusted_cas, limits, expected=self.description
-        )
-        if evidence.format is Format.BUNDLE and any(
-            certificate.self_issued for certificate in (signing, *supplied.certificates)
-        ):
-            # A bundle "MUST NOT include the root" (sigstore_bundle.proto, x509_certificate_chain). Cosign's older formats
-            # usually include it, and may. That is harmless: no certificate of the evidence is ever a trust anchor.
-            raise Refused(Code.ROOT_IN_CHAIN, "the bundle contains a root certificate", expected="the trusted root's")
+        leaf, supplied = certificate_chain.read_supplied(evidence.material, trusted_cas, limits, expected=self.description)
+        if evidence.format is Format.BUNDLE:
+            _refuse_root_in_bundle((leaf, *supplied.certificates))
 
         # 2. Signature.
-        signature = _verify_signature(evidence.content, digest, signing)
+        signature = _verify_signature(evidence.content, digest, leaf)
 
         try:
             # 3. Proofs.
-            proven = proofs.check(evidence.material, signature, root, log_required=self._log_required, limits=limits)
-            validity.check_future(proven.times, now, limits.clock_skew)
+            verified_proofs = proofs.check(
+                evidence.material, signature, root, log_required=self._log_required, limits=limits
+            )
+            validity.check_future(verified_proofs.times, now, limits.clock_skew)
 
             # 4. Chain.
-            trusted_chain = self._find_chain(root, signing, supplied, proven, now)
+            trusted_chain = self._find_chain(root, leaf, supplied, verified_proofs, now)
         except Refused as error:
-            raise error.advising(_other_instance(signing, root) or error.reason.advice) from None
+            raise error.advising(_other_instance_advice(leaf, root) or error.reason.advice) from None
 
         # 5. Identity.
-        certified = identity.read(signing)
-        matched_identity = identity.check(self._identities, certified, signing.claims)
+        certified = identity.read(leaf)
+        matched_identity = identity.check(self._identities, certified, leaf.claims)
         warnings: tuple[Reason, ...] = ()
         if matched_identity.matches_any_subject:
             message = "insecureAnySubject trusts every user who can get a token of the issuer"
@@ -181,10 +186,13 @@ class KeylessAuthority:
         # 6. Content.
         content = signed_content.read(evidence.content, digest, limits)
 
-        name, issuer = certified.name.value, certified.issuer
-        key, display_name = signing.key.spki_sha256, f"{name} (issuer {issuer})"
         signer = Signer(
-            identity.signer_id(certified), display_name, key, identity=name, issuer=issuer, claims=signing.claims
+            id=identity.signer_id(certified),
+            name=f"{certified.name.value} (issuer {certified.issuer})",
+            key=leaf.key.spki_sha256,
+            identity=certified.name.value,
+            issuer=certified.issuer,
+            claims=leaf.claims,
         )
         trust = KeylessTrust(root, self._log_required)
         try:
@@ -194,20 +202,20 @@ class KeylessAuthority:
                 self.name,
                 signer,
                 depends_on=trusted_chain.depends_on,
-                signed_at=validity.earliest(proven.times),
+                signed_at=validity.earliest(verified_proofs.times),
                 # A proven time never changes. Without one, the fact counts only while everything is valid.
-                valid_until=float("inf") if proven.times else validity.earliest_end(trusted_chain.periods),
+                valid_until=float("inf") if verified_proofs.times else validity.earliest_end(trusted_chain.periods),
                 warnings=warnings,
             )
         except UnreadableStatement as error:
-            # The signature is valid, but the statement cannot be parsed. A policy counts that against the signer, by the
-            # fact in the error. So the second verifier must be able to check this fact, too.
+            # The signature is valid, but the statement cannot be parsed. A policy counts `error.fact` as a failed
+            # attestation of this signer. So the second verifier must be able to check this fact, too.
             error.fact = replace(error.fact, keyless_trust=trust)
             raise
         return (replace(fact, keyless_trust=trust),)
 
     def _find_chain(
-        self, root: TrustedRoot, signing: Certificate, supplied: Supplied, proven: Proofs, now: float
+        self, root: TrustedRoot, leaf: Certificate, supplied: Supplied, verified_proofs: Proofs, now: float
     ) -> _TrustedChain:
         """Return the first chain that passes all checks.
 
@@ -217,54 +225,50 @@ class KeylessAuthority:
         refusal: Refused | None = None
         for authority in root.authorities:
             limit = self._limits.certificates_per_chain
-            for chain in certificate_chain.find((signing,), authority, supplied.certificates, limit=limit):
+            for chain in certificate_chain.find((leaf,), authority, supplied.certificates, limit=limit):
                 try:
-                    return self._check_chain(chain, authority, root, proven, now)
+                    return self._check_chain(chain, authority, root, verified_proofs, now)
                 except Refused as error:
                     refusal = merge_refusals(refusal, error)
         raise refusal or Refused(
             Code.CERTIFICATE_UNTRUSTED,
             "the certificate does not chain to a CA of the trusted root",
-            expected=", ".join(authority.anchor.subject for authority in root.authorities[:_SHOWN]) or "no CA at all",
-            found=f"issuer {signing.issuer}"[:200] + supplied.note,
+            expected=", ".join(authority.anchor.subject for authority in root.authorities[:_MAX_NAMES_IN_MESSAGE])
+            or "no CA at all",
+            found=f"issuer {leaf.issuer}"[:200] + supplied.note,
         )
 
     def _check_chain(
-        self, chain: Chain, authority: RootAuthority, root: TrustedRoot, proven: Proofs, now: float
+        self, chain: Chain, authority: RootAuthority, root: TrustedRoot, verified_proofs: Proofs, now: float
     ) -> _TrustedChain:
         """Check one candidate chain: revocation by the policy, key usages, validity, and certificate transparency."""
-        revoked_certificates = [link for link in chain if {link.sha256, link.key.spki_sha256} & self._revoked]
-        if revoked_certificates:
-            raise Refused(
-                Code.REVOKED, "the policy revokes a certificate of the chain", found=revoked_certificates[0].sha256
-            )
+        for certificate in chain:
+            if certificate.sha256 in self._revoked or certificate.key.spki_sha256 in self._revoked:
+                raise Refused(Code.REVOKED, "the policy revokes a certificate of the chain", found=certificate.sha256)
         certificate_chain.check(chain, CODE_SIGNING, "a signing certificate")
         periods = (
             *(Period(certificate.window, f"certificate {certificate.subject}") for certificate in chain),
             Period(authority.window, f"certificate authority {authority.uri}"),
         )
-        _check_validity(proven, now, periods)
+        _check_validity(verified_proofs, now, periods)
 
         # The keys of the certificate transparency logs must have been valid at the same times.
-        logs = sct.check(chain[0], chain[1], root, self._limits)
-        # Do not use `map` here: it would take a StopIteration from `period` for the end, and leave later logs unchecked.
-        log_periods = tuple(sct.period(log) for log in logs)
-        _check_validity(proven, now, log_periods)
-        depends_on = certificate_chain.revocable_ids(chain) | proven.depends_on | proofs.revocable_ids(logs)
+        leaf, issuer = chain[0], chain[1]
+        logs = sct.check(leaf, issuer, root, self._limits)
+        log_periods = tuple(sct.period(log) for log in logs)  # not `map`, which would hide a StopIteration and skip logs
+        _check_validity(verified_proofs, now, log_periods)
+        depends_on = certificate_chain.revocable_ids(chain) | verified_proofs.depends_on | proofs.revocable_ids(logs)
         return _TrustedChain(chain, (*periods, *log_periods), depends_on)
 
 
-def _other_instance(signing: Certificate, root: TrustedRoot) -> str:
-    """Return advice if the certificate names the CA of a built-in root other than `root`. The name is not verified."""
-    if any(ca.subject == signing.issuer for authority in root.authorities for ca in authority.chain):
-        return ""
-    for organization, (name, instance) in _INSTANCES.items():
-        if signing.issuer.endswith(organization):
-            return (
-                f"the certificate names {instance}: if this is intended, ask the platform team for an authority with "
-                f"keyless.trustRoot: {name} (as a flag: --root {name})"
-            )
-    return ""
+def _refuse_root_in_bundle(certificates: Sequence[Certificate]) -> None:
+    """Refuse a root certificate: a bundle "MUST NOT include the root" (sigstore_bundle.proto, x509_certificate_chain).
+
+    Cosign's older formats usually include it, and may. That is harmless: no certificate of the evidence is a trust anchor.
+    """
+    for certificate in certificates:
+        if certificate.self_issued:
+            raise Refused(Code.ROOT_IN_CHAIN, "the bundle contains a root certificate", expected="the trusted root's")
 
 
 def _verify_signature(content: Content, digest: Digest, certificate: Certificate) -> VerifiedSignature:
@@ -292,7 +296,7 @@ def _verify_signature(content: Content, digest: Digest, certificate: Certificate
     return VerifiedSignature(content, message, signature, certificate.key, certificate)
 
 
-def _check_validity(proven: Proofs, now: float, periods: Sequence[Period]) -> None:
+def _check_validity(verified_proofs: Proofs, now: float, periods: Sequence[Period]) -> None:
     """Check that every period contains every proven time; without a proven time, that it contains `now`.
 
     Raises:
@@ -300,12 +304,25 @@ def _check_validity(proven: Proofs, now: float, periods: Sequence[Period]) -> No
             log entry or timestamp does not count.
     """
     try:
-        validity.check(proven.at(now), periods)
+        validity.check(verified_proofs.at(now), periods)
     except Refused as error:
-        if proven.times:
+        if verified_proofs.times:
             raise
         # Most likely the certificate has expired, which is normal for Fulcio. The real fault is that no signing time is
         # proven, so report that. Keep the earlier of the two times at which verifying again may succeed (`until`).
-        missing = proven.skipped or proofs.not_proven()
-        missing.until = min(missing.until, error.until)
-        raise missing from error
+        no_time_error = verified_proofs.skipped or proofs.not_proven()  # `skipped`: why a log entry or timestamp was ignored
+        no_time_error.until = min(no_time_error.until, error.until)
+        raise no_time_error from error
+
+
+def _other_instance_advice(leaf: Certificate, root: TrustedRoot) -> str:
+    """Return advice if the certificate names the CA of a built-in root other than `root`. The name is not verified."""
+    if any(ca.subject == leaf.issuer for authority in root.authorities for ca in authority.chain):
+        return ""
+    for instance in _KNOWN_INSTANCES:
+        if leaf.issuer.endswith(instance.ca_name_suffix):
+            return (
+                f"the certificate names {instance.description}: if this is intended, ask the platform team for an "
+                f"authority with keyless.trustRoot: {instance.root_name} (as a flag: --root {instance.root_name})"
+            )
+    return ""

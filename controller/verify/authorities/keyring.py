@@ -1,8 +1,8 @@
 """OpenPGP key rings. Only this module uses the library `pysequoia`, an extra that is loaded with the first key ring.
 
 The library reads armor and packets, and verifies post-quantum signatures. Sigward verifies all other signatures itself,
-because the library asks whether the key was valid at the time that the signature states. Nothing proves that time, and a key
-whose expiry was extended has no self-signature from that time (docs/adr/0027).
+because the library checks the key at the time that the signature states, and nothing proves that time. The library also
+needs a self-signature from before that time, which gpg drops when the key's expiry is extended (docs/adr/0027).
 
 `OpenPgpAuthority` (`openpgp.py`) holds a `KeyRing`. `KeyRing.parse` reads the keys of a policy, and `KeyRing.verify` checks
 a signed message. In OpenPGP, a *certificate* is a primary key with its subkeys, user IDs and self-signatures, and *armor* is
@@ -29,17 +29,17 @@ from controller.verify.keys.public import limit_work, spend_work
 if TYPE_CHECKING:
     from pysequoia import Cert
 
-_SHOWN: Final = 3  # keys in a message
+_MAX_KEYS_IN_MESSAGE: Final = 3
 _WORK_PER_KEY: Final = 64  # allowed for the self-signatures of a certificate; 1 is the work of an ECDSA verification
-_PRIVATE: Final = "private key material; give the public half (gpg --export)"
-_BEGIN: Final = re.compile(rb"(?=-----BEGIN PGP )")
-_ARMOR_LINES: Final = (re.compile(rb"BEGIN\W{1,4}PGP\b"), re.compile(rb"END\W{1,4}PGP\b"))  # also damaged ones
+_PRIVATE_KEY_FOUND: Final = "private key material; give the public half (gpg --export)"
+_BLOCK_START: Final = re.compile(rb"(?=-----BEGIN PGP )")
+_LOOSE_ARMOR_LINES: Final = (re.compile(rb"BEGIN\W{1,4}PGP\b"), re.compile(rb"END\W{1,4}PGP\b"))  # match damaged lines, too
 # Control bytes that armor never has. UTF-16 text has them, and so has every binary key or signature in its version field.
-_NO_TEXT: Final = re.compile(rb"[\x00-\x08]")
+_CONTROL_BYTES: Final = re.compile(rb"[\x00-\x08]")
 # In UTF-8, these bytes start characters above U+07FF. Such characters appear if a file was converted from UTF-16 although
 # a part of it had another encoding.
-_MISREAD: Final = re.compile(rb"[\xe0-\xff]")
-_KEY_PACKETS: Final = (b"\x98", b"\x99", b"\x9a", b"\xc6")  # the first byte of a public key (RFC 9580 section 4.2)
+_MISDECODED_UTF16: Final = re.compile(rb"[\xe0-\xff]")
+_KEY_PACKET_STARTS: Final = (b"\x98", b"\x99", b"\x9a", b"\xc6")  # the first byte of a public key (RFC 9580 section 4.2)
 _BINARY, _TEXT = 0, 1  # the types of signatures over documents (RFC 9580 section 5.2.1)
 _LINE_END: Final = re.compile(rb"\r\n|\r|\n")
 
@@ -51,7 +51,7 @@ class VerifiedMessage(Struct, frozen=True):
         content: The signed bytes.
         signer: The certificate that signed.
         until: When the key or the signature expires (POSIX seconds).
-        key: The key that signed, as in `Key.spki_sha256`.
+        key: The SHA-256 (hex) of the SubjectPublicKeyInfo of the key that signed.
     """
 
     content: bytes
@@ -63,23 +63,22 @@ class VerifiedMessage(Struct, frozen=True):
 class KeyRing:
     """Trusted OpenPGP certificates. A signature by any of them is enough."""
 
-    __slots__ = ("_by_handle", "_library", "_parsed", "certificates", "fingerprint")
+    __slots__ = ("_keys_by_issuer", "_library", "_library_certificates", "certificates", "fingerprint")
 
-    def __init__(self, library: Any, certificates: Sequence[OpenPgpCertificate], parsed: Mapping[str, "Cert"]) -> None:
-        """Trust `certificates`. `library` is the module `pysequoia`, and `parsed` has its objects by fingerprint."""
-        self._library, self._parsed = library, parsed
+    def __init__(
+        self, library: Any, certificates: Sequence[OpenPgpCertificate], library_certificates: Mapping[str, "Cert"]
+    ) -> None:
+        """Trust `certificates`. `library` is the module `pysequoia`, and `library_certificates` are its copies of them."""
+        self._library = library
+        self._library_certificates = library_certificates  # by fingerprint
         self.certificates = tuple(certificates)
-        self._by_handle: dict[str, list[tuple[OpenPgpCertificate, KeyState]]] = {}  # by fingerprint and by key ID
-        # `fingerprint` is a hash of these lines: one for the bytes of each certificate, and one for the state of each key.
-        trust_lines = [hashlib.sha256(bytes(parsed_certificate)).hexdigest() for parsed_certificate in parsed.values()]
+        # A signature names its issuer by the key's fingerprint or by the shorter key ID, so every key is listed under both.
+        self._keys_by_issuer: dict[str, list[tuple[OpenPgpCertificate, KeyState]]] = {}
         for certificate in certificates:
-            for key, state in certificate.keys.items():
-                trust_lines.append(
-                    repr((certificate.fingerprint, key, state.expires, state.revoked, state.may_sign, state.problem))
-                )
-                for handle in (key, key_id(key)):
-                    self._by_handle.setdefault(handle, []).append((certificate, state))
-        self.fingerprint = hashlib.sha256("\n".join(sorted(trust_lines)).encode()).hexdigest()
+            for key_fingerprint, state in certificate.keys.items():
+                for issuer in (key_fingerprint, key_id(key_fingerprint)):
+                    self._keys_by_issuer.setdefault(issuer, []).append((certificate, state))
+        self.fingerprint = _hash_key_ring(certificates, library_certificates)
 
     @classmethod
     def parse(cls, data: bytes, field: str, limits: Limits) -> "KeyRing":
@@ -96,26 +95,24 @@ class KeyRing:
             raise Invalid(Code.NOT_INSTALLED, message, field=field, expected="the extra sigward[openpgp]") from None
         if len(data) > limits.keyring_bytes:
             raise _invalid(field, f"longer than {limits.keyring_bytes} bytes")
-        # Armored text may be in UTF-16, as PowerShell writes it. Then it has zero bytes, and is converted first.
-        if not data.startswith(_KEY_PACKETS) and _BEGIN.search(text := as_utf8(data)):
-            data = _checked_armor(text, field, was_utf16=b"\0" in data)
+        data = _normalize_armor(data, field)
         if b"PRIVATE KEY BLOCK" in data:
-            raise _invalid(field, _PRIVATE)
+            raise _invalid(field, _PRIVATE_KEY_FOUND)
         try:
-            packets, parsed = _read_ring(library, data, field, limits)
-            with limit_work(limits.verifications + _WORK_PER_KEY * len(parsed)):
+            packets, library_certificates = _read_ring(library, data, field, limits)
+            with limit_work(limits.verifications + _WORK_PER_KEY * len(library_certificates)):
                 certificates = openpgp_certificate.read(packets)
         except (RuntimeError, ValueError) as error:
             raise _invalid(field, _first_line(error)) from None
         except Refused:
             message = "the key ring has too many self-signatures (limits.verifications)"
             raise Invalid(Code.INVALID_KEY, message, field=field, expected="fewer keys, subkeys or user IDs") from None
-        # Sigward (`certificates`) and the library (`parsed`) have each read the key ring. Both must see the same keys.
-        if {certificate.fingerprint for certificate in certificates} != set(parsed):
+        # Sigward and the library have each read the key ring. Both must see the same keys.
+        if {certificate.fingerprint for certificate in certificates} != set(library_certificates):
             raise _invalid(field, "keys that can be read in two ways")
         if all(certificate.primary.problem for certificate in certificates):
             raise Invalid(Code.INVALID_KEY, f"{certificates[0].name} {certificates[0].primary.problem}", field=field)
-        return cls(library, certificates, parsed)
+        return cls(library, certificates, library_certificates)
 
     def verify(self, message: bytes, now: float, skew: float) -> VerifiedMessage:
         """Verify a signed message with exactly one signature (`verify/formats/simple_signing.py` has checked that).
@@ -130,7 +127,7 @@ class KeyRing:
         """
         content, signature = self._read_message(message)
         refusal: Refused | None = None
-        for signer, state in self._by_handle.get(signature.issuer, ()):
+        for signer, state in self._keys_by_issuer.get(signature.issuer, ()):
             try:
                 _check_validity(signature, signer, state, now, skew)
                 self._check_signature(message, content, signature, signer, state)
@@ -148,13 +145,13 @@ class KeyRing:
             packets = {_tag(packet): packet for packet in self._library.packet.PacketPile.from_bytes(message)}
             content, signature = packets["Literal"].literal_data, SignaturePacket.parse(packets["Signature"].body)
             # A one-pass packet precedes the content, and announces type, hash and algorithm of the signature after it.
-            announced = packets["OnePassSig"].body[1:4] if "OnePassSig" in packets else None
+            announced_fields = packets["OnePassSig"].body[1:4] if "OnePassSig" in packets else None
         except (RuntimeError, ValueError, KeyError) as error:
             raise Refused(Code.MALFORMED, "OpenPGP message cannot be read", found=_first_line(error)) from None
         if content is None or signature is None:
             raise Refused(Code.MALFORMED, "OpenPGP message cannot be read", expected="a signature of version 4 or 6")
-        _, kind, algorithm, hash_id = signature.head[:4]
-        if announced not in {None, bytes((kind, hash_id, algorithm))}:  # RFC 9580 section 5.4
+        _version, kind, algorithm, hash_id = signature.head[:4]
+        if announced_fields is not None and announced_fields != bytes((kind, hash_id, algorithm)):  # RFC 9580 section 5.4
             raise Refused(Code.MALFORMED, "OpenPGP message announces another signature than it contains")
         return content, signature
 
@@ -165,76 +162,97 @@ class KeyRing:
 
         `message` is the whole OpenPGP message. The library needs it for post-quantum keys.
         """
-
-        def invalid(found: str) -> Refused:
-            return Refused(Code.SIGNATURE_INVALID, f"the signature by {signer.name} is invalid", found=found)
-
         if not state.may_sign:
-            raise invalid(f"a key that {state.problem or 'is not for signing'}")
+            raise _invalid_signature(signer, f"a key that {state.problem or 'is not for signing'}")
         if signature.kind not in {_BINARY, _TEXT}:
-            raise invalid("a signature that is not about a document")
+            raise _invalid_signature(signer, "a signature that is not about a document")
         if not signature.has_strong_hash:
-            raise invalid("a weak hash such as SHA-1; sign with gpg's digest-algo SHA256")
-        # This check is here and not in `KeyPacket.verifies`, so that it does not apply to self-signatures. If one of those
-        # were rejected for its hash, the expiry that it states would be lost.
+            raise _invalid_signature(signer, "a weak hash such as SHA-1; sign with gpg's digest-algo SHA256")
+        # This check is here and not in `KeyPacket.verifies`, so that it does not apply to self-signatures. If a
+        # self-signature were rejected for its hash, the expiry that it states would be lost.
         if state.key.needs_longer_hash(signature):
-            raise invalid("SHA-224, which is too short for this key; sign with gpg's digest-algo SHA512")
+            raise _invalid_signature(signer, "SHA-224, which is too short for this key; sign with gpg's digest-algo SHA512")
         if not signature.is_understood:
-            raise invalid("a critical notation, an unknown critical subpacket, or no creation time")
+            raise _invalid_signature(signer, "a critical notation, an unknown critical subpacket, or no creation time")
         if state.key.is_post_quantum or signer.primary.key.is_post_quantum:
             spend_work(len(signer.keys))  # a signature may name every subkey, and the library tries them all
             try:
-                result = self._library.verify(message, store=lambda _: [self._parsed[signer.fingerprint]])
+                result = self._library.verify(message, store=lambda _: [self._library_certificates[signer.fingerprint]])
             except (RuntimeError, ValueError) as error:
-                raise invalid(_first_line(error)) from None
-            is_valid = result.bytes == content and [valid.signing_key for valid in result.valid_sigs] == [
-                state.key.fingerprint
-            ]
-        else:  # a text signature covers the content with CRLF as line ends
-            is_valid = state.key.verifies(signature, _LINE_END.sub(b"\r\n", content) if signature.kind == _TEXT else content)
+                raise _invalid_signature(signer, _first_line(error)) from None
+            signing_keys = [valid_signature.signing_key for valid_signature in result.valid_sigs]
+            is_valid = result.bytes == content and signing_keys == [state.key.fingerprint]
+        elif signature.kind == _TEXT:  # a text signature covers the content with CRLF as line ends
+            is_valid = state.key.verifies(signature, _LINE_END.sub(b"\r\n", content))
+        else:
+            is_valid = state.key.verifies(signature, content)
         if not is_valid:
-            raise invalid("a signature over other content, by another key, or older than its key")
+            raise _invalid_signature(signer, "a signature over other content, by another key, or older than its key")
 
 
-def _checked_armor(text: bytes, field: str, *, was_utf16: bool) -> bytes:
-    """Return armored text without byte order marks, after a check that the library will read all of it.
+def _hash_key_ring(certificates: Sequence[OpenPgpCertificate], library_certificates: Mapping[str, "Cert"]) -> str:
+    """Hash the bytes of every certificate and the state of every key, regardless of their order."""
+    lines = [hashlib.sha256(bytes(certificate)).hexdigest() for certificate in library_certificates.values()]
+    for certificate in certificates:
+        for key_fingerprint, state in certificate.keys.items():
+            fields = (certificate.fingerprint, key_fingerprint, state.expires, state.revoked, state.may_sign, state.problem)
+            lines.append(repr(fields))
+    return hashlib.sha256("\n".join(sorted(lines)).encode()).hexdigest()
+
+
+def _normalize_armor(data: bytes, field: str) -> bytes:
+    """Return armored text as UTF-8, after a check that the library will read all of it. Other data is returned unchanged.
 
     The library skips everything outside of well-formed blocks as a comment. A damaged block, or a block in another encoding,
     may be a revocation that was appended to the key ring. Skipping it would keep a revoked key trusted.
     """
+    if data.startswith(_KEY_PACKET_STARTS):
+        return data
+    text = as_utf8(data)  # PowerShell writes UTF-16
+    if not _BLOCK_START.search(text):
+        return data
     text = text.replace(codecs.BOM_UTF8, b"")  # each of several joined files may have one
     expected = "complete blocks in one encoding, as gpg --armor --export prints them"
-    if _NO_TEXT.search(text) or (was_utf16 and _MISREAD.search(text)):
+    was_utf16 = b"\0" in data
+    has_mixed_encodings = was_utf16 and _MISDECODED_UTF16.search(text) is not None
+    if _CONTROL_BYTES.search(text) or has_mixed_encodings:
         raise _invalid(field, "binary data or another encoding beside an armored block", expected)
     # More BEGIN or END lines of any spelling than correct BEGIN lines mean that the start of a block is damaged.
-    if any(len(marker.findall(text)) > len(_BEGIN.findall(text)) for marker in _ARMOR_LINES):
+    block_count = len(_BLOCK_START.findall(text))
+    if any(len(pattern.findall(text)) > block_count for pattern in _LOOSE_ARMOR_LINES):
         raise _invalid(field, "a block whose BEGIN line is missing, or has no-break spaces or other dashes", expected)
     return text
 
 
 def _read_ring(library: Any, data: bytes, field: str, limits: Limits) -> tuple[list[tuple[str, bytes]], dict[str, "Cert"]]:
     """Return the tags and bodies of all packets, and the certificates of the library by fingerprint."""
-    # Binary data is never split at BEGIN lines: a user ID may contain an armored block, which must not become a key.
-    is_binary = data.startswith(_KEY_PACKETS)
-    # `[1:]` drops the text before the first BEGIN line. Without any such line, the library gets all of the data.
-    blocks = [data] if is_binary else _BEGIN.split(data)[1:] or [data]
-    packets = [packet for block in blocks for packet in library.packet.PacketPile.from_bytes(block)]
+    packets = [packet for block in _split_blocks(data) for packet in library.packet.PacketPile.from_bytes(block)]
     tags = [_tag(packet) for packet in packets]
     if {"SecretKey", "SecretSubkey"} & set(tags):
-        raise _invalid(field, _PRIVATE)
+        raise _invalid(field, _PRIVATE_KEY_FOUND)
     if not 0 < tags.count("PublicKey") <= limits.keyring_keys:
         raise _invalid(field, f"{tags.count('PublicKey')} keys", expected=f"1 to {limits.keyring_keys} OpenPGP public keys")
-    parsed: dict[str, Cert] = {}
+    library_certificates: dict[str, Cert] = {}
     for certificate in library.Cert.split_bytes(data):
-        earlier_copy = parsed.get(certificate.fingerprint)
-        parsed[certificate.fingerprint] = earlier_copy.merge(certificate) if earlier_copy else certificate
-    return [(tag, packet.body) for tag, packet in zip(tags, packets, strict=True)], parsed
+        earlier_copy = library_certificates.get(certificate.fingerprint)
+        library_certificates[certificate.fingerprint] = earlier_copy.merge(certificate) if earlier_copy else certificate
+    return [(tag, packet.body) for tag, packet in zip(tags, packets, strict=True)], library_certificates
+
+
+def _split_blocks(data: bytes) -> list[bytes]:
+    """Return the armored blocks. Binary data, and data without a BEGIN line, is returned as a single block."""
+    # Binary data is never split at BEGIN lines: a user ID may contain an armored block, which must not become a key.
+    if data.startswith(_KEY_PACKET_STARTS):
+        return [data]
+    _text_before_first_block, *blocks = _BLOCK_START.split(data)
+    return blocks or [data]
 
 
 def list_names(certificates: Sequence[OpenPgpCertificate]) -> str:
     """Return the names of certificates for messages."""
     names = [certificate.name for certificate in certificates]
-    return ", ".join(names[:_SHOWN]) + (f" or {len(names) - _SHOWN} more" if len(names) > _SHOWN else "")
+    more = f" or {len(names) - _MAX_KEYS_IN_MESSAGE} more" if len(names) > _MAX_KEYS_IN_MESSAGE else ""
+    return ", ".join(names[:_MAX_KEYS_IN_MESSAGE]) + more
 
 
 def _check_validity(
@@ -262,6 +280,10 @@ def _tag(packet: Any) -> str:
 def _first_line(error: Exception) -> str:
     """Return the message of the library without its backtrace."""
     return str(error).partition("\n")[0][:120]
+
+
+def _invalid_signature(signer: OpenPgpCertificate, found: str) -> Refused:
+    return Refused(Code.SIGNATURE_INVALID, f"the signature by {signer.name} is invalid", found=found)
 
 
 def _invalid(field: str, found: str, expected: str = "OpenPGP public keys, armored or binary") -> Invalid:

@@ -1,12 +1,14 @@
 """Notary Project signatures (notaryproject/specifications: signature-specification.md, trust-store-trust-policy.md).
 
 `X509Authority` (`x509.py`) calls `verify`. The *level* of the authority (Strict, Permissive, Audit) decides which failed
-checks refuse the signature; `warn_unless` turns the others into warnings. A *store* is a list of trust anchors in the
+checks refuse the signature; `warn_unless` turns the rest into warnings. A *store* is a list of trust anchors in the
 policy: `ca`, `signingAuthority` or `tsa`. Titles in quotes are sections of the two specifications.
 """
 
 import math
 from typing import Final
+
+from msgspec import Struct
 
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model import validity
@@ -38,6 +40,16 @@ _PAYLOAD: Final = "Notary Project payload"
 _NO_TSA_STORE: Final = "there is a timestamp, but the policy has no store tsa to verify it"
 
 
+class _ProvenTime(Struct, frozen=True):
+    """The proven signing time, if any, and the chain of the timestamp authority that proved it, if any.
+
+    A timestamp yields two `times`: its time minus and plus its accuracy.
+    """
+
+    times: tuple[Time, ...] = ()
+    tsa_chains: tuple[Chain, ...] = ()
+
+
 def verify(envelope: NotationEnvelope, digest: Digest, now: float, trust: X509Trust) -> TrustResult:
     """Verify an envelope about the image `digest` at `now`, except for revocation.
 
@@ -53,79 +65,92 @@ def verify(envelope: NotationEnvelope, digest: Digest, now: float, trust: X509Tr
         Refused: A check failed that the level enforces.
         Undecided: The image manifest, with which the signed artifact is compared, could not be fetched.
     """
-    is_strict, warnings = trust.level is Level.STRICT, list[Refused]()
+    is_strict = trust.level is Level.STRICT
+    warnings: list[Refused] = []
 
     # 1. Integrity.
-    open_envelope = jws.parse_envelope if envelope.media_type == notation.JWS else cose.parse_envelope
-    opened = open_envelope(envelope.raw, trust.limits)
-    notation.check_headers(opened.headers, aws_signer.PLUGIN_HEADERS if trust.signing_profiles else frozenset())
-    chain = _check_integrity(opened, trust)
+    if envelope.media_type == notation.JWS:
+        parsed = jws.parse_envelope(envelope.raw, trust.limits)
+    else:
+        parsed = cose.parse_envelope(envelope.raw, trust.limits)
+    plugin_headers = aws_signer.PLUGIN_HEADERS if trust.signing_profiles else frozenset()
+    notation.check_headers(parsed.headers, plugin_headers)
+    chain = _check_integrity(parsed, trust)
     # If the policy names signing profiles of AWS Signer, the signer is identified by its signing job, not by its subject.
-    job = aws_signer.read_job(opened.headers) if trust.signing_profiles else None
+    job = aws_signer.read_job(parsed.headers) if trust.signing_profiles else None
 
     # 2. Content.
-    content = _read_payload(opened.payload, digest, envelope.target, trust.limits)
+    content = _read_payload(parsed.payload, digest, envelope.target, trust.limits)
 
     # 3. Authenticity. A certificate that the policy revokes is refused at every level.
     anchor: Certificate | None = None
     with warn_unless(trust.level is not Level.AUDIT, warnings):
-        anchor = _find_anchor(opened, chain, job, trust)
+        anchor = _find_anchor(parsed, chain, job, trust)
     trust.check_revoked(chain)
 
-    # 4. Expiry. The signature is expired if the current time is greater than or equal to it ("Expiry").
-    until = math.inf
+    # 4. Expiry. The signature is expired from the moment of its expiry time on ("Expiry").
+    until = math.inf  # when the signature must be verified again
     with warn_unless(is_strict, warnings):
-        expiry = opened.headers.expiry
+        expiry = parsed.headers.expiry
         if expiry is not None and now >= expiry:
             raise Refused(Code.SIGNATURE_EXPIRED, "the signature has expired", found=validity.format_time(expiry))
         until = math.inf if expiry is None else expiry
 
     # 5. Time. Without a proven time, the signature counts only until a certificate expires.
-    times: tuple[Time, ...] = ()
-    tsa_chains: tuple[Chain, ...] = ()
+    proven_time = _ProvenTime()
     with warn_unless(is_strict, warnings):
-        times, tsa_chains = _check_time(opened, chain, now, trust)
-    if not times:
+        proven_time = _check_time(parsed, chain, now, trust)
+    if not proven_time.times:
         until = min(until, earliest_expiry(chain, now))
+
+    tsa_ids: frozenset[str] = frozenset()
+    for tsa_chain in proven_time.tsa_chains:
+        tsa_ids |= revocable_ids(tsa_chain)
     return TrustResult(
         chain=chain,
         anchor=anchor,
         content=content,
-        signed_at=validity.earliest(times),
-        # A timestamp yields two times: its time minus and plus its accuracy. Only by the later one did the signature exist
-        # for certain.
-        there_by=max((time.seconds for time in times), default=None),
+        signed_at=validity.earliest(proven_time.times),
+        # Of the two times of a timestamp, only the later is certain to be after the signing.
+        existed_by=max((time.seconds for time in proven_time.times), default=None),
         until=until,
-        tsa_chains=tsa_chains,
-        depends_on=frozenset[str]().union(*(revocable_ids(tsa_chain) for tsa_chain in tsa_chains)),
+        tsa_chains=proven_time.tsa_chains,
+        depends_on=tsa_ids,
         warnings=warnings,
         signing_job=job,
     )
 
 
-def _check_integrity(opened: ParsedEnvelope, trust: X509Trust) -> Chain:
+def _check_integrity(parsed: ParsedEnvelope, trust: X509Trust) -> Chain:
     """Verify the signature with the first certificate, and the chain above it.
 
     The number of certificates was already limited when the envelope was parsed.
     """
-    trusted = (*trust.stores.ca, *trust.stores.signing_authority)
-    # A trust anchor in the chain is taken from the store. It may be an old root with SHA-1, which `read` would refuse.
-    anchors = {anchor.der: anchor for anchor in trusted}
-    chain = tuple(
-        anchors.get(raw) or certificate_chain.read(raw, f"certificate {number} of the chain", trusted, trust.limits)
-        for number, raw in enumerate(opened.chain, 1)
-    )
-    expected, stated = notation_certificates.algorithm(chain[0]), opened.headers.algorithm
+    anchors = (*trust.stores.ca, *trust.stores.signing_authority)
+    chain = _read_chain(parsed.chain, anchors, trust.limits)
+    expected, stated = notation_certificates.algorithm(chain[0]), parsed.headers.algorithm
     if stated != expected:
         message = "the signature names another algorithm than that of its certificate"
         raise Refused(Code.WRONG_ALGORITHM, message, expected=expected, found=stated[:40])
-    notation_certificates.verify(chain[0], opened.signature, opened.signed)
-    notation_certificates.check(chain, trusted)
+    notation_certificates.verify(chain[0], parsed.signature, parsed.signed)
+    notation_certificates.check(chain, anchors)
     return chain
 
 
+def _read_chain(encoded_chain: tuple[bytes, ...], anchors: Chain, limits: Limits) -> Chain:
+    """Parse the certificates. A trust anchor is taken from `anchors`: it may be an old SHA-1 root, which `read` refuses."""
+    anchors_by_der = {anchor.der: anchor for anchor in anchors}
+    chain = []
+    for number, der in enumerate(encoded_chain, 1):
+        certificate = anchors_by_der.get(der)
+        if certificate is None:
+            certificate = certificate_chain.read(der, f"certificate {number} of the chain", anchors, limits)
+        chain.append(certificate)
+    return tuple(chain)
+
+
 def _read_payload(payload: bytes, digest: Digest, target: Target | None, limits: Limits) -> SignedContent:
-    """Check that media type, digest and size of the signed artifact are those of the image manifest ("Payload")."""
+    """Check that media type, digest and size of the signed artifact match the image manifest ("Payload")."""
     if target is None:
         message = "the manifest that the signature describes could not be fetched"
         raise Undecided(Code.REGISTRY_ERROR, message, source=str(digest))
@@ -147,13 +172,13 @@ def _describe_artifact(media_type: str, digest: str, size: int) -> str:
     return f"{digest[:140]}, {media_type[:80]}, {size} bytes"
 
 
-def _find_anchor(opened: ParsedEnvelope, chain: Chain, job: aws_signer.SigningJob | None, trust: X509Trust) -> Certificate:
+def _find_anchor(parsed: ParsedEnvelope, chain: Chain, job: aws_signer.SigningJob | None, trust: X509Trust) -> Certificate:
     """Return the trust anchor nearest to the root, and check the signer's subject or signing profile.
 
     The signing scheme determines the store (signing-scheme.md).
     """
     store_name, store = "ca", trust.stores.ca
-    if opened.headers.scheme == SIGNING_AUTHORITY:
+    if parsed.headers.scheme == SIGNING_AUTHORITY:
         store_name, store = "signingAuthority", trust.stores.signing_authority
     anchor = next((certificate for certificate in reversed(chain) if certificate in store), None)
     if anchor is None:
@@ -170,35 +195,35 @@ def _find_anchor(opened: ParsedEnvelope, chain: Chain, job: aws_signer.SigningJo
     return anchor
 
 
-def _check_time(
-    opened: ParsedEnvelope, chain: Chain, now: float, trust: X509Trust
-) -> tuple[tuple[Time, ...], tuple[Chain, ...]]:
-    """Check that the whole chain was valid at every proven time, or is valid now if the signature needs no timestamp.
-
-    Returns:
-        The proven times, and the chain of the timestamp authority.
-    """
-    times: tuple[Time, ...] = ()
-    tsa_chains: tuple[Chain, ...] = ()
+def _check_time(parsed: ParsedEnvelope, chain: Chain, now: float, trust: X509Trust) -> _ProvenTime:
+    """Check that the whole chain was valid at every proven time, or is valid now if the signature needs no timestamp."""
     # Under the scheme `signingAuthority`, the signer is a service that is trusted to state the time in a signed header.
-    if opened.headers.authentic_time is not None:
-        times = (Time(opened.headers.authentic_time, "the signing authority"),)
+    if parsed.headers.authentic_time is not None:
+        proven_time = _ProvenTime(times=(Time(parsed.headers.authentic_time, "the signing authority"),))
     elif trust.needs_timestamp(chain, now):
-        # "Validate Authentic Timestamp". A signature without a timestamp is refused: the thief of a key would leave it out.
-        if not opened.timestamp:
-            expected = "one by an authority of store tsa"
-            raise Refused(Code.TIME_NOT_PROVEN, "the signature has no timestamp", expected=expected)
-        stamp = timestamp.read(opened.timestamp, trust.limits)
-        verified = timestamp_authority.check(stamp, Message(opened.signature), trust.notation_timestamps, trust.limits)
-        notation_certificates.check_tsa(verified.chain)
-        # The true time is within `accuracy` of the stated one, so the certificates must be valid at both bounds. With an
-        # accuracy of 0 they are equal, and the dict keeps one.
-        accuracy_bounds = dict.fromkeys((stamp.time - stamp.accuracy, stamp.time + stamp.accuracy))
-        times, tsa_chains = tuple(Time(bound, verified.time.source) for bound in accuracy_bounds), (verified.chain,)
-    validity.check_future(times, now, trust.limits.clock_skew)
-    # Without a proven time, check the current time. The text explains in an error why a timestamp did not help.
-    times_to_check = times or (validity.unproven(now, _NO_TSA_STORE if opened.timestamp else ""),)
-    validity.check(
-        times_to_check, (Period(certificate.window, f"certificate {certificate.subject}") for certificate in chain)
-    )
-    return times, tsa_chains
+        proven_time = _verify_timestamp(parsed, trust)
+    else:
+        proven_time = _ProvenTime()
+    validity.check_future(proven_time.times, now, trust.limits.clock_skew)
+
+    times_to_check = proven_time.times
+    if not times_to_check:
+        why_unproven = _NO_TSA_STORE if parsed.timestamp else ""  # for the error message
+        times_to_check = (validity.unproven(now, why_unproven),)
+    periods = (Period(certificate.window, f"certificate {certificate.subject}") for certificate in chain)
+    validity.check(times_to_check, periods)
+    return proven_time
+
+
+def _verify_timestamp(parsed: ParsedEnvelope, trust: X509Trust) -> _ProvenTime:
+    """Verify the timestamp over the signature ("Validate Authentic Timestamp")."""
+    # A signature without a timestamp is refused: the thief of a key would leave it out.
+    if not parsed.timestamp:
+        raise Refused(Code.TIME_NOT_PROVEN, "the signature has no timestamp", expected="one by an authority of store tsa")
+    token = timestamp.read(parsed.timestamp, trust.limits)
+    verified = timestamp_authority.check(token, Message(parsed.signature), trust.notation_timestamps, trust.limits)
+    notation_certificates.check_tsa(verified.chain)
+    # The true time is within `accuracy` of the stated time, so the certificates must be valid at both bounds.
+    earliest, latest = token.time - token.accuracy, token.time + token.accuracy
+    bounds = (earliest,) if earliest == latest else (earliest, latest)
+    return _ProvenTime(times=tuple(Time(bound, verified.time.source) for bound in bounds), tsa_chains=(verified.chain,))

@@ -1,9 +1,9 @@
 """The certificates and algorithms that Notary Project signatures may use (signature-specification.md).
 
-Only basic constraints, key usage and extended key usage are checked. All other extensions are ignored, even critical ones,
+Only basic constraints, key usage and extended key usage are checked. Further extensions are ignored, even if critical,
 as the specification demands ("Other requirements", 2). The validity periods are checked elsewhere, at the proven times.
 
-`notation.py` is the caller. In this module, `end` is the end-entity certificate: the first of a chain, whose key signed.
+`notation.py` is the caller. A chain starts with the `leaf`, the signer's certificate, and ends with the root.
 """
 
 from collections.abc import Mapping
@@ -22,10 +22,10 @@ from controller.verify.certificates import Certificate
 from controller.verify.keys.public import spend_work
 from controller.verify.pki.chain import Chain
 
-_SHA: Final[Mapping[str, hashes.HashAlgorithm]] = {"256": hashes.SHA256(), "384": hashes.SHA384(), "512": hashes.SHA512()}
+_HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {"256": hashes.SHA256(), "384": hashes.SHA384(), "512": hashes.SHA512()}
 # The JWS name of the signature algorithm, by the size of an RSA key or the curve of an EC key.
-_RSA: Final = {2048: "PS256", 3072: "PS384", 4096: "PS512"}
-_EC: Final = {"secp256r1": "ES256", "secp384r1": "ES384", "secp521r1": "ES512"}
+_RSA_ALGORITHMS: Final = {2048: "PS256", 3072: "PS384", 4096: "PS512"}
+_EC_ALGORITHMS: Final = {"secp256r1": "ES256", "secp384r1": "ES384", "secp521r1": "ES512"}
 _EXCLUDED_USAGES: Final = frozenset(
     usage.dotted_string
     for usage in (
@@ -47,7 +47,7 @@ def check(chain: Chain, anchors: Chain) -> None:
     Raises:
         Refused: `CertificateInvalid`.
     """
-    end, root = chain[0], chain[-1]
+    leaf, root = chain[0], chain[-1]
     # `self_issued` only compares the names of subject and issuer. `a.issued(b)` also verifies the signature of `b`.
     is_self_signed = root.self_issued if root in anchors else root.issued(root)
     if not is_self_signed:
@@ -56,17 +56,17 @@ def check(chain: Chain, anchors: Chain) -> None:
         if child.issued(child):
             raise _invalid(child, "is self-signed, but not at the end of the chain")
         if not issuer.issued(child):
-            raise _invalid(child, "was not issued by the next certificate of the chain", issuer.subject[:80])
-    _check_usage(end)
-    excluded = (end.usages or frozenset()) & _EXCLUDED_USAGES
+            raise _invalid(child, "was not issued by the next certificate of the chain", expected=issuer.subject[:80])
+    _check_leaf_usage(leaf)
+    excluded = (leaf.usages or frozenset()) & _EXCLUDED_USAGES
     if excluded:
-        raise _invalid(end, "is for another use than code signing", found=", ".join(sorted(excluded)))
+        raise _invalid(leaf, "is for another use than code signing", found=", ".join(sorted(excluded)))
     _check_issuers(chain)
     for certificate in chain:
         usage = certificate.extension(x509.KeyUsage)
         if usage is None or not usage.critical:
-            why = "must not sign" if certificate is end else "must not issue certificates"
-            raise _invalid(certificate, why, "a critical key usage")
+            why = "must not sign" if certificate is leaf else "must not issue certificates"
+            raise _invalid(certificate, why, expected="a critical key usage")
 
 
 def check_tsa(chain: Chain) -> None:
@@ -77,48 +77,49 @@ def check_tsa(chain: Chain) -> None:
     Raises:
         Refused: `CertificateInvalid`.
     """
-    _check_usage(chain[0])
+    _check_leaf_usage(chain[0])
     _check_issuers(chain)
 
 
-def _check_usage(end: Certificate) -> None:
+def _check_leaf_usage(leaf: Certificate) -> None:
     """Check that the end-entity certificate is no CA, and that its key is for digital signatures only."""
-    basic, usage = end.extension(x509.BasicConstraints), end.extension(x509.KeyUsage)
-    if basic is not None and basic.value.ca:
-        raise _invalid(end, "is a CA certificate and must not sign", "basic constraints CA:FALSE or none")
+    constraints, usage = leaf.extension(x509.BasicConstraints), leaf.extension(x509.KeyUsage)
+    if constraints is not None and constraints.value.ca:
+        raise _invalid(leaf, "is a CA certificate and must not sign", expected="basic constraints CA:FALSE or none")
     if usage is None or not usage.value.digital_signature:
-        raise _invalid(end, "must not sign", "key usage digitalSignature")
+        raise _invalid(leaf, "must not sign", expected="key usage digitalSignature")
     # The usages encipherOnly and decipherOnly need no check. They have a meaning only together with keyAgreement, which is
     # refused here (RFC 5280 section 4.2.1.3).
     value = usage.value
     if value.key_encipherment or value.data_encipherment or value.key_agreement or value.key_cert_sign or value.crl_sign:
-        raise _invalid(end, "has further key usages", "key usage digitalSignature only")
+        raise _invalid(leaf, "has further key usages", expected="key usage digitalSignature only")
 
 
 def _check_issuers(chain: Chain) -> None:
     """Check that every certificate above the first is a CA that may issue certificates at its depth in the chain."""
     for cas_below, issuer in enumerate(chain[1:]):
-        basic, usage = issuer.extension(x509.BasicConstraints), issuer.extension(x509.KeyUsage)
-        if basic is None or not basic.critical or not basic.value.ca:
-            raise _invalid(issuer, "is not a CA certificate", "basic constraints, critical, CA:TRUE")
-        if basic.value.path_length is not None and cas_below > basic.value.path_length:
-            raise _invalid(issuer, "allows fewer CAs below it", str(basic.value.path_length), str(cas_below))
+        constraints, usage = issuer.extension(x509.BasicConstraints), issuer.extension(x509.KeyUsage)
+        if constraints is None or not constraints.critical or not constraints.value.ca:
+            raise _invalid(issuer, "is not a CA certificate", expected="basic constraints, critical, CA:TRUE")
+        if constraints.value.path_length is not None and cas_below > constraints.value.path_length:
+            expected = str(constraints.value.path_length)
+            raise _invalid(issuer, "allows fewer CAs below it", expected=expected, found=str(cas_below))
         if usage is None or not usage.value.key_cert_sign:
-            raise _invalid(issuer, "must not issue certificates", "key usage keyCertSign")
+            raise _invalid(issuer, "must not issue certificates", expected="key usage keyCertSign")
 
 
-def algorithm(end: Certificate) -> str:
+def algorithm(leaf: Certificate) -> str:
     """Return the only algorithm that the signer's key may use ("Algorithm Selection").
 
     Raises:
         Refused: `WrongAlgorithm` for a key of another type or size.
     """
     name: str | None = None
-    match end.parsed.public_key():
+    match leaf.parsed.public_key():
         case rsa.RSAPublicKey() as key:
-            name = _RSA.get(key.key_size)
+            name = _RSA_ALGORITHMS.get(key.key_size)
         case ec.EllipticCurvePublicKey() as key:
-            name = _EC.get(key.curve.name)
+            name = _EC_ALGORITHMS.get(key.curve.name)
         case _:
             pass
     if name is None:
@@ -126,29 +127,30 @@ def algorithm(end: Certificate) -> str:
             Code.WRONG_ALGORITHM,
             "Notary Project signatures do not support the signer's key",
             expected="RSA 2048, 3072 or 4096, or ECDSA P-256, P-384 or P-521",
-            found=end.key.algorithm,
+            found=leaf.key.algorithm,
         )
     return name
 
 
-def verify(end: Certificate, signature: bytes, signed: bytes) -> None:
+def verify(leaf: Certificate, signature: bytes, signed: bytes) -> None:
     """Verify a signature of JWS (RFC 7518 sections 3.4, 3.5) or COSE (RFC 9053 section 2.1, RFC 8230).
 
     Raises:
         Refused: `WrongAlgorithm`, `SignatureInvalid`.
     """
-    sha = _SHA[algorithm(end)[2:]]  # `ES384` uses SHA-384
-    spend_work(end.key.cost)
+    sha = _HASHES[algorithm(leaf)[2:]]  # `ES384` uses SHA-384
+    spend_work(leaf.key.cost)
     try:
-        match end.parsed.public_key():
+        match leaf.parsed.public_key():
             case rsa.RSAPublicKey() as key:
                 key.verify(signature, signed, padding.PSS(padding.MGF1(sha), padding.PSS.DIGEST_LENGTH), sha)
             case ec.EllipticCurvePublicKey() as key:
-                key.verify(_to_der(signature, (key.key_size + 7) // 8), signed, ec.ECDSA(sha))
+                key_bytes = (key.key_size + 7) // 8
+                key.verify(_to_der(signature, key_bytes), signed, ec.ECDSA(sha))
             case _:  # `algorithm` refused all other keys
                 raise AssertionError
     except (InvalidSignature, UnsupportedAlgorithm, ValueError):
-        found = f"certificate of {end.subject[:120]}"
+        found = f"certificate of {leaf.subject[:120]}"
         raise Refused(Code.SIGNATURE_INVALID, "the signature is not by the key of its certificate", found=found) from None
 
 

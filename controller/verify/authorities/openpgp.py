@@ -1,7 +1,7 @@
 """The authority that trusts OpenPGP keys: simple signing, as podman, skopeo and Red Hat's registries use it.
 
-containers-signature(5) specifies the format. Unlike a cosign signature, it promises the name of the image. The fact contains
-that name, and `decision/` compares it with the name of the image (docs/adr/0007).
+containers-signature(5) specifies the format. Unlike a cosign signature, such a signature is valid only for the image name
+that it contains. This module returns the signed name, and `decision/` compares it with the image's name (docs/adr/0007).
 
 A *claim* is the signed JSON document with the image's digest and name. A *fact* (`Verified`) is the result of a successful
 verification. The `fingerprint` of the authority is a hash of its key ring, by which results are cached.
@@ -20,11 +20,12 @@ from controller.base.parsing.strict_json import json_type, read_object, string_m
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.verify.authorities.keyring import KeyRing, list_names
+from controller.verify.authorities.openpgp_certificate import OpenPgpCertificate
 
 SIMPLE_SIGNING_TYPE: Final = "atomic container signature"
 """`critical.type` of an OpenPGP signature. Cosign signatures have another type."""
 
-_ENGINE: Final = "openpgp 5"
+_CHECKS_VERSION: Final = "openpgp 5"
 """Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _CLAIM: Final = "OpenPGP claim"
@@ -41,7 +42,7 @@ class OpenPgpAuthority:
         self._limits = limits or Limits()
         self.name = name
         self.description = list_names(ring.certificates)
-        self.fingerprint = hashlib.sha256(f"{_ENGINE}\n{ring.fingerprint}".encode()).hexdigest()
+        self.fingerprint = hashlib.sha256(f"{_CHECKS_VERSION}\n{ring.fingerprint}".encode()).hexdigest()
 
     @property
     def trusted(self) -> tuple[Trusted, ...]:
@@ -56,14 +57,14 @@ class OpenPgpAuthority:
         return tuple(trusted)
 
     def names(self, fact: Verified) -> bool:
-        """Return whether the key ring contains a key of the signer, even a revoked or unusable one.
+        """Return whether the key ring contains a key of the signer, even if that key is revoked or unusable.
 
-        `fact` may come from another authority. Approval rules use this to recognize a signer, never to trust one.
+        `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.
         """
-        certificates, signer = self._ring.certificates, fact.signer
-        # Keys without a SubjectPublicKeyInfo, such as post-quantum keys, have the hash "". It must not match anything.
-        keys = {state.key.spki_sha256 for certificate in certificates for state in certificate.keys.values()} - {""}
-        return signer.key in keys or any(signer.id == f"openpgp:{certificate.fingerprint}" for certificate in certificates)
+        for certificate in self._ring.certificates:
+            if fact.signer.key in _key_hashes(certificate) or fact.signer.id == f"openpgp:{certificate.fingerprint}":
+                return True
+        return False
 
     @fail_closed
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
@@ -95,22 +96,27 @@ class OpenPgpAuthority:
         return (fact,)
 
     def _verify_message(self, evidence: Evidence, digest: Digest, now: float) -> tuple[bytes, Verified]:
-        """Return the signed bytes, and the fact that holds if the caller finds that they are about `digest`."""
+        """Return the signed bytes and a fact about `digest`. The caller must still check the bytes against `digest`."""
         content = evidence.content
         if not isinstance(content, OpenPgpMessage):
             raise Refused(Code.WRONG_FORMAT, "not a format that is verified by an OpenPGP key", found=evidence.format)
 
         verified = self._ring.verify(content.message, now, self._limits.clock_skew)
-        signer = verified.signer
-        # With the hashes of all its keys, a rule like "two signers" counts the certificate once, whichever subkey signed.
-        all_keys = frozenset(state.key.spki_sha256 for state in signer.keys.values()) - {""}
-        # The primary key certified the subkey that signed. So the fact depends on both: revoking either one voids it.
-        primary = signer.primary.key.spki_sha256
+        certificate = verified.signer
+        signer = Signer(
+            id=f"openpgp:{certificate.fingerprint}",
+            name=certificate.name,
+            key=verified.key,
+            # With all its keys listed, a rule like "two signers" counts the certificate once, whichever subkey signed.
+            other_keys=_key_hashes(certificate),
+        )
+        # The primary key certified the subkey that signed. So the fact depends on both: revoking either key voids it.
+        primary = certificate.primary.key.spki_sha256
 
         return verified.content, Verified(
             digest=digest,
             authority=self.name,
-            signer=Signer(f"openpgp:{signer.fingerprint}", signer.name, verified.key, all_keys),
+            signer=signer,
             claim=Claim.SIGNATURE,
             evidence=evidence.id,
             origin=evidence.origin,
@@ -118,6 +124,11 @@ class OpenPgpAuthority:
             valid_until=verified.until,
             depends_on=frozenset(f"key:sha256:{key}" for key in (verified.key, primary) if key),
         )
+
+
+def _key_hashes(certificate: OpenPgpCertificate) -> frozenset[str]:
+    """Return the SHA-256 of the SubjectPublicKeyInfo of every key. Keys without this form (post-quantum) are left out."""
+    return frozenset(state.key.spki_sha256 for state in certificate.keys.values() if state.key.spki_sha256)
 
 
 def _read_claim(content: bytes, digest: Digest, limits: Limits) -> tuple[Reference, Mapping[str, str]]:
@@ -131,13 +142,13 @@ def _read_claim(content: bytes, digest: Digest, limits: Limits) -> tuple[Referen
     """
     document = read_object(content, _CLAIM, limit=limits.signature_bytes, fold_names=False)
     _check_members(document, {"critical", "optional"}, _CLAIM)
-    critical, optional = _object(document, "critical"), _object(document, "optional")
+    critical, optional = _required_object(document, "critical"), _required_object(document, "optional")
     kind = string_member(critical, "type", f"{_CLAIM}.critical")
     if kind != SIMPLE_SIGNING_TYPE:
         message = f"{_CLAIM} is not an image signature"
         raise Refused(Code.WRONG_PAYLOAD_TYPE, message, expected=repr(SIMPLE_SIGNING_TYPE), found=repr(kind[:80]))
     _check_members(critical, {"type", "image", "identity"}, f"{_CLAIM}.critical")
-    image, identity = _object(critical, "image"), _object(critical, "identity")
+    image, identity = _required_object(critical, "image"), _required_object(critical, "identity")
     _check_members(image, {"docker-manifest-digest"}, f"{_CLAIM}.critical.image")
     _check_members(identity, {"docker-reference"}, f"{_CLAIM}.critical.identity")
     signed_digest = string_member(image, "docker-manifest-digest", f"{_CLAIM}.critical.image")
@@ -151,7 +162,7 @@ def _read_claim(content: bytes, digest: Digest, limits: Limits) -> tuple[Referen
     return name, {key: value for key, value in optional.items() if isinstance(value, str)}
 
 
-def _object(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+def _required_object(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     value = document.get(name)
     if not isinstance(value, dict):
         raise Refused(Code.MALFORMED, f"{_CLAIM}: {name} must be an object", found=json_type(value))
@@ -161,7 +172,8 @@ def _object(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:
 def _check_members(document: Mapping[str, Any], names: set[str], what: str) -> None:
     """Check that a JSON object has exactly the members `names`."""
     if set(document) != names:
-        found = ", ".join(sorted(repr(name[:40]) for name in set(document) ^ names)[:4])
+        missing_or_unknown = sorted(repr(name[:40]) for name in set(document) ^ names)
+        found = ", ".join(missing_or_unknown[:4])
         raise Refused(
             Code.MALFORMED, f"{what} has missing or unknown members", expected=", ".join(sorted(names)), found=found
         )

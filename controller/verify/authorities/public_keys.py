@@ -1,8 +1,8 @@
 """The authority that trusts public keys, as `cosign verify --key` does.
 
-`KeyedAuthority.verify` lists the steps. Its results are *facts* (`Verified`), which say who signed what about the image. A
-*hint* is the unsigned key ID beside a signature. A *proven time* is a signing time that a trusted transparency log or
-timestamp authority has signed.
+`KeyedAuthority.verify` lists the steps. Its results are *facts* (`Verified`), which record signer and signed content. A
+*hint* is the unsigned key ID that comes with a signature. A *proven time* is a signing time that a trusted transparency log
+or timestamp authority has signed.
 
 The `fingerprint` of an authority is a hash of everything that it trusts. Results are cached by it.
 """
@@ -12,7 +12,9 @@ import binascii
 import hashlib
 import math
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
+
+from msgspec import Struct
 
 from controller.base import on_demand
 from controller.base.errors import Code, Invalid, Refused, SigwardError, merge_refusals
@@ -35,20 +37,23 @@ else:
     proofs = on_demand.module("controller.verify.transparency.proofs")
 
 
-_ENGINE: Final = "keyed 5"
+_CHECKS_VERSION: Final = "keyed 5"
 """Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _FORMATS: Final = frozenset({Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
-_SHOWN: Final = 3  # keys in a message
-_SHOWN_HINT: Final = 60  # characters of a hint in a message
+_MAX_KEYS_IN_MESSAGE: Final = 3
+_MAX_HINT_CHARACTERS: Final = 60  # in a message
 _SHA256_BYTES: Final = 32
 _HINT_LIMITS: Final = Limits(attestation_bytes=256 * KIB)  # for a log entry that is read only to name a key in an error
 
 
-class _Proven(NamedTuple):
-    """Until when a signature counts, and its proven time (both POSIX seconds).
+class _KeyedSignatureValidity(Struct, frozen=True, gc=False):
+    """The result of the time checks for the signature of a single key.
 
-    `depends_on` has the IDs of the keys and certificates of the logs and timestamp authorities. Revoking one voids it.
+    Attributes:
+        until: When the signature must be verified again (POSIX seconds).
+        signed_at: Its earliest proven time (POSIX seconds); None without a proof.
+        depends_on: The IDs of the keys and certificates of logs and timestamp authorities. Revoking any voids the result.
     """
 
     until: float
@@ -59,11 +64,21 @@ class _Proven(NamedTuple):
 class KeyedAuthority:
     """Verifies signatures with public keys.
 
-    Certificates beside a signature are ignored, because only the policy says which keys are trusted. Log entries and
+    Certificates that come with a signature are ignored, because only the policy says which keys are trusted. Log entries and
     timestamps are ignored, too, unless there is a trusted root.
     """
 
-    __slots__ = ("_by_hint", "_expected", "_keys", "_limits", "_log_required", "_root", "description", "fingerprint", "name")
+    __slots__ = (
+        "_by_hint",
+        "_keys",
+        "_limits",
+        "_listed_fingerprints",
+        "_log_required",
+        "_root",
+        "description",
+        "fingerprint",
+        "name",
+    )
 
     def __init__(
         self,
@@ -90,11 +105,14 @@ class KeyedAuthority:
             raise Invalid(Code.INVALID_POLICY, f"authority {name} has no keys", expected="at least one")
         # A key may be listed twice, under two names. In a dict the last item wins, so the list is reversed to keep the
         # first.
-        distinct = {named.key: named for named in reversed(keys)}
+        distinct = {trusted_key.key: trusted_key for trusted_key in reversed(keys)}
         self._keys = tuple(reversed(distinct.values()))
         # The hint to a key is the SHA-256 of its SubjectPublicKeyInfo, in hexadecimal. sigstore-go writes it in base64.
-        self._by_hint = {named.key.spki_sha256: named for named in self._keys}
-        self._by_hint |= {base64.b64encode(bytes.fromhex(digest)).decode(): named for digest, named in self._by_hint.items()}
+        self._by_hint: dict[str, NamedKey] = {}
+        for trusted_key in self._keys:
+            hex_hint = trusted_key.key.spki_sha256
+            base64_hint = base64.b64encode(bytes.fromhex(hex_hint)).decode()
+            self._by_hint[hex_hint] = self._by_hint[base64_hint] = trusted_key
         self._root = root
         if root is not None:
             # The module `proofs` is imported only when an authority needs it. Do that here, and not during a request.
@@ -102,21 +120,14 @@ class KeyedAuthority:
         self._log_required = log_required
         self._limits = limits or Limits()
         self.name = name
-        self.description = _list_keys([str(named) for named in self._keys])
-        self._expected = _list_keys([named.key.fingerprint for named in self._keys])
-        # The order of the keys and their names in the policy do not change the fingerprint. `key.names` are something
-        # else: the signature schemes that the key accepts.
-        trusted = sorted(
-            f"{named.key.spki_sha256} {'|'.join(named.key.names)} {named.window.start} {named.window.end}"
-            for named in self._keys
-        )
-        required = (f"root={root.fingerprint if root else ''}", f"log={log_required}")
-        self.fingerprint = hashlib.sha256(repr([_ENGINE, *required, *trusted]).encode()).hexdigest()
+        self.description = _list_keys([str(trusted_key) for trusted_key in self._keys])
+        self._listed_fingerprints = _list_keys([trusted_key.key.fingerprint for trusted_key in self._keys])
+        self.fingerprint = _hash_trust(self._keys, root, log_required=log_required)
 
     @property
     def trusted(self) -> tuple[Trusted, ...]:
         """Return the trusted keys and certificates."""
-        return tuple(Trusted(named.key.spki_sha256, named.window.end) for named in self._keys)
+        return tuple(Trusted(trusted_key.key.spki_sha256, trusted_key.window.end) for trusted_key in self._keys)
 
     @fail_closed
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
@@ -124,7 +135,7 @@ class KeyedAuthority:
 
             1. Signatures  find the trusted keys that signed
             2. Proofs      verify log entries and timestamps, and that each key was valid at the proven times      proofs.py
-            3. Content     read what the signed bytes state about the image                                signed_content.py
+            3. Content     parse the signed bytes, and check that they name the image                      signed_content.py
 
         Returns:
             A fact for every key that signed, at least one.
@@ -140,40 +151,41 @@ class KeyedAuthority:
             raise Refused(Code.MALFORMED, message, found=str(len(content.signatures)))
 
         # 1. Signatures.
-        signed = signed_content.signed_message(content, digest)
-        signatures = self._find_signers(evidence, signed)
+        signed_message = signed_content.signed_message(content, digest)
+        signatures = self._find_signers(evidence, signed_message)
         if not signatures:
-            raise self._explain(evidence, signed)
+            raise self._explain_refusal(evidence, signed_message)
 
-        # 2. Proofs. Keys whose signature does not count are left out.
-        proven: dict[NamedKey, _Proven] = {}
+        # 2. Proofs. A key that fails this step is left out. At least one key must pass.
+        passed_keys: dict[NamedKey, _KeyedSignatureValidity] = {}
         refusal: Refused | None = None
-        for named, signature in signatures.items():
+        for trusted_key, signature in signatures.items():
+            verified_signature = VerifiedSignature(content, signed_message, signature, trusted_key.key)
             try:
-                proven[named] = self._check_proofs(
-                    evidence, named, VerifiedSignature(content, signed, signature, named.key), now
-                )
+                passed_keys[trusted_key] = self._check_proofs(evidence, trusted_key, verified_signature, now)
             except Refused as error:
                 refusal = merge_refusals(refusal, error)
-        if refusal and not proven:
+        if refusal and not passed_keys:
             raise refusal
-
-        # 3. Content. A key that was refused above may become valid later (`refusal.until`). The facts expire at that time,
-        # so that the evidence is verified again.
-        stated = signed_content.read(content, digest, self._limits)
+        # A key that was left out may become valid later (`refusal.until`). The evidence must be verified again at that time.
         next_check = refusal.until if refusal else math.inf
-        return tuple(
-            stated.verified(
+
+        # 3. Content.
+        parsed_content = signed_content.read(content, digest, self._limits)
+        facts = []
+        for trusted_key, signature_validity in passed_keys.items():
+            key = trusted_key.key
+            fact = parsed_content.verified(
                 evidence,
                 digest,
                 self.name,
-                Signer(f"key:sha256:{named.key.spki_sha256}", f"key {named.key.fingerprint}", named.key.spki_sha256),
-                depends_on=proof.depends_on,
-                signed_at=proof.signed_at,
-                valid_until=min(proof.until, next_check),
+                Signer(id=f"key:sha256:{key.spki_sha256}", name=f"key {key.fingerprint}", key=key.spki_sha256),
+                depends_on=signature_validity.depends_on,
+                signed_at=signature_validity.signed_at,
+                valid_until=min(signature_validity.until, next_check),
             )
-            for named, proof in proven.items()
-        )
+            facts.append(fact)
+        return tuple(facts)
 
     def _find_signers(self, evidence: Evidence, message: Message) -> dict[NamedKey, bytes]:
         """Return the trusted keys that signed `message`, with their signatures.
@@ -181,18 +193,20 @@ class KeyedAuthority:
         The key that a hint names is tried first. The hint decides nothing else.
         """
         signers: dict[NamedKey, bytes] = {}
-        for signature, hint in _signatures(evidence):
-            hinted = self._by_hint.get(hint)
-            ordered = self._keys
-            if hinted:
-                ordered = (hinted, *(named for named in self._keys if named is not hinted))
-            for named in ordered:
-                if named not in signers and named.key.verifies(signature, message):
-                    signers[named] = signature
+        for signature, hint in _signatures_and_hints(evidence):
+            hinted_key = self._by_hint.get(hint)
+            keys_to_try = self._keys
+            if hinted_key:
+                keys_to_try = (hinted_key, *(trusted_key for trusted_key in self._keys if trusted_key is not hinted_key))
+            for trusted_key in keys_to_try:
+                if trusted_key not in signers and trusted_key.key.verifies(signature, message):
+                    signers[trusted_key] = signature
                     break
         return signers
 
-    def _check_proofs(self, evidence: Evidence, named: NamedKey, signature: VerifiedSignature, now: float) -> _Proven:
+    def _check_proofs(
+        self, evidence: Evidence, trusted_key: NamedKey, signature: VerifiedSignature, now: float
+    ) -> _KeyedSignatureValidity:
         """Verify the proofs of a valid signature, and that its key was valid at every proven time.
 
         A signature with a proven time counts forever. Other signatures count while their key is valid.
@@ -200,34 +214,50 @@ class KeyedAuthority:
         Raises:
             Refused: A proof is missing or invalid, or the key was not valid.
         """
-        period = Period(named.window, f"key {named}")
+        period = Period(trusted_key.window, f"key {trusted_key}")
         if self._root is None:
             if self._log_required:
                 message = "the signature is valid, but no trusted root names the trusted logs"
-                raise Refused(Code.LOG_REQUIRED, message, found=f"a signature by key {named.key.fingerprint}")
+                raise Refused(Code.LOG_REQUIRED, message, found=f"a signature by key {trusted_key.key.fingerprint}")
             validity.check((validity.unproven(now),), (period,))
-            return _Proven(validity.earliest_end((period,)), None)
-        proven = proofs.check(evidence.material, signature, self._root, log_required=self._log_required, limits=self._limits)
-        validity.check_future(proven.times, now, self._limits.clock_skew)
-        validity.check(proven.at(now), (period,))
-        until = math.inf if proven.times else validity.earliest_end((period,))
-        return _Proven(until, validity.earliest(proven.times), proven.depends_on)
+            return _KeyedSignatureValidity(until=validity.earliest_end((period,)), signed_at=None)
+        verified_proofs = proofs.check(
+            evidence.material, signature, self._root, log_required=self._log_required, limits=self._limits
+        )
+        validity.check_future(verified_proofs.times, now, self._limits.clock_skew)
+        validity.check(verified_proofs.at(now), (period,))
+        until = math.inf if verified_proofs.times else validity.earliest_end((period,))
+        return _KeyedSignatureValidity(
+            until=until, signed_at=validity.earliest(verified_proofs.times), depends_on=verified_proofs.depends_on
+        )
 
-    def _explain(self, evidence: Evidence, message: Message) -> Refused:
+    def _explain_refusal(self, evidence: Evidence, message: Message) -> Refused:
         """Return why no trusted key signed: the signature is for another image, is invalid, or is by another key."""
         other_image = signed_content.message_of_another_image(evidence.content, message)
         if other_image and self._find_signers(evidence, other_image.message):
             reason = "the message signature is about another image"
             return Refused(Code.WRONG_DIGEST, reason, expected=other_image.expected, found=other_image.found)
-        hinted = next((self._by_hint[hint] for _, hint in _signatures(evidence) if hint in self._by_hint), None)
-        if hinted:
-            reason = f"the signature names key {hinted.key.fingerprint}, but is not by that key over this content"
-            return Refused(Code.SIGNATURE_INVALID, reason, expected=self._expected)
+        for _, hint in _signatures_and_hints(evidence):
+            hinted_key = self._by_hint.get(hint)
+            if hinted_key:
+                reason = f"the signature names key {hinted_key.key.fingerprint}, but is not by that key over this content"
+                return Refused(Code.SIGNATURE_INVALID, reason, expected=self._listed_fingerprints)
         reason = "no trusted key made this signature"
-        return Refused(Code.WRONG_KEY, reason, expected=self._expected, found=describe_signer(evidence))
+        return Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=describe_signer(evidence))
 
 
-def _signatures(evidence: Evidence) -> tuple[tuple[bytes, str], ...]:
+def _hash_trust(keys: Sequence[NamedKey], root: TrustedRoot | None, *, log_required: bool) -> str:
+    """Return the authority's fingerprint. The order of the keys and their names in the policy do not change it."""
+    key_lines = []
+    for trusted_key in keys:
+        signature_schemes = "|".join(trusted_key.key.names)
+        window = trusted_key.window
+        key_lines.append(f"{trusted_key.key.spki_sha256} {signature_schemes} {window.start} {window.end}")
+    lines = [_CHECKS_VERSION, f"root={root.fingerprint if root else ''}", f"log={log_required}", *sorted(key_lines)]
+    return hashlib.sha256(repr(lines).encode()).hexdigest()
+
+
+def _signatures_and_hints(evidence: Evidence) -> tuple[tuple[bytes, str], ...]:
     """Return every signature of the evidence with the hint to its key. The hint may be empty."""
     content, hint = evidence.content, evidence.material.key_hint
     if isinstance(content, Envelope):
@@ -238,8 +268,8 @@ def _signatures(evidence: Evidence) -> tuple[tuple[bytes, str], ...]:
 
 
 def _list_keys(names: Sequence[str]) -> str:
-    more = f" or {len(names) - _SHOWN} more" if len(names) > _SHOWN else ""
-    return "key " + ", ".join(names[:_SHOWN]) + more
+    more = f" or {len(names) - _MAX_KEYS_IN_MESSAGE} more" if len(names) > _MAX_KEYS_IN_MESSAGE else ""
+    return "key " + ", ".join(names[:_MAX_KEYS_IN_MESSAGE]) + more
 
 
 def describe_signer(evidence: Evidence) -> str:
@@ -251,14 +281,9 @@ def describe_signer(evidence: Evidence) -> str:
     logged = _logged_key(evidence)
     if logged:
         return f"key {logged}, according to its log entry"
-    hint = next((hint for _, hint in _signatures(evidence) if hint), "")
-    if hint:
-        try:
-            digest = base64.b64decode(hint, validate=True)
-        except (binascii.Error, ValueError):
-            digest = b""
-        is_digest = len(digest) == _SHA256_BYTES  # written by sigstore-go, and shown like the fingerprint of a trusted key
-        return f"key hint {fingerprint(digest.hex()) if is_digest else repr(hint[:_SHOWN_HINT])}"
+    for _, hint in _signatures_and_hints(evidence):
+        if hint:
+            return f"key hint {_format_hint(hint)}"
     if evidence.material.certificate:
         return "a signature with a certificate"
     return "a signature by an untrusted key"
@@ -267,8 +292,19 @@ def describe_signer(evidence: Evidence) -> str:
 def _logged_key(evidence: Evidence) -> str:
     """Return the fingerprint of the key in the first log entry, or an empty text. cosign 2 uploads an entry by default."""
     try:
-        first, *_ = log_entry.entries(evidence.material, _HINT_LIMITS)
-        (recorded,) = rekor_entry.read(first.body, _HINT_LIMITS).signatures
-        return parse(recorded.verifier.der).fingerprint
-    except (SigwardError, ValueError):
+        first_entry, *_ = log_entry.entries(evidence.material, _HINT_LIMITS)
+        (logged_signature,) = rekor_entry.read(first_entry.body, _HINT_LIMITS).signatures
+        return parse(logged_signature.verifier.der).fingerprint
+    except (SigwardError, ValueError):  # ValueError: there is no entry, or it does not have exactly one signature
         return ""
+
+
+def _format_hint(hint: str) -> str:
+    """Format a SHA-256 in base64, as sigstore-go writes it, like the fingerprint of a trusted key. Quote all other hints."""
+    try:
+        digest = base64.b64decode(hint, validate=True)
+    except (binascii.Error, ValueError):
+        digest = b""
+    if len(digest) == _SHA256_BYTES:
+        return fingerprint(digest.hex())
+    return repr(hint[:_MAX_HINT_CHARACTERS])

@@ -1,18 +1,20 @@
-"""Verify a document that has no signature of its own, through the signature of the index or manifest that holds it.
+"""Verify an unsigned document, such as an SBOM, through the signature of the index or manifest that contains it.
 
-Example: BuildKit stores an unsigned SBOM inside the image index. If a trusted signer has signed the index, the chain of
-digests (index, attestation manifest, layer) covers the SBOM, too. The signed index or manifest is called the *holder*.
-`DocumentAuthority` wraps an ordinary authority, and checks four things:
+Example: BuildKit stores an unsigned SBOM inside the image index.
 
-1. The policy accepts documents that are stored in this way (`storedAs`).
-2. A trusted signer has signed the holder. Every step from the holder to the document was checked by its digest.
-3. The signed bytes tie the document to the image: the statement or its manifest names the image as its subject.
-4. The document is of a kind that may do without a signature of its own.
+    image index                 signed by a trusted signer
+      attestation manifest      listed in the index by its digest; called *the document's manifest* below
+        SBOM                    a layer, listed in the manifest by its digest
 
-A `Holder` has four digests: `digest` is its own, `subject` is the evaluated image, `attached_to` is the image or
-platform at which it was found, and `manifest_subject` is the OCI subject that the document's manifest states, if any.
+The signature of the index covers the SBOM through these digests, which were checked during the download. The signed object
+is called the *holder*. It is either the index, as here, or the document's manifest itself.
 
-A document that is *refused* merely does not count. One that is returned with a `problem` is worse: it fails the requirement.
+`DocumentAuthority.verify` lists the checks. They have three outcomes:
+
+- The document passes, and is returned as a verified fact (`Verified`).
+- The document is untrusted or describes another image. `Refused` is raised, and the policy ignores the document.
+- The document is trusted and describes the image, but is malformed. It is returned as a fact with a `problem`, and the
+  policy counts it as a failed attestation.
 """
 
 import hashlib
@@ -25,25 +27,33 @@ from controller.base.model import media_types
 from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim, Envelope, Evidence, Holder
 from controller.base.model.reference import Digest
-from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, UnreadableStatement, Verified, map_facts
+from controller.base.model.verified import (
+    EvidenceVerifier,
+    Facts,
+    NeedsStatus,
+    StatusResponses,
+    UnreadableStatement,
+    Verified,
+)
 from controller.base.parsing.strict_json import read_object
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.verify.formats import buildkit, statement, statement_head
 from controller.verify.signed_content import SignedContent
 
-_VERSION: Final = "stored documents 1"
+_CHECKS_VERSION: Final = "stored documents 1"
 """A part of the fingerprint. It must change with the meaning of the checks."""
-_OPENVEX: Final = "https://openvex.dev/ns"
+_OPENVEX_TYPE_PREFIX: Final = "https://openvex.dev/ns"
 
 
 class DocumentAuthority:
-    """An authority that accepts documents in the ways that a requirement lists in `storedAs`.
+    """Wraps an authority (the trusted signers of a policy), so that it can also verify unsigned documents.
 
     Args:
-        inner: The authority that verifies signatures and attestations.
-        stored_as: The accepted ways.
-        limits: Bound a document.
+        inner: The wrapped authority, which verifies all signatures.
+        stored_as: The policy's field `storedAs`: `Attestation` accepts documents with a signature of their own,
+            `SignedIndex` and `SignedManifest` accept unsigned documents in such a holder.
+        limits: Size limits for a document.
     """
 
     __slots__ = ("_inner", "_limits", "_stored_as", "description", "fingerprint", "name")
@@ -54,123 +64,148 @@ class DocumentAuthority:
         self._limits = limits
         self.name = inner.name
         self.description = inner.description
-        self.fingerprint = hashlib.sha256(repr((_VERSION, inner.fingerprint, sorted(stored_as))).encode()).hexdigest()
+        self.fingerprint = hashlib.sha256(repr((_CHECKS_VERSION, inner.fingerprint, sorted(stored_as))).encode()).hexdigest()
 
     def verifier_of(self, evidence: Evidence) -> EvidenceVerifier:
-        """Return the inner authority if `verify` would only pass this evidence on to it; else this authority.
+        """Return the inner authority for an accepted ordinary attestation, and this authority for all other evidence.
 
-        With this, the caller can share the verification of an ordinary attestation among several requirements.
+        Several requirements may wrap the same inner authority. With this, the caller verifies the attestation only once.
         """
-        is_passed_on = evidence.holder is None and StoredAs.ATTESTATION in self._stored_as
-        return self._inner if is_passed_on else self
+        if evidence.holder is None and StoredAs.ATTESTATION in self._stored_as:
+            return self._inner
+        return self
 
     def verify(self, evidence: Evidence, subject: Digest, now: float) -> Facts:
-        """Verify a document or an attestation about the digest `subject`. A document has the time of its signature.
+        """Verify an unsigned document or an ordinary attestation about the image digest `subject`.
+
+            1. Storage    the policy accepts the way in which the evidence is stored
+            2. Signature  a trusted signer has signed the holder
+            3. Subject    the statement or the document's manifest names the image
+            4. Type       a document of this type needs no signature of its own
 
         Raises:
-            Refused: One of the four checks fails.
-            Undecided, NeedsStatus: The inner authority cannot verify the signature yet.
+            Refused: A check failed.
+            Undecided: The keys or roots of the inner authority are unavailable.
+            NeedsStatus: The caller must fetch the revocation status of a certificate, and pass it to the error's `resume`.
         """
-        # 1. The way in which it is stored.
+        # 1. Storage.
         holder = evidence.holder
-        stored_as = holder.place.stored_as if holder else StoredAs.ATTESTATION
-        if stored_as not in self._stored_as:
-            raise Refused(Code.WRONG_FORMAT, f"it counts only with storedAs: {stored_as}")
-        if holder is None:
+        if holder is None:  # an ordinary attestation
+            self._check_storage(StoredAs.ATTESTATION)
             return self._inner.verify(evidence, subject, now)
+        self._check_storage(holder.place.stored_as)
+
+        # The caller guarantees all of this for an unsigned document, so a failure here is a bug in Sigward.
         if holder.signature is None or holder.subject != subject or not isinstance(evidence.content, Envelope):
             raise Refused(Code.INTERNAL, "the document was not fetched for this image")
+        verify_holder = partial(self._inner.verify, holder.signature, holder.digest, now)
+        return self._verify_document(evidence, holder, evidence.content.payload, verify_holder)
 
-        # 2. The signature of the holder. In effect, this is `self._facts(..., _signatures(self._inner.verify(...)))`.
-        # The calls are passed as functions because a verification may pause with `NeedsStatus`, until the revocation
-        # status of a certificate is fetched. `map_facts` then calls `_facts` after the verification has resumed.
-        verify = partial(_signatures, partial(self._inner.verify, holder.signature, holder.digest, now))
-        return map_facts(verify, partial(self._facts, evidence, holder, evidence.content.payload))
+    def _check_storage(self, stored_as: StoredAs) -> None:
+        if stored_as not in self._stored_as:
+            raise Refused(Code.WRONG_FORMAT, f"it counts only with storedAs: {stored_as}")
 
-    def _facts(self, evidence: Evidence, holder: Holder, payload: bytes, signatures: Facts) -> Facts:
-        """Check the document (steps 3 and 4), and return a fact about it for each verified signature of the holder."""
-        # 3. The subjects.
-        read = _read_statement if holder.is_statement else _read_plain
-        document = read(payload, holder, self._limits)
-        # If the document's manifest has a subject, it must be the image in question (`subject`), or the image or platform at
-        # which the manifest was found (`attached_to`).
-        if holder.manifest_subject not in {None, holder.attached_to, holder.subject}:
-            raise _wrong_subject("manifest", holder, str(holder.manifest_subject), document.predicate_type)
+    def _verify_document(
+        self, evidence: Evidence, holder: Holder, payload: bytes, verify_holder: Callable[[], Facts]
+    ) -> Facts:
+        """Run steps 2 to 4 for the document `payload`, and return a fact for each signer of the holder.
 
-        # 4. The kind of document.
-        _check_kind(document, holder)
+        `verify_holder` starts the verification of the holder's signature, or continues it after `NeedsStatus`.
+        """
+        # 2. Signature.
+        try:
+            signatures = _verify_holder_signatures(verify_holder)
+        except NeedsStatus as paused:
+            # `paused.resume` would finish only step 2. The caller gets a `resume` that runs steps 3 and 4 as well.
+            resume_holder = paused.resume
+
+            def resume(answers: StatusResponses) -> Facts:
+                return self._verify_document(evidence, holder, payload, partial(resume_holder, answers))
+
+            raise NeedsStatus(paused.requests, resume) from None
+
+        # 3. Subject.
+        if holder.is_statement:
+            document = _read_statement(payload, holder, self._limits)
+        else:
+            document = _read_plain_document(payload, holder, self._limits)
+        _check_manifest_subject(document, holder)
+
+        # 4. Type.
+        _check_type(document, holder)
+
         sha256 = hashlib.sha256(payload).hexdigest()
-        return tuple(_fact(signature, evidence, holder, document, sha256) for signature in signatures)
+        return tuple(_document_fact(signature, evidence, holder, document, sha256) for signature in signatures)
 
 
-def _signatures(verify: Callable[[], Facts]) -> Facts:
-    """Call `verify` on the evidence for the holder, and return the facts that are signatures and not attestations.
-
-    A refusal is raised again without its predicate type. That type belongs to the holder's evidence, and callers would take
-    it for the type of the document.
-    """
+def _verify_holder_signatures(verify_holder: Callable[[], Facts]) -> list[Verified]:
+    """Return the verified signatures of the holder, at least one. An attestation about the holder is not enough."""
     try:
-        facts = verify()
-    except NeedsStatus as needs:
-        # The verification has paused. Wrap its continuation, so that the later result passes through this function, too.
-        resume = needs.resume
-        raise NeedsStatus(needs.requests, lambda answers: _signatures(partial(resume, answers))) from None
+        facts = verify_holder()
     except UnreadableStatement:
-        facts = ()  # an attestation, and so no signature: refused below
+        facts = ()  # only an attestation raises this error, so there is no signature
     except Refused as error:
-        untyped = Refused(error.reason.code, error.reason.message, until=error.until)
-        untyped.reason = error.reason  # keeps the details: expected, found and advice
-        raise untyped from None
-    signatures = tuple(fact for fact in facts if fact.claim is Claim.SIGNATURE)
+        # Raise a copy without `error.predicate_type`. That is the type of the holder's signature, and callers would report
+        # it as the type of the document.
+        refusal = Refused(error.reason.code, error.reason.message, until=error.until)
+        refusal.reason = error.reason  # keeps the details: expected, found and advice
+        raise refusal from None
+    signatures = [fact for fact in facts if fact.claim is Claim.SIGNATURE]
     if not signatures:
         raise Refused(Code.WRONG_PREDICATE_TYPE, "its manifest or index has an attestation instead of a signature")
     return signatures
 
 
 def _read_statement(payload: bytes, holder: Holder, limits: Limits) -> SignedContent:
-    """Read an in-toto statement. It needs a subject unless its manifest has one."""
+    """Read an in-toto statement, and check that it is about the image."""
     try:
         parsed = statement.parse(payload, limits)
     except Refused as error:
-        return _unreadable_statement(payload, holder, error.reason)
-    predicate_type = parsed.predicate_type
-    # Whether the statement is tied to the image. Its own subjects decide. If it has none, a subject of its manifest is
-    # enough: `_facts` compares that one with the image.
-    is_tied = holder.manifest_subject is not None
-    if parsed.subjects:
-        is_tied = any(subject.is_about(holder.subject) for subject in parsed.subjects)
-    if not is_tied:
-        digests = (f"{name}:{value}" for subject in parsed.subjects for name, value in subject.digests.items())
-        raise _wrong_subject("statement", holder, next(digests, "no subject"), predicate_type)
-    # The layer's annotation may state a type. A contradiction is returned as a `problem`, which fails the requirement.
-    if holder.predicate_type not in {"", predicate_type}:
+        return _read_malformed_statement(payload, holder, error.reason)
+    _check_statement_subjects(parsed, holder)
+
+    annotated_type = holder.predicate_type  # from the layer's annotation; empty without an annotation
+    if annotated_type and annotated_type != parsed.predicate_type:
         message = "the statement has another type than its layer"
-        problem = Reason(Code.AMBIGUOUS, message, holder.predicate_type[:200], predicate_type[:200])
-        return SignedContent(Claim.ATTESTATION, predicate_type, problem=problem)
+        problem = Reason(Code.AMBIGUOUS, message, expected=annotated_type[:200], found=parsed.predicate_type[:200])
+        return SignedContent(Claim.ATTESTATION, parsed.predicate_type, problem=problem)
+
     subjects = [{"name": subject.name, "digest": subject.digests} for subject in parsed.subjects]
-    members = {"statement.type": parsed.type, "statement.subject": subjects}
-    return SignedContent(Claim.ATTESTATION, predicate_type, parsed.predicate, members)
+    cel_variables = {"statement.type": parsed.type, "statement.subject": subjects}
+    return SignedContent(Claim.ATTESTATION, parsed.predicate_type, parsed.predicate, statement=cel_variables)
 
 
-def _unreadable_statement(payload: bytes, holder: Holder, problem: Reason) -> SignedContent:
-    """Handle a statement that cannot be parsed, for the reason `problem`.
+def _read_malformed_statement(payload: bytes, holder: Holder, problem: Reason) -> SignedContent:
+    """Return a statement that cannot be parsed as an attestation with `problem`, if its type and its image are certain.
 
-    If its type and its subject are certain, it is returned with the problem, and fails the requirement for this type.
-    Otherwise it may be a copy from another image, and is only refused.
+    Otherwise refuse it: it may be a copy from another image, which must not fail a requirement for this image.
     """
-    # `head` has the type and the subject digests, as far as they can be read. The tie is decided as in `_read_statement`.
-    head = statement_head.read(payload)
+    head = statement_head.read(payload)  # finds the predicate type and the subject digests by a text search
     predicate_type = holder.predicate_type or head.predicate_type
-    is_tied = head.is_about(holder.subject) if head.digests else holder.manifest_subject is not None
-    if predicate_type and is_tied:
+    if head.digests:  # noqa: SIM108 - each case has its own comment
+        is_about_image = head.is_about(holder.subject)
+    else:  # only the manifest can name the image; `_check_manifest_subject` compares that digest
+        is_about_image = holder.manifest_subject is not None
+    if predicate_type and is_about_image:
         return SignedContent(Claim.ATTESTATION, predicate_type, problem=problem)
     raise Refused(
         problem.code, problem.message, expected=problem.expected, found=problem.found, predicate_type=predicate_type
     )
 
 
-def _read_plain(payload: bytes, holder: Holder, limits: Limits) -> SignedContent:
-    """Read an SBOM or a scan without a statement. Its type and its subject are those in the signed manifest."""
+def _check_statement_subjects(parsed: statement.Statement, holder: Holder) -> None:
+    """Check that a subject of the statement is the image. Without subjects, the manifest must name the image."""
+    if not parsed.subjects and holder.manifest_subject is not None:
+        return  # `_check_manifest_subject` compares that digest with the image
+    for subject in parsed.subjects:
+        if subject.is_about(holder.subject):
+            return
+    digests = [f"{algorithm}:{value}" for subject in parsed.subjects for algorithm, value in subject.digests.items()]
+    raise _wrong_subject("statement", holder, digests[0] if digests else "no subject", parsed.predicate_type)
+
+
+def _read_plain_document(payload: bytes, holder: Holder, limits: Limits) -> SignedContent:
+    """Read an SBOM or a scan that is not wrapped in a statement. Its manifest must state the type and the subject."""
     if holder.manifest_subject is None:
         raise _wrong_subject("manifest", holder, "no subject", holder.predicate_type)
     try:
@@ -180,34 +215,47 @@ def _read_plain(payload: bytes, holder: Holder, limits: Limits) -> SignedContent
     if holder.predicate_type == media_types.SCAN_PREDICATE and "scanner" not in predicate:
         # A raw scanner report is wrapped as in cosign's vulnerability predicate, so that the same checks can read it.
         predicate = {"scanner": {"result": predicate}}
-    # Policy expressions may read the statement's type and subject. There is no statement, so supply stand-ins.
+    # The CEL expressions of a policy may read the statement's type and subject. There is no statement, so supply stand-ins.
     subject: dict[str, Any] = {"name": "", "digest": {holder.subject.algorithm: holder.subject.hex}}
-    members = {"statement.type": "", "statement.subject": [subject]}
-    return SignedContent(Claim.ATTESTATION, holder.predicate_type, predicate, members)
+    cel_variables = {"statement.type": "", "statement.subject": [subject]}
+    return SignedContent(Claim.ATTESTATION, holder.predicate_type, predicate, statement=cel_variables)
 
 
-def _check_kind(document: SignedContent, holder: Holder) -> None:
-    """Refuse the documents that a signature of the holder is not enough for.
+def _check_manifest_subject(document: SignedContent, holder: Holder) -> None:
+    """Check the OCI field `subject` of the document's manifest, if the manifest has this field.
 
-    OpenVEX can dismiss vulnerabilities, so a file that a build happens to store must not be enough. A statement of cosign's
-    signature type is no document. The SBOM of a build stage does not describe the image.
+    It must be the image that is being verified (`holder.subject`), or the image to which the manifest is attached
+    (`holder.attached_to`). The two differ if a statement about a single platform is attached to the whole index.
     """
+    if holder.manifest_subject is None:
+        return
+    if holder.manifest_subject not in {holder.subject, holder.attached_to}:
+        raise _wrong_subject("manifest", holder, str(holder.manifest_subject), document.predicate_type)
+
+
+def _check_type(document: SignedContent, holder: Holder) -> None:
+    """Refuse the types of document for which a signature of the holder is not enough."""
     predicate_type = document.predicate_type
-    if predicate_type.startswith(_OPENVEX) or predicate_type == COSIGN_SIGN_PREDICATE:
+    # OpenVEX can dismiss vulnerabilities, so a file that a build happens to store must not count. A statement with
+    # `COSIGN_SIGN_PREDICATE` is how cosign 3 writes an image signature, and is not a document.
+    if predicate_type.startswith(_OPENVEX_TYPE_PREFIX) or predicate_type == COSIGN_SIGN_PREDICATE:
         raise Refused(Code.WRONG_FORMAT, "a statement of this type counts only with a signature of its own")
-    # BuildKit stores in-toto statements, and annotates each layer with its predicate type.
-    has_buildkit_layout = holder.is_statement and bool(holder.predicate_type)
-    if has_buildkit_layout and buildkit.is_sbom_of_stage(
-        predicate_type, document.predicate, is_first=holder.is_first_of_type
-    ):
+
+    # BuildKit may store SBOMs of build stages, too. Its documents are statements in layers with an annotated predicate type.
+    has_buildkit_layout = holder.is_statement and holder.predicate_type != ""
+    if not has_buildkit_layout:
+        return
+    if buildkit.is_sbom_of_stage(predicate_type, document.predicate, is_first=holder.is_first_of_type):
         raise Refused(Code.WRONG_PREDICATE_TYPE, "that describes a build stage, and not the image")
 
 
-def _fact(signature: Verified, evidence: Evidence, holder: Holder, document: SignedContent, sha256: str) -> Verified:
+def _document_fact(
+    signature: Verified, evidence: Evidence, holder: Holder, document: SignedContent, sha256: str
+) -> Verified:
     """Turn the fact that a signer has signed the holder into the fact that this signer states the document."""
     name = signature.signed_name
-    # A signed name like `app:1@sha256:…` may contain the digest of the holder, which is not that of the image. Drop the
-    # digest, so that only the repository and the tag are compared with those of the image.
+    # An OpenPGP signature contains a name like `app:1@sha256:…`, which is later compared with the image's name. The digest
+    # of the holder may differ from the image's digest, so drop it, and leave the repository and the tag to be compared.
     if name and name.digest == holder.digest:
         name = replace(name, digest=None)
     return replace(

@@ -4,7 +4,8 @@ A key that could not be loaded may have signed the evidence. So `UnavailableAuth
 evidence: they raise `Undecided`, and the result is unknown. The policy stays in force. Only `DisabledAuthority`
 refuses, because its keys were disabled on purpose.
 
-Like every authority, each has a `description` for messages, and a `fingerprint` by which results are cached.
+Like all authorities, they have a `description` for messages, and a `fingerprint` by which results are cached. The
+number in the hashed text is a version: increasing it discards the cached results.
 """
 
 import hashlib
@@ -16,31 +17,31 @@ from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, ListsTrusted, Trusted, Verified
 
-_CORRECT_ROOT: Final = "ask the platform team to correct this TrustRoot"
+_CORRECT_ROOT_ADVICE: Final = "ask the platform team to correct this TrustRoot"
 
 
 class UnavailableAuthority:
     """An authority that cannot verify anything. The remaining authorities of the policy still count."""
 
-    __slots__ = ("_code", "_reason", "_what", "description", "fingerprint", "name")
+    __slots__ = ("_code", "_missing_part", "_reason", "description", "fingerprint", "name")
 
     def __init__(self, name: str, what: str, reason: Reason, *, code: Code = Code.ROOT_UNAVAILABLE) -> None:
         """Stand in for authority `name`. `what` is the part that failed to load with `reason`, such as `trust root corp`."""
         self.name = name
-        self._what = what
+        self._missing_part = what
         self._reason = reason
         self._code = code
         self.description = f"a signer trusted through {what}"
-        self.fingerprint = hashlib.sha256(f"unavailable 2\n{what}\n{reason}".encode()).hexdigest()  # 2: a version
+        self.fingerprint = hashlib.sha256(f"unavailable 2\n{what}\n{reason}".encode()).hexdigest()
 
     @property
     def root_rejected(self) -> bool:
         """Whether the trusted root was read and rejected. Such a root is invalid, not out of reach."""
-        # `_code` says what is missing: a root, and not a key. `_reason.code` says why: it is ROOT_UNAVAILABLE if the root
-        # could not be fetched, and another code if its content is wrong.
-        return self._code is Code.ROOT_UNAVAILABLE and self._reason.code is not Code.ROOT_UNAVAILABLE
+        is_root_missing = self._code is Code.ROOT_UNAVAILABLE  # otherwise a key is missing
+        has_fetch_failed = self._reason.code is Code.ROOT_UNAVAILABLE  # all other codes mean invalid content
+        return is_root_missing and not has_fetch_failed
 
-    def verify(self, evidence: Evidence, subject: Digest, now: float) -> tuple[Verified, ...]:  # noqa: ARG002 - the protocol's
+    def verify(self, evidence: Evidence, subject: Digest, now: float) -> tuple[Verified, ...]:  # noqa: ARG002 - same signature
         """Raise the reason why the authority cannot verify.
 
         Raises:
@@ -50,12 +51,12 @@ class UnavailableAuthority:
 
     def undecided(self) -> Undecided:
         """Return why the authority cannot verify."""
-        reason, what = self._reason, self._what
+        reason = self._reason
         # A message that starts with the Kubernetes object at fault needs no prefix that names it again.
         names_object = reason.message.startswith(("Secret ", "ConfigMap ", "TrustRoot "))
-        message = reason.message if names_object else f"{what} cannot be used: {reason.message}"
-        error = Undecided(self._code, message, source=what, expected=reason.expected, found=reason.found)
-        return error.advising(_CORRECT_ROOT if self.root_rejected else reason.advice)
+        message = reason.message if names_object else f"{self._missing_part} cannot be used: {reason.message}"
+        error = Undecided(self._code, message, source=self._missing_part, expected=reason.expected, found=reason.found)
+        return error.advising(_CORRECT_ROOT_ADVICE if self.root_rejected else reason.advice)
 
 
 class DisabledAuthority:
@@ -68,7 +69,7 @@ class DisabledAuthority:
         self.description = f"key {', '.join(uris)}, disabled"
         self.fingerprint = hashlib.sha256(f"disabled 1\n{self.description}".encode()).hexdigest()
 
-    def verify(self, evidence: Evidence, subject: Digest, now: float) -> tuple[Verified, ...]:  # noqa: ARG002 - the protocol's
+    def verify(self, evidence: Evidence, subject: Digest, now: float) -> tuple[Verified, ...]:  # noqa: ARG002 - same signature
         """Refuse the evidence.
 
         Raises:
@@ -84,20 +85,20 @@ class IncompleteAuthority:
     Evidence passes if a loaded key signed it. Otherwise the result is unknown, because a missing key may have signed it.
     """
 
-    __slots__ = ("_known", "_missing", "description", "fingerprint", "name")
+    __slots__ = ("_loaded", "_missing", "description", "fingerprint", "name")
 
     def __init__(self, known: EvidenceVerifier, missing: UnavailableAuthority) -> None:
-        """Verify with `known`. If that refuses the evidence, raise the reason of `missing`."""
+        """Combine `known`, the authority with the loaded keys, and `missing`, the stand-in for the remaining keys."""
         self.name = known.name
-        self._known = known
+        self._loaded = known
         self._missing = missing
         self.description = f"{known.description} or {missing.description}"
         self.fingerprint = hashlib.sha256(f"incomplete 1\n{known.fingerprint}\n{missing.fingerprint}".encode()).hexdigest()
 
     @property
     def trusted(self) -> tuple[Trusted, ...]:
-        """Return the trusted keys and certificates: the loaded keys."""
-        return self._known.trusted if isinstance(self._known, ListsTrusted) else ()
+        """Return the keys that could be loaded."""
+        return self._loaded.trusted if isinstance(self._loaded, ListsTrusted) else ()
 
     def undecided(self) -> Undecided:
         """Return why the authority cannot refuse evidence."""
@@ -110,6 +111,6 @@ class IncompleteAuthority:
             Undecided: `KeyUnavailable` if no loaded key signed the evidence: a missing key may have signed it.
         """
         try:
-            return self._known.verify(evidence, subject, now)
+            return self._loaded.verify(evidence, subject, now)
         except Refused:
             raise self._missing.undecided() from None

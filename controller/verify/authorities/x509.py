@@ -8,13 +8,24 @@ The `fingerprint` of an authority is a hash of everything that it trusts. Result
 """
 
 import hashlib
+import math
 from collections.abc import Sequence
 from typing import Final
 
-from controller.base.errors import Code, Invalid, Refused
+from msgspec import Struct
+
+from controller.base.errors import Code, Invalid, Reason, Refused
 from controller.base.model.evidence import Evidence, Format, NotationEnvelope
 from controller.base.model.reference import Digest
-from controller.base.model.verified import NeedsStatus, Signer, StatusResponses, Trusted, Verified, fail_closed
+from controller.base.model.verified import (
+    NeedsStatus,
+    Signer,
+    StatusRequest,
+    StatusResponses,
+    Trusted,
+    Verified,
+    fail_closed,
+)
 from controller.base.settings import Limits
 from controller.verify.authorities import aws_signer, cosign_x509, notation
 from controller.verify.authorities.x509_options import SIGNING_PROFILE, Level, Revocation, VerifyTimestamp
@@ -25,14 +36,22 @@ from controller.verify.pki.revocation import ChainStatus, Inquiry
 from controller.verify.pki.subject import RequiredSubject, signer_ids
 from controller.verify.roots import TrustedRoot
 
-_ENGINE: Final = "x509 7"
+_CHECKS_VERSION: Final = "x509 7"
 """Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _FORMATS: Final = frozenset({Format.NOTATION, Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
 _UNAUTHENTICATED: Final = "x509:unauthenticated"
 """The signer ID for untrusted chains at level Audit. All of them count as the same signer."""
 
-_SHOWN: Final = 3  # subjects or profiles in a message
+_MAX_NAMES_IN_MESSAGE: Final = 3  # of subjects or profiles
+
+
+class _RevocationOutcome(Struct, frozen=True):
+    """The requests that a revocation check still needs, or else its warnings and when to repeat it (POSIX seconds)."""
+
+    requests: tuple[StatusRequest, ...] = ()
+    warnings: tuple[Reason, ...] = ()
+    until: float = math.inf
 
 
 class X509Authority:
@@ -78,19 +97,23 @@ class X509Authority:
             raise Invalid(Code.INVALID_POLICY, f"authority {name} has no anchors", expected=expected)
         if identities is not None and not identities:
             raise Invalid(Code.INVALID_POLICY, f"authority {name} has no identities", expected="at least one")
-        subjects = None if identities is None else tuple(identities)
+        subjects: tuple[RequiredSubject, ...] | None
         if signing_profiles:
-            subjects = ()  # no certificate counts by its subject
+            subjects = ()  # no certificate is trusted by its subject
+        elif identities is None:
+            subjects = None  # every subject is trusted
+        else:
+            subjects = tuple(identities)
         self._trust = X509Trust(
-            stores,
-            subjects,
-            level,
-            revocation,
-            logs_and_timestamps(stores, root),
-            revoked,
-            limits or Limits(),
-            verify_timestamp,
-            tuple(signing_profiles),
+            stores=stores,
+            identities=subjects,
+            level=level,
+            revocation=revocation,
+            root=logs_and_timestamps(stores, root),
+            revoked=revoked,
+            limits=limits or Limits(),
+            verify_timestamp=verify_timestamp,
+            signing_profiles=tuple(signing_profiles),
         )
         self._log_required = log_required
         self.name = name
@@ -99,35 +122,37 @@ class X509Authority:
 
     @property
     def trusted(self) -> tuple[Trusted, ...]:
-        """Return the trusted keys and certificates: all trust anchors, including those for timestamps."""
+        """Return the trusted keys and certificates: the trust anchors for signers and for timestamps."""
         stores = self._trust.stores
         anchors = dict.fromkeys((*stores.ca, *stores.signing_authority, *stores.tsa))
         return tuple(Trusted(anchor.sha256, anchor.window.end) for anchor in anchors)
 
     @property
     def signer_anchors(self) -> frozenset[str]:
-        """SHA-256 (hex) of the trust anchors for signers, without those for timestamps."""
+        """SHA-256 (hex) of the trust anchors for signers, without the store `tsa`."""
         stores = self._trust.stores
         return frozenset(anchor.sha256 for anchor in (*stores.ca, *stores.signing_authority))
 
     def names(self, fact: Verified) -> bool:
         """Return whether the signer has a subject of this authority, regardless of times, logs and revocation.
 
-        `fact` may come from another authority. Approval rules use this to recognize a signer, never to trust one.
-        A subject without a common name, such as `C=DE, O=Acme`, fits many signers. It counts only if the signer's chain also
-        contains an anchor of this authority.
+        `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.
         """
         stores, subjects = self._trust.stores, self._trust.identities
-        has_anchor = not fact.depends_on.isdisjoint(revocable_ids((*stores.ca, *stores.signing_authority)))
-        if profiles := self._trust.signing_profiles:
-            # The signer's identity is the ARN of a profile. The policy may name this ARN, or `ARN/VERSION`. The added
-            # slashes make one comparison cover both, and keep the profile `ci` from matching `ci2`.
-            return any(f"{profile}/".startswith(f"{fact.signer.identity}/") for profile in profiles if fact.signer.identity)
+        # `depends_on` has the IDs of all certificates in the signer's chain.
+        anchor_ids = revocable_ids((*stores.ca, *stores.signing_authority))
+        has_anchor = not fact.depends_on.isdisjoint(anchor_ids)
+        if self._trust.signing_profiles:
+            return _is_listed_profile(fact.signer.identity, self._trust.signing_profiles)
         if subjects is None:
             return has_anchor and fact.signer.id.startswith("x509:")
-        return any(
-            (has_anchor or subject.has_common_name) and subject.occurs_in(fact.signer.identity) for subject in subjects
-        )
+        for subject in subjects:
+            # A subject without a common name, such as `C=DE, O=Acme`, fits many signers. It is specific enough only if the
+            # signer's chain also contains an anchor of this authority.
+            is_specific = subject.has_common_name or has_anchor
+            if is_specific and subject.occurs_in(fact.signer.identity):
+                return True
+        return False
 
     @fail_closed
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
@@ -158,7 +183,7 @@ class X509Authority:
             result = cosign_x509.verify(evidence, digest, now, self._trust, log_required=self._log_required)
 
         # 2. Revocation.
-        return self._check_revocation(evidence, digest, now, result, {})
+        return self._check_revocation(evidence, digest, now, result, answers={})
 
     @fail_closed
     def _check_revocation(
@@ -166,43 +191,28 @@ class X509Authority:
     ) -> tuple[Verified, ...]:
         """Check the revocation of all certificates (step 2), and return the fact.
 
-        `answers` are the answers of the certificates' servers so far. If one is missing, `NeedsStatus` calls this method
-        again with it.
+        `answers` are the OCSP responses and CRLs that were fetched so far. If more are needed, this raises `NeedsStatus`.
         """
-        trust, limits = self._trust, self._trust.limits
+        trust = self._trust
         warnings = [refusal.reason for refusal in result.warnings]
         # `until` is when the fact must be verified again. A check that failed with a warning may pass at a later time.
-        until = min((result.until, *(refusal.until for refusal in result.warnings)))
+        until = result.until
+        for refusal in result.warnings:
+            until = min(until, refusal.until)
 
         # Level Audit accepts chains without a trusted anchor (`anchor` is None). Those are not checked for revocation: an
         # attacker may have chosen the URLs in their certificates, so Sigward must not call them.
         if trust.revocation is not Revocation.SKIP and result.anchor is not None:
-            inquiry = Inquiry(answers, now, result.there_by, limits)
-            # `enforced` is the mode in effect. Strict refuses a revoked certificate and raises for an unknown status. Soft
-            # refuses only the former. None, the default at the levels Permissive and Audit, only warns about both.
-            enforced = trust.revocation
-            if enforced is None and trust.level is Level.STRICT:
-                enforced = Revocation.STRICT
-            try:
-                statuses = _examine(result, inquiry)
-            except Refused as error:
-                if enforced is not None:
-                    raise
-                warnings.append(error.reason)
-                until, statuses = min(until, error.until), []
-            requests = tuple(dict.fromkeys(request for status in statuses for request in status.requests))
-            if requests:
-                raise NeedsStatus(
-                    requests,
-                    lambda more: self._check_revocation(evidence, digest, now, result, {**answers, **more}),
-                )
-            unknown = [error for status in statuses for error in status.unknown]
-            if unknown and enforced is Revocation.STRICT:
-                raise unknown[0]
-            warnings.extend(error.reason for error in unknown)
-            until = min((until, *(status.until for status in statuses)))
-            if unknown:
-                until = min(until, now + limits.revocation_retry)
+            inquiry = Inquiry(answers, now, result.existed_by, trust.limits)
+            outcome = _check_statuses(result, inquiry, _enforced_revocation(trust))
+            if outcome.requests:
+
+                def resume(new_answers: StatusResponses) -> tuple[Verified, ...]:
+                    return self._check_revocation(evidence, digest, now, result, {**answers, **new_answers})
+
+                raise NeedsStatus(outcome.requests, resume)
+            warnings.extend(outcome.warnings)
+            until = min(until, outcome.until)
 
         fact = result.content.verified(
             evidence,
@@ -217,7 +227,48 @@ class X509Authority:
         return (fact,)
 
 
-def _examine(result: TrustResult, inquiry: Inquiry) -> list[ChainStatus]:
+def _is_listed_profile(profile_arn: str, trusted_arns: Sequence[str]) -> bool:
+    """Return whether `trusted_arns` contains the signing profile itself, or a version of it (`ARN/VERSION`)."""
+    if not profile_arn:
+        return False
+    return any(arn == profile_arn or arn.startswith(f"{profile_arn}/") for arn in trusted_arns)
+
+
+def _enforced_revocation(trust: X509Trust) -> Revocation | None:
+    """Return the policy's revocation mode, or else the level's default. Permissive and Audit enforce nothing (None)."""
+    if trust.revocation is None and trust.level is Level.STRICT:
+        return Revocation.STRICT
+    return trust.revocation
+
+
+def _check_statuses(result: TrustResult, inquiry: Inquiry, mode: Revocation | None) -> _RevocationOutcome:
+    """Apply the revocation mode to the status of all certificates.
+
+    Mode `Strict` raises for a revoked certificate and for an unknown status. Mode `Soft` raises for a revoked certificate,
+    and warns about an unknown status. Without a mode, both are warnings.
+    """
+    try:
+        statuses = _examine_chains(result, inquiry)
+    except Refused as error:
+        if mode is not None:
+            raise
+        return _RevocationOutcome(warnings=(error.reason,), until=error.until)
+
+    requests = [request for status in statuses for request in status.requests]
+    if requests:
+        return _RevocationOutcome(requests=tuple(dict.fromkeys(requests)))  # without duplicates
+
+    until = min(status.until for status in statuses)
+    unknown_status_errors = [error for status in statuses for error in status.unknown]
+    if not unknown_status_errors:
+        return _RevocationOutcome(until=until)
+    if mode is Revocation.STRICT:
+        raise unknown_status_errors[0]
+    retry_at = inquiry.now + inquiry.limits.revocation_retry
+    return _RevocationOutcome(warnings=tuple(error.reason for error in unknown_status_errors), until=min(until, retry_at))
+
+
+def _examine_chains(result: TrustResult, inquiry: Inquiry) -> list[ChainStatus]:
     """Return the revocation status of the signer's chain and of the timestamp authorities, or AWS Signer's status."""
     if result.signing_job is not None:
         return [aws_signer.examine(result.signing_job, result.chain, inquiry)]
@@ -240,9 +291,9 @@ def _signer(result: TrustResult, stores: TrustAnchors) -> Signer:
     id_hash = hashlib.sha256(certificate.parsed.subject.public_bytes())
     id_hash.update(bytes.fromhex(result.anchor.sha256))
     return Signer(
-        f"x509:sha256:{id_hash.hexdigest()}",
-        f"{certificate.subject} (under {result.anchor.subject})",
-        certificate.key.spki_sha256,
+        id=f"x509:sha256:{id_hash.hexdigest()}",
+        name=f"{certificate.subject} (under {result.anchor.subject})",
+        key=certificate.key.spki_sha256,
         other_ids=signer_ids(result.chain, (*stores.ca, *stores.signing_authority)),
         identity=certificate.subject,
         issuer=result.anchor.subject,
@@ -252,19 +303,19 @@ def _signer(result: TrustResult, stores: TrustAnchors) -> Signer:
 def _describe(trust: X509Trust) -> str:
     stores, identities, profiles = trust.stores, trust.identities, trust.signing_profiles
     if profiles:
-        more = f" or {len(profiles) - _SHOWN} more" if len(profiles) > _SHOWN else ""
-        return f"{SIGNING_PROFILE} {' or '.join(profiles[:_SHOWN])}{more}"
+        more = f" or {len(profiles) - _MAX_NAMES_IN_MESSAGE} more" if len(profiles) > _MAX_NAMES_IN_MESSAGE else ""
+        return f"{SIGNING_PROFILE} {' or '.join(profiles[:_MAX_NAMES_IN_MESSAGE])}{more}"
     if identities is None:
         return f"anybody under {list_subjects((*stores.ca, *stores.signing_authority))}"
-    more = f" or {len(identities) - _SHOWN} more" if len(identities) > _SHOWN else ""
-    return " or ".join(identity.text for identity in identities[:_SHOWN]) + more
+    more = f" or {len(identities) - _MAX_NAMES_IN_MESSAGE} more" if len(identities) > _MAX_NAMES_IN_MESSAGE else ""
+    return " or ".join(identity.text for identity in identities[:_MAX_NAMES_IN_MESSAGE]) + more
 
 
 def _fingerprint(trust: X509Trust, *, log_required: bool) -> str:
     """Return a fingerprint that is equal for authorities that trust the same. Order and names do not matter."""
     stores, identities = trust.stores, trust.identities
     trusted = [
-        _ENGINE,
+        _CHECKS_VERSION,
         f"level={trust.level} revocation={trust.revocation} log={log_required} root={trust.root.fingerprint}",
     ]
     if stores.tsa:

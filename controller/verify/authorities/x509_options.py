@@ -4,7 +4,7 @@ from enum import StrEnum
 from typing import Final
 
 SIGNING_PROFILE: Final = "AWS signing profile"
-"""Starts the description of such a signer. The advice for a refusal recognizes it."""
+"""Starts the name of a signer of AWS Signer, as in `AWS signing profile ARN`. Reports recognize such signers by it."""
 
 
 class Level(StrEnum):

@@ -27,8 +27,8 @@ from controller.verify.signed_content import SignedContent
 
 _BEGIN: Final = b"-----BEGIN "
 _END: Final = b"-----END CERTIFICATE-----"
-_STORE_CERTIFICATES: Final = 64
-_SHOWN: Final = 2  # subjects in a message
+_MAX_STORE_CERTIFICATES: Final = 64
+_MAX_SUBJECTS_IN_MESSAGE: Final = 2
 
 
 class TrustAnchors(Struct, frozen=True):
@@ -51,7 +51,7 @@ class X509Trust(Struct, frozen=True):
         revoked: SHA-256 (hex) of revoked certificates or keys.
         limits: Bounds for the evidence.
         verify_timestamp: When a Notary Project signature needs a timestamp.
-        signing_profiles: The trusted profiles of AWS Signer. With any, only its signatures count.
+        signing_profiles: The trusted profiles of AWS Signer. If there are any, only signatures of AWS Signer count.
     """
 
     stores: TrustAnchors
@@ -67,7 +67,7 @@ class X509Trust(Struct, frozen=True):
     def needs_timestamp(self, chain: Chain, now: float) -> bool:
         """Return whether a Notary Project signature under `chain` needs a timestamp.
 
-        Without a store `tsa`, it needs none. With one, `Always` demands a timestamp, and `AfterCertExpiry` demands it once a
+        Without a store `tsa`, it needs none. Otherwise `Always` demands a timestamp, and `AfterCertExpiry` demands it once a
         certificate of the chain has expired. notation-go does the same (`verifyTimestamp`).
         """
         if not self.stores.tsa:
@@ -79,19 +79,23 @@ class X509Trust(Struct, frozen=True):
     def notation_timestamps(self) -> TrustedRoot:
         """The timestamp authorities for Notary Project signatures.
 
-        They are those of store `tsa` alone (trust-store-trust-policy.md, "Trust Store").
+        They come from store `tsa` alone (trust-store-trust-policy.md, "Trust Store").
         """
-        return logs_and_timestamps(self.stores, None)
+        return logs_and_timestamps(self.stores, root=None)
 
-    def check_identity(self, end: Certificate) -> None:
+    def check_identity(self, leaf: Certificate) -> None:
         """Check that a certificate has a trusted subject.
 
         Raises:
             Refused: `WrongSubject`.
         """
-        if self.identities is not None and not any(identity.matches(end) for identity in self.identities):
-            expected = " or ".join(identity.text for identity in self.identities[:_SHOWN])
-            raise Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=expected, found=end.subject[:200])
+        if self.identities is None:
+            return
+        for identity in self.identities:
+            if identity.matches(leaf):
+                return
+        expected = " or ".join(identity.text for identity in self.identities[:_MAX_SUBJECTS_IN_MESSAGE])
+        raise Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=expected, found=leaf.subject[:200])
 
     def check_revoked(self, chain: Chain) -> None:
         """Check that the policy revokes no certificate or key of `chain`.
@@ -100,7 +104,7 @@ class X509Trust(Struct, frozen=True):
             Refused: `Revoked`.
         """
         for certificate in chain:
-            if {certificate.sha256, certificate.key.spki_sha256} & self.revoked:
+            if certificate.sha256 in self.revoked or certificate.key.spki_sha256 in self.revoked:
                 message = "the policy revokes a certificate of the chain"
                 raise Refused(Code.REVOKED, message, found=certificate.subject[:200])
 
@@ -111,11 +115,11 @@ class TrustResult(Struct):
     Attributes:
         chain: The signer's chain.
         anchor: The trust anchor; None if the chain is not trusted and the level only warns about that.
-        content: What the signed bytes state about the image.
+        content: The parsed signed content.
         signed_at: The earliest proven time of the signature (POSIX seconds).
-        there_by: A time at which the signature existed for certain (POSIX seconds).
+        existed_by: A time at which the signature existed for certain (POSIX seconds).
         until: When the signature must be verified again (POSIX seconds).
-        tsa_chains: The chains of the timestamp authorities whose timestamps count.
+        tsa_chains: The chains of the timestamp authorities that proved a time.
         depends_on: The keys and certificates of logs and timestamp authorities, as in `Verified.depends_on`.
         warnings: The failed checks that the level does not enforce.
         signing_job: The job of AWS Signer, if the authority names signing profiles.
@@ -125,7 +129,7 @@ class TrustResult(Struct):
     anchor: Certificate | None
     content: SignedContent
     signed_at: float | None
-    there_by: float | None
+    existed_by: float | None
     until: float
     tsa_chains: tuple[Chain, ...] = ()
     depends_on: frozenset[str] = frozenset()
@@ -147,26 +151,36 @@ def warn_unless(enforced: bool, warnings: list[Refused]) -> Iterator[None]:  # n
 
 def logs_and_timestamps(stores: TrustAnchors, root: TrustedRoot | None) -> TrustedRoot:
     """Return a trusted root with the store `tsa`, and with the logs and timestamp authorities of `root`."""
-    # Timestamps are verified against a Sigstore trusted root. So each anchor is wrapped as one of its timestamp authorities,
-    # without a URI or a time limit. The empty tuples below stand for logs and CAs that are not needed.
-    anchors = tuple(RootAuthority("", (anchor,), ALWAYS) for anchor in stores.tsa)
+    # Timestamps are verified against a Sigstore trusted root, so the anchors are wrapped as its timestamp authorities.
+    store_authorities = tuple(RootAuthority(uri="", chain=(anchor,), window=ALWAYS) for anchor in stores.tsa)
     if root is None:
-        return TrustedRoot("", (), (), (), anchors, "")
-    return TrustedRoot(root.name, root.logs, (), (), (*anchors, *root.timestamp_authorities), root.fingerprint)
+        return TrustedRoot(
+            name="", logs=(), ct_logs=(), authorities=(), timestamp_authorities=store_authorities, fingerprint=""
+        )
+    return TrustedRoot(
+        name=root.name,
+        logs=root.logs,
+        ct_logs=(),
+        authorities=(),
+        timestamp_authorities=(*store_authorities, *root.timestamp_authorities),
+        fingerprint=root.fingerprint,
+    )
 
 
 def read_store(raw: bytes, field: str, limits: Limits) -> tuple[Certificate, ...]:
-    """Read the certificates of a trust store: a single one as DER, or PEM blocks one after another.
+    """Read the certificates of a trust store: a single certificate in DER, or a series of PEM blocks.
 
     Raises:
         Invalid: `InvalidPolicy` with the path `field`.
     """
     if len(raw) > STORE_BYTES:
         raise Invalid(Code.INVALID_POLICY, "the store is too long", field=field, expected=f"at most {STORE_BYTES} bytes")
-    # Cut the text at each BEGIN line. Without any such line, the whole input is a single certificate in DER.
-    blocks = [_without_text_after(_BEGIN + part) for part in raw.split(_BEGIN)[1:]] or [raw]
-    if len(blocks) > _STORE_CERTIFICATES:
-        expected = f"at most {_STORE_CERTIFICATES} certificates"
+    if _BEGIN in raw:  # noqa: SIM108 - names the two encodings
+        blocks = [_without_text_after(_BEGIN + part) for part in raw.split(_BEGIN)[1:]]
+    else:  # a single certificate in DER
+        blocks = [raw]
+    if len(blocks) > _MAX_STORE_CERTIFICATES:
+        expected = f"at most {_MAX_STORE_CERTIFICATES} certificates"
         raise Invalid(Code.INVALID_POLICY, "the store has too many certificates", field=field, expected=expected)
     try:
         anchors = [
@@ -183,10 +197,10 @@ def read_store(raw: bytes, field: str, limits: Limits) -> tuple[Certificate, ...
 def _without_text_after(block: bytes) -> bytes:
     """Drop the text after a PEM certificate. CA bundles have comments there, such as the name of the next certificate."""
     certificate, end, rest = block.partition(_END)
-    # Dashes in that text suggest a block with a damaged BEGIN line. Text after the last line break means that the next BEGIN
-    # does not start its line. In both cases keep the text, so that the parser rejects the block.
-    if b"-----" in rest or rest.rpartition(b"\n")[2].strip():
-        return block
+    has_damaged_begin_line = b"-----" in rest
+    last_line = rest.rpartition(b"\n")[2]  # the next BEGIN follows directly, so it must be blank
+    if has_damaged_begin_line or last_line.strip():
+        return block  # keep the text, so that the parser rejects the block
     return certificate + end
 
 
@@ -201,7 +215,7 @@ def earliest_expiry(chain: Chain, now: float) -> float:
 
 def list_subjects(anchors: tuple[Certificate, ...]) -> str:
     """Return the subjects of trust anchors for messages."""
-    return " or ".join(anchor.subject[:100] for anchor in anchors[:_SHOWN]) or "no certificate at all"
+    return " or ".join(anchor.subject[:100] for anchor in anchors[:_MAX_SUBJECTS_IN_MESSAGE]) or "no certificate at all"
 
 
 def untrusted_name(name: str, anchors: Iterable[Certificate]) -> str:

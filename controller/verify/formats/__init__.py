@@ -2,7 +2,7 @@
 
 `read` chooses the module by the media type. `cosign` is a good first module to read.
 
-An *attachment* is a blob that was fetched from beside the image, with its media type and annotations. *Evidence* is the
+An *attachment* is a blob that the registry stores for an image, with its media type and annotations. *Evidence* is the
 signature or attestation in it.
 """
 
@@ -20,7 +20,7 @@ __all__ = ["needs_artifact", "read", "with_artifact"]
 _ENVELOPE_MEMBER: Final = b'"payloadType"'
 
 
-def read(attachment: Attachment, limits: Limits) -> tuple[Evidence, ...]:
+def read(attachment: Attachment, limits: Limits) -> tuple[Evidence, ...]:  # noqa: PLR0911 - one return per format
     """Parse an attachment by the media type of its layer; bundles are also recognised by the type of their manifest.
 
     Returns:
@@ -29,27 +29,23 @@ def read(attachment: Attachment, limits: Limits) -> tuple[Evidence, ...]:
     Raises:
         Refused: `Malformed`, `Ambiguous` or `LimitExceeded` if the content does not have the form of its media type.
     """
-    evidence: Evidence | None = None
-    match attachment.media_type:
-        case cosign.SIMPLE_SIGNING:
-            evidence = cosign.signature(attachment, limits)
-        case dsse.MEDIA_TYPE:
-            evidence = cosign.attestation(attachment, limits)
-        case media_type if named := media_types.IN_TOTO_NAMED.fullmatch(media_type):
-            # An in-toto media type ends with `+dsse` or `+json` (`named[1]`). The first is a signed envelope. The second
-            # usually is an unsigned statement, such as BuildKit's, and is skipped. But some tools use it for a signed
-            # envelope, which is recognized by its member `payloadType`.
-            if named[1] == "dsse" or _ENVELOPE_MEMBER in attachment.payload:
-                evidence = cosign.attestation(attachment, limits)
-        case notation.JWS | notation.COSE if attachment.artifact_type == notation.ARTIFACT:
-            evidence = notation.signature(attachment, limits)
-        case media_types.OPENPGP_MESSAGE:
-            evidence = simple_signing.read(attachment, limits)
-        case media_type if any(name.startswith(bundle.MEDIA_TYPE_PREFIX) for name in (media_type, attachment.artifact_type)):
-            evidence = bundle.parse(attachment, limits)
-        case _:
-            pass
-    return (evidence,) if evidence else ()
+    media_type, artifact_type = attachment.media_type, attachment.artifact_type
+    if media_type == cosign.SIMPLE_SIGNING:
+        return (cosign.signature(attachment, limits),)
+    if media_type == dsse.MEDIA_TYPE:
+        return (cosign.attestation(attachment, limits),)
+    if media_types.IN_TOTO_NAMED.fullmatch(media_type):
+        # An in-toto type with `+dsse` is a signed envelope. With `+json` it usually is an unsigned statement, such as
+        # BuildKit's. But some tools use `+json` for a signed envelope, which is recognized by its member `payloadType`.
+        is_envelope = media_type.endswith("+dsse") or _ENVELOPE_MEMBER in attachment.payload
+        return (cosign.attestation(attachment, limits),) if is_envelope else ()
+    if media_type in {notation.JWS, notation.COSE} and artifact_type == notation.ARTIFACT:
+        return (notation.signature(attachment, limits),)
+    if media_type == media_types.OPENPGP_MESSAGE:
+        return (simple_signing.read(attachment, limits),)
+    if media_type.startswith(bundle.MEDIA_TYPE_PREFIX) or artifact_type.startswith(bundle.MEDIA_TYPE_PREFIX):
+        return (bundle.parse(attachment, limits),)
+    return ()
 
 
 def needs_artifact(evidence: Evidence) -> bool:

@@ -1,8 +1,8 @@
 """Docker BuildKit's attestations: unsigned documents inside an image index (BuildKit's attestation-storage.md).
 
-For each platform, BuildKit adds an entry to the index whose manifest holds the SBOM and the provenance. Such an entry has
+For each platform, BuildKit adds a manifest with the SBOM and the provenance to the index. Its entry in the index has
 the platform `unknown/unknown`, which no container runtime selects. Its annotations give its type, and the digest of the
-image that it describes. This module tells these entries from those that can run.
+image that it describes. This module tells these entries from runnable images.
 
 A policy accepts the documents only if it says so (`storedAs`), and if the index or their manifest is signed.
 """
@@ -24,7 +24,6 @@ _REFERENCE_DIGEST: Final = "vnd.docker.reference.digest"
 _ATTESTATION_MANIFEST: Final = "attestation-manifest"
 _NO_PLATFORM: Final = "unknown/unknown"
 _SBOM_TYPES: Final = ("https://spdx.dev/Document", "https://cyclonedx.org/bom")
-_IMAGE_SBOM: Final = "sbom"
 
 
 def is_attestation(entry: Descriptor) -> bool:
@@ -41,12 +40,12 @@ def attestations(index: Manifest) -> tuple[Descriptor, ...]:
 
 
 def subject_digest(entry: Descriptor) -> str:
-    """Return the digest of the platform's image that the attestations in `entry` describe. It is unsigned, too."""
+    """Return the digest of the platform's image that the attestations in `entry` describe. It is not verified."""
     return entry.annotations.get(_REFERENCE_DIGEST, "")
 
 
 def platform_digest(entry: Descriptor) -> Digest | None:
-    """Return the text of `subject_digest` parsed into a `Digest`; None if the entry names no valid one."""
+    """Return the text of `subject_digest` parsed into a `Digest`; None if the entry names no valid digest."""
     try:
         return Digest.parse(subject_digest(entry))
     except Invalid:
@@ -54,29 +53,29 @@ def platform_digest(entry: Descriptor) -> Digest | None:
 
 
 def is_sbom_of_stage(predicate_type: str, predicate: Any, *, is_first: bool) -> bool:
-    """Whether a statement is the SBOM of a build stage or of the build context. It has the same subject as the image's.
+    """Whether a statement is the SBOM of a build stage or of the build context, and not of the image.
 
-    BuildKit stores the SBOM of the image before the others (moby/buildkit, exporter/attestation/unbundle.go). It gives
-    the scanner the image as `sbom` and a stage as `sbom-NAME` (frontend/attestations/sbom/sbom.go), and the scanner names
-    its documents so (docker/buildkit-syft-scanner, internal/target.go). A name like `sbom-sha256:…` is not that of a stage.
+    All these SBOMs have the image as their subject, so only their order and their names tell them apart:
 
-    `is_first` says that no earlier layer of the manifest has this predicate type. The first SBOM is taken for the image's
-    unless it is named `sbom-NAME`. A later one is taken for a stage's unless it is named `sbom`.
+    - BuildKit stores the image's SBOM first (moby/buildkit, exporter/attestation/unbundle.go). `is_first` says that no
+      earlier layer of the manifest has this predicate type.
+    - BuildKit calls the image `sbom` and a stage `sbom-NAME` (frontend/attestations/sbom/sbom.go). The scanner uses these
+      names for its documents (docker/buildkit-syft-scanner, internal/target.go). `sbom-sha256:…` is not a stage's name.
     """
     if not predicate_type.startswith(_SBOM_TYPES):
         return False
     name = predicate.get("name") if isinstance(predicate, dict) else None
-    if not is_first:
-        return name != _IMAGE_SBOM
-    return isinstance(name, str) and name.startswith(f"{_IMAGE_SBOM}-") and not name.startswith(f"{_IMAGE_SBOM}-sha256:")
+    if is_first:  # the image's SBOM, unless it is named like a stage
+        return isinstance(name, str) and name.startswith("sbom-") and not name.startswith("sbom-sha256:")
+    return name != "sbom"  # a stage's SBOM, unless it is named like the image
 
 
 def platforms(entries: Iterable[Descriptor]) -> tuple[tuple[str, Digest], ...]:
     """Return the name and digest of every entry that a runtime can select. `entries` must cover nested indexes, too.
 
-    The name is the platform, or the digest if there is no platform. If several manifests have the same platform, their names
-    contain the digest. A manifest with several platforms is returned once. Names are unique, because documents are assigned
-    by them.
+    The name is the platform (`linux/amd64`), or the short digest if there is no platform. If several manifests have the same
+    platform, the name has both. A manifest that is listed several times is returned once. Names are unique, because callers
+    use them as keys.
     """
     platforms_by_digest: dict[Digest, str] = {}
     for entry in entries:
@@ -84,12 +83,15 @@ def platforms(entries: Iterable[Descriptor]) -> tuple[tuple[str, Digest], ...]:
             platforms_by_digest.setdefault(entry.digest, entry.platform)
     manifests_per_platform = Counter(platforms_by_digest.values())
 
-    def name(digest: Digest, platform: str) -> str:
+    digests_by_name: dict[str, Digest] = {}
+    for digest, platform in platforms_by_digest.items():
         if not platform:
-            return digest.short
-        return f"{platform} {digest.short}" if manifests_per_platform[platform] > 1 else platform
-
-    digests_by_name = {name(digest, platform): digest for digest, platform in platforms_by_digest.items()}
+            name = digest.short
+        elif manifests_per_platform[platform] > 1:
+            name = f"{platform} {digest.short}"
+        else:
+            name = platform
+        digests_by_name[name] = digest
     # The author of an index can choose a platform that equals the name of another entry. Then use full digests for all.
     has_equal_names = len(digests_by_name) < len(platforms_by_digest)
     if has_equal_names:

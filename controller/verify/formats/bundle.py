@@ -7,7 +7,7 @@ The JSON mapping of protobuf allows several spellings of the same message. This 
 - enum values by name or number;
 - null for an absent member.
 
-A member that the specification does not have is refused, as in sigstore-go, because it could restrict the meaning of others.
+A member that the specification does not have is refused, as in sigstore-go, because it could restrict the known members.
 """
 
 from collections.abc import Collection, Mapping
@@ -59,10 +59,10 @@ def parse(attachment: Attachment, limits: Limits) -> Evidence:
     if version not in _VERSIONS:
         raise Refused(Code.MALFORMED, f"{_WHAT} has an unknown version", expected="0.1 to 0.3", found=repr(version[:80]))
     kind = _choose_one(document, ("messageSignature", "dsseEnvelope"), _WHAT)
-    inner = object_member(document, kind, _WHAT)
-    content = _envelope(inner, limits) if kind == "dsseEnvelope" else _message_signature(inner)
+    content_json = object_member(document, kind, _WHAT)
+    content = _read_envelope(content_json, limits) if kind == "dsseEnvelope" else _read_message_signature(content_json)
     # Version 0.1 allows log entries without an inclusion proof.
-    material = _material(
+    material = _read_material(
         object_member(document, "verificationMaterial", _WHAT), limits, proofs_required=version != _VERSION_0_1
     )
     claimed_type = dsse.claimed_predicate_type(content) if isinstance(content, Envelope) else ""
@@ -72,37 +72,37 @@ def parse(attachment: Attachment, limits: Limits) -> Evidence:
 def known_material(document: dict[str, Any], limits: Limits) -> Material:
     """Return the material of a bundle that `parse` has rejected, without the members that it does not know.
 
-    The material is what helps to verify the signature: certificates, log entries and timestamps. `damaged.py` needs it to
+    The material consists of the certificates, log entries and timestamps of the signature. `damaged.py` needs it to
     find out whether a trusted signer made the rejected bundle.
 
     Raises:
         Refused: For the reasons that `parse` lists.
     """
     members = object_member(document, "verificationMaterial", _WHAT)
-    return _material({name: members.get(name) for name in _MATERIAL_MEMBERS}, limits, proofs_required=False)
+    return _read_material({name: members.get(name) for name in _MATERIAL_MEMBERS}, limits, proofs_required=False)
 
 
-def _envelope(document: dict[str, Any], limits: Limits) -> Envelope:
+def _read_envelope(document: dict[str, Any], limits: Limits) -> Envelope:
     check_known(document, ("payload", "payloadType", "signatures"), f"{_WHAT}.dsseEnvelope")
     for entry in array_member(document, "signatures", f"{_WHAT}.dsseEnvelope", limit=limits.envelope_signatures):
         if isinstance(entry, dict):
             check_known(entry, ("sig", "keyid"), f"{_WHAT}.dsseEnvelope.signatures")
     envelope = dsse.from_document(document, limits)
     if len(envelope.signatures) != 1:  # sigstore_bundle.proto, dsse_envelope: "MUST contain only one signature"
-        what, found = f"{_WHAT}.dsseEnvelope has several signatures", str(len(envelope.signatures))
-        raise Refused(Code.MALFORMED, what, expected="one", found=found)
+        message = f"{_WHAT}.dsseEnvelope has several signatures"
+        raise Refused(Code.MALFORMED, message, expected="one", found=str(len(envelope.signatures)))
     return envelope
 
 
-def _message_signature(document: dict[str, Any]) -> MessageSignature:
+def _read_message_signature(document: dict[str, Any]) -> MessageSignature:
     what = f"{_WHAT}.messageSignature"
     check_known(document, ("messageDigest", "signature"), what)
     digest = object_member(document, "messageDigest", what)
     check_known(digest, ("algorithm", "digest"), f"{what}.messageDigest")
     return MessageSignature(
-        _hash_name(digest.get("algorithm"), f"{what}.messageDigest.algorithm"),
-        decode64(optional_string_member(digest, "digest", f"{what}.messageDigest"), f"{what}.messageDigest.digest"),
-        decode64(string_member(document, "signature", what), f"{what}.signature"),
+        algorithm=_hash_name(digest.get("algorithm"), f"{what}.messageDigest.algorithm"),
+        digest=decode64(optional_string_member(digest, "digest", f"{what}.messageDigest"), f"{what}.messageDigest.digest"),
+        signature=decode64(string_member(document, "signature", what), f"{what}.signature"),
     )
 
 
@@ -118,42 +118,47 @@ def _hash_name(value: Any, what: str) -> str:
     raise Refused(Code.MALFORMED, f"{what} is unknown", expected=expected, found=repr(value)[:80])
 
 
-def _material(document: dict[str, Any], limits: Limits, *, proofs_required: bool) -> Material:
+def _read_material(document: dict[str, Any], limits: Limits, *, proofs_required: bool) -> Material:
     """Parse `verificationMaterial`: the signer's key hint or certificates, the log entries and the timestamps."""
     check_known(document, _MATERIAL_MEMBERS, _MATERIAL)
 
     # The signer: a hint at a public key, a certificate, or a chain of certificates.
     kind = _choose_one(document, _KEYS_AND_CERTIFICATES, _MATERIAL)
     signer, what = object_member(document, kind, _MATERIAL), f"{_MATERIAL}.{kind}"
-    key_hint, chain = "", tuple[bytes, ...]()
+    key_hint = ""
+    chain: tuple[bytes, ...] = ()  # the signing certificate first
     match kind:
         case "publicKey":
             check_known(signer, ("hint",), what)
             key_hint = optional_string_member(signer, "hint", what)
         case "certificate":
-            chain = (_certificate(signer, what),)
+            chain = (_read_certificate(signer, what),)
         case _:
             check_known(signer, ("certificates",), what)
             certificates = array_member(signer, "certificates", what, limit=limits.certificates_per_chain)
             if not certificates:
                 raise Refused(Code.MALFORMED, f"{what} is empty")
             chain = tuple(
-                _certificate(certificate, f"{what}.certificates[{index}]") for index, certificate in enumerate(certificates)
+                _read_certificate(certificate, f"{what}.certificates[{index}]")
+                for index, certificate in enumerate(certificates)
             )
 
     entries = array_member(document, "tlogEntries", _MATERIAL, limit=limits.log_entries_per_bundle)
     return Material(
-        key_hint,
-        chain[0] if chain else b"",  # the signing certificate
-        chain[1:],  # the certificates above it
-        tuple(_log_entry(entry, limits) for entry in entries),
-        _timestamps(document, limits),
+        key_hint=key_hint,
+        certificate=chain[0] if chain else b"",
+        chain=chain[1:],
+        log_entries=tuple(_log_entry(entry, limits) for entry in entries),
+        timestamps=_read_timestamps(document, limits),
         proofs_required=proofs_required,
     )
 
 
 def _log_entry(value: Any, limits: Limits) -> LogEntry | Reason:
-    """Parse a log entry, or return why it is unreadable: an authority that uses no log can still verify the signature."""
+    """Parse a log entry, or return why it is unreadable.
+
+    The reason is not raised, because an authority that uses no log can still verify the signature.
+    """
     if not isinstance(value, dict):
         raise Refused(Code.MALFORMED, f"{_MATERIAL}.tlogEntries must contain objects", found=json_type(value))
     check_known(value, log_entry.MEMBERS, f"{_MATERIAL}.tlogEntries")
@@ -163,7 +168,7 @@ def _log_entry(value: Any, limits: Limits) -> LogEntry | Reason:
         return error.reason
 
 
-def _timestamps(document: dict[str, Any], limits: Limits) -> tuple[bytes, ...]:
+def _read_timestamps(document: dict[str, Any], limits: Limits) -> tuple[bytes, ...]:
     what = f"{_MATERIAL}.timestampVerificationData"
     data = object_member(document, "timestampVerificationData", _MATERIAL)
     check_known(data, ("rfc3161Timestamps",), what)
@@ -176,7 +181,7 @@ def _timestamps(document: dict[str, Any], limits: Limits) -> tuple[bytes, ...]:
     return tuple(timestamps)
 
 
-def _certificate(value: Any, what: str) -> bytes:
+def _read_certificate(value: Any, what: str) -> bytes:
     return decode64(_only_member(value, "rawBytes", what), f"{what}.rawBytes")
 
 

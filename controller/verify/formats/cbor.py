@@ -1,8 +1,8 @@
 """Read and write CBOR (RFC 8949), as far as COSE signatures need it.
 
 An encoding that two decoders can read differently is refused: lengths must be definite, numbers must be in their shortest
-form (section 4.2.1), and map keys must be unique (section 5.6). Floats are not supported. Of the simple values, only false,
-true and null are. The depth and the number of items are limited while reading.
+form (section 4.2.1), and map keys must be unique (section 5.6). Floats are not supported. The supported simple values are
+false, true and null. The depth and the number of items are limited while reading.
 
 The library `cbor2` (6.3) is not used: its strict mode refuses the integer keys of COSE headers. Without that mode, map keys
 with equal hashes in a signature of 256 KiB keep it busy for many seconds.
@@ -22,8 +22,10 @@ _UNSIGNED, _NEGATIVE, _BYTES, _TEXT, _ARRAY, _MAP, _TAG = range(7)
 _SIMPLE_VALUES: Final = {20: False, 21: True, 22: None}
 # Every item begins with a byte: three bits for the major type, and five bits of "additional information". Below 24, these
 # five bits are the item's argument (its value or length). From 24 to 27, they say how many bytes of argument follow.
-_INLINE: Final = 24
+_INLINE_LIMIT: Final = 24
 _WIDTHS: Final = {24: 1, 25: 2, 26: 4, 27: 8}
+# The smallest argument that needs this many bytes. A smaller argument has a shorter form.
+_MIN_ARGUMENT_BY_WIDTH: Final = {1: _INLINE_LIMIT, 2: 2**8, 4: 2**16, 8: 2**32}
 
 
 class Tagged(Struct, frozen=True):
@@ -47,7 +49,7 @@ def read(raw: bytes, what: str) -> Value:
         Refused: `Malformed`, `LimitExceeded`, or `Ambiguous` if a map has the same key twice.
     """
     reader = _Reader(raw, what)
-    value = reader.item(MAX_DEPTH)
+    value = reader.read_item(MAX_DEPTH)
     if reader.position != len(raw):
         raise _malformed(what, f"{len(raw) - reader.position} bytes after the end")
     return value
@@ -55,42 +57,42 @@ def read(raw: bytes, what: str) -> Value:
 
 def encode_bytes(value: bytes) -> bytes:
     """Encode a byte string."""
-    return _head(_BYTES, len(value)) + value
+    return _encode_head(_BYTES, len(value)) + value
 
 
 def encode_text(value: str) -> bytes:
     """Encode a text string."""
     encoded = value.encode()
-    return _head(_TEXT, len(encoded)) + encoded
+    return _encode_head(_TEXT, len(encoded)) + encoded
 
 
 def encode_array(*items: bytes) -> bytes:
     """Encode an array of encoded items."""
-    return _head(_ARRAY, len(items)) + b"".join(items)
+    return _encode_head(_ARRAY, len(items)) + b"".join(items)
 
 
 def encode_integer(value: int) -> bytes:
     """Encode an integer."""
-    return _head(_UNSIGNED, value) if value >= 0 else _head(_NEGATIVE, -1 - value)
+    return _encode_head(_UNSIGNED, value) if value >= 0 else _encode_head(_NEGATIVE, -1 - value)
 
 
 def encode_map(*entries: tuple[bytes, bytes]) -> bytes:
     """Encode a map of encoded keys and values, in the given order."""
-    return _head(_MAP, len(entries)) + b"".join(part for entry in entries for part in entry)
+    return _encode_head(_MAP, len(entries)) + b"".join(part for entry in entries for part in entry)
 
 
 def encode_tag(tag: int, item: bytes) -> bytes:
     """Encode a tagged item."""
-    return _head(_TAG, tag) + item
+    return _encode_head(_TAG, tag) + item
 
 
-def _head(major: int, argument: int) -> bytes:
+def _encode_head(major: int, argument: int) -> bytes:
     """Encode the major type and the argument of an item in the shortest form (section 3)."""
-    if argument < _INLINE:
+    if argument < _INLINE_LIMIT:
         return bytes((major << 5 | argument,))
-    # Choose the smallest width that can hold the argument. `width` bytes hold the numbers below 2 ** (8 * width).
-    info, width = next((info, width) for info, width in _WIDTHS.items() if argument < 1 << 8 * width)
-    return bytes((major << 5 | info,)) + argument.to_bytes(width, "big")
+    sufficient_infos = (info for info, width in _WIDTHS.items() if argument < 256**width)
+    info = next(sufficient_infos)  # the first has the smallest width
+    return bytes((major << 5 | info,)) + argument.to_bytes(_WIDTHS[info], "big")
 
 
 class _Reader:
@@ -102,14 +104,14 @@ class _Reader:
         self._items = 0
         self.position = 0
 
-    def item(self, depth: int) -> Value:
+    def read_item(self, depth: int) -> Value:
         """Decode the next item, with at most `depth` levels. The cases are the major types of section 3.1."""
         self._items += 1
         if self._items > MAX_ITEMS or depth == 0:
             expected = f"at most {MAX_ITEMS} items, nested at most {MAX_DEPTH} levels deep"
             raise Refused(Code.LIMIT_EXCEEDED, f"{self._what} has too many items or levels", expected=expected)
         value: Value
-        major, argument = self._head()
+        major, argument = self._read_head()
         match major:
             case 0:  # unsigned integer
                 value = argument
@@ -118,32 +120,30 @@ class _Reader:
             case 2:  # byte string
                 value = self._take(argument)
             case 3:  # text string
-                value = self._text(argument)
+                value = self._read_text(argument)
             case 4:  # array
-                value = [self.item(depth - 1) for _ in range(self._checked_count(argument))]
+                value = [self.read_item(depth - 1) for _ in range(self._checked_count(argument))]
             case 5:  # map
-                value = self._map(self._checked_count(argument), depth - 1)
+                value = self._read_map(self._checked_count(argument), depth - 1)
             case 6:  # tagged item
-                value = Tagged(argument, self.item(depth - 1))
+                value = Tagged(argument, self.read_item(depth - 1))
             case _ if argument in _SIMPLE_VALUES:  # type 7: false, true or null
                 value = _SIMPLE_VALUES[argument]
             case _:
                 raise _malformed(self._what, f"simple value {argument}")
         return value
 
-    def _head(self) -> tuple[int, int]:
+    def _read_head(self) -> tuple[int, int]:
         """Read the major type and the argument (section 3)."""
         initial = self._take(1)[0]
         major, info = initial >> 5, initial & 0x1F
-        if info < _INLINE:
+        if info < _INLINE_LIMIT:
             return major, info
         width = _WIDTHS.get(info)
         if width is None or major > _TAG:  # an indefinite length, a float, or a reserved value
             raise _malformed(self._what, f"initial byte {initial:#04x}")
         argument = int.from_bytes(self._take(width), "big")
-        # Refuse a number that a shorter form could hold: below 24 for a width of one byte, or else one that fits into half
-        # the width, which is 4 * width bits. For example, two bytes are only for numbers from 256 on.
-        if argument < (_INLINE if width == 1 else 1 << 4 * width):
+        if argument < _MIN_ARGUMENT_BY_WIDTH[width]:
             raise _malformed(self._what, "a number that is not in its shortest form")
         return major, argument
 
@@ -159,21 +159,21 @@ class _Reader:
             raise _malformed(self._what, "an incomplete array or map")
         return count
 
-    def _text(self, count: int) -> str:
+    def _read_text(self, count: int) -> str:
         try:
             return self._take(count).decode("utf-8")
         except UnicodeDecodeError:
             raise _malformed(self._what, "text that is not UTF-8") from None
 
-    def _map(self, count: int, depth: int) -> dict[int | str, Value]:
+    def _read_map(self, count: int, depth: int) -> dict[int | str, Value]:
         entries: dict[int | str, Value] = {}
         for _ in range(count):
-            key = self.item(depth)
+            key = self.read_item(depth)
             if isinstance(key, bool) or not isinstance(key, int | str):
                 raise _malformed(self._what, "a map key that is neither a number nor text")
             if key in entries:
                 raise Refused(Code.AMBIGUOUS, f"{self._what} has a map with the same key twice", found=repr(key)[:64])
-            entries[key] = self.item(depth)
+            entries[key] = self.read_item(depth)
         return entries
 
 

@@ -24,7 +24,7 @@ _HASH_BYTES: Final = 32
 _HINT_BYTES: Final = 4
 _BODY_LINES: Final = 3
 # A signature line: an em dash, the name of the key, and base64.
-_SIGNATURE: Final = re.compile("\u2014 ([^\\s+]+) ([A-Za-z0-9+/]+=*)")
+_SIGNATURE_LINE: Final = re.compile("\u2014 ([^\\s+]+) ([A-Za-z0-9+/]+=*)")
 _SIZE: Final = re.compile(r"0|[1-9][0-9]{0,18}", re.ASCII)
 _CONTROLS: Final = re.compile(r"[\x00-\x09\x0b-\x1f\x7f]")
 
@@ -62,8 +62,8 @@ def parse(note: str, limits: Limits) -> Checkpoint:
     Raises:
         Refused: `CheckpointInvalid`, or `LimitExceeded` for too many signature lines.
     """
-    body, separator, block = note.rpartition("\n\n")
-    if not separator or not body or not block.endswith("\n"):
+    body, separator, signature_block = note.rpartition("\n\n")
+    if not separator or not body or not signature_block.endswith("\n"):
         raise _invalid("has no signature lines", "a body, an empty line, signature lines")
     if _CONTROLS.search(note):
         raise _invalid("has control characters", "no control characters but newlines (signed-note)")
@@ -77,22 +77,23 @@ def parse(note: str, limits: Limits) -> Checkpoint:
     if len(root_hash) != _HASH_BYTES:
         raise _invalid("has a root hash that is not SHA-256", f"{_HASH_BYTES} bytes", str(len(root_hash)))
 
-    signature_lines = block[:-1].split("\n")
+    signature_lines = signature_block.removesuffix("\n").split("\n")
     if len(signature_lines) > limits.checkpoint_signatures:
         expected, found = f"at most {limits.checkpoint_signatures}", str(len(signature_lines))
         raise Refused(Code.LIMIT_EXCEEDED, "checkpoint has too many signatures", expected=expected, found=found)
-    signatures = tuple(map(_signature, signature_lines))
+    signatures = tuple(map(_parse_signature_line, signature_lines))
     return Checkpoint(origin, int(size), root_hash, f"{body}\n".encode(), signatures)
 
 
-def _signature(line: str) -> NoteSignature:
-    match = _SIGNATURE.fullmatch(line)
+def _parse_signature_line(line: str) -> NoteSignature:
+    match = _SIGNATURE_LINE.fullmatch(line)
     if not match:
         raise _invalid("has a malformed signature line", "\u2014, a name, base64", repr(line[:60]))
-    value = _decode(match[2], "signature line")
+    key_name, encoded = match.groups()
+    value = _decode(encoded, "signature line")
     if len(value) <= _HINT_BYTES:
         raise _invalid("has a signature line that is too short", found=repr(line[:60]))
-    return NoteSignature(match[1], value[:_HINT_BYTES], value[_HINT_BYTES:])
+    return NoteSignature(key_name, hint=value[:_HINT_BYTES], signature=value[_HINT_BYTES:])
 
 
 def _decode(encoded: str, what: str) -> bytes:

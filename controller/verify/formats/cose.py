@@ -51,31 +51,42 @@ def parse_envelope(raw: bytes, limits: Limits) -> ParsedEnvelope:
     """
     check_size(raw, limits)
     match cbor.read(raw, WHAT):
-        case Tagged(tag, [bytes(encoded), dict(unprotected), bytes(payload), bytes(signature)]) if tag == _SIGN1:
-            pass  # the pattern has bound the four parts; `encoded` is the protected headers, still as bytes
+        case Tagged(tag, [bytes(protected_bytes), dict(unprotected), bytes(payload), bytes(signature)]) if tag == _SIGN1:
+            pass  # the pattern has assigned the four parts
         case _:
             expected = f"tag {_SIGN1} with protected header, unprotected header, payload and signature"
             raise malformed("is not a COSE_Sign1 message", expected=expected)
-    protected = cbor.read(encoded, f"{WHAT}, protected header")
+    protected = cbor.read(protected_bytes, f"{WHAT}, protected header")
     if not isinstance(protected, dict):
         raise malformed("has a protected header that is not a map")
     check_disjoint(protected, unprotected)
     timestamp = unprotected.get(TIMESTAMP, b"")
     if not isinstance(timestamp, bytes):
         raise malformed("has a timestamp that is not a byte string")
+    chain = _read_chain(protected, unprotected, limits)
 
-    # RFC 9360 section 2: a single certificate is a byte string, several are an array. The chain may be in either header.
+    # The signature covers the Sig_structure (section 4.4).
+    signed = cbor.encode_array(
+        cbor.encode_text("Signature1"),
+        cbor.encode_bytes(protected_bytes),
+        cbor.encode_bytes(b""),  # no external data
+        cbor.encode_bytes(payload),
+    )
+    return ParsedEnvelope(_signed_headers(protected), payload, signed, signature, chain, timestamp)
+
+
+def _read_chain(protected: _Headers, unprotected: _Headers, limits: Limits) -> tuple[bytes, ...]:
+    """Return the certificates in either header. A single certificate is a byte string, not an array (RFC 9360 section 2)."""
     certificates = protected.get(_X5CHAIN, unprotected.get(_X5CHAIN))
-    if not isinstance(certificates, list):
-        certificates = [] if certificates is None else [certificates]
+    if certificates is None:
+        certificates = []
+    elif not isinstance(certificates, list):
+        certificates = [certificates]
     check_chain(len(certificates), limits)
     chain = tuple(certificate for certificate in certificates if isinstance(certificate, bytes))
     if len(chain) != len(certificates):
         raise malformed("has a certificate that is not a byte string")
-
-    # The signature covers the Sig_structure (section 4.4): a context, the protected headers, no external data, the payload.
-    signed_parts = (cbor.encode_text("Signature1"), *(cbor.encode_bytes(part) for part in (encoded, b"", payload)))
-    return ParsedEnvelope(_signed_headers(protected), payload, cbor.encode_array(*signed_parts), signature, chain, timestamp)
+    return chain
 
 
 def _signed_headers(protected: _Headers) -> SignedHeaders:

@@ -33,7 +33,7 @@ def signature(attachment: Attachment, limits: Limits) -> Evidence:
     if length > limits.signature_bytes:
         expected = f"at most {limits.signature_bytes} bytes"
         raise Refused(Code.LIMIT_EXCEEDED, "signature payload is too long", expected=expected, found=str(length))
-    # `cosign attach` stores a file with its line breaks, and Go's decoder ignores them.
+    # `cosign attach` copies base64 from a file, line breaks included. Cosign's decoder ignores them, so remove them.
     encoded = _annotation(attachment.annotations, _SIGNATURE, limits).replace("\r", "").replace("\n", "")
     if not encoded:
         raise Refused(Code.MALFORMED, f"the signature layer has no annotation {_SIGNATURE}")
@@ -49,7 +49,8 @@ def attestation(attachment: Attachment, limits: Limits) -> Evidence:
         Refused: `Malformed`, `Ambiguous` or `LimitExceeded`.
     """
     content = dsse.parse(attachment.payload, limits)
-    verification_material, claimed_type = material(attachment.annotations, limits), dsse.claimed_predicate_type(content)
+    verification_material = material(attachment.annotations, limits)
+    claimed_type = dsse.claimed_predicate_type(content)
     return Evidence.create(
         Format.COSIGN_ATTESTATION, attachment.origin, content, verification_material, attachment.annotations, claimed_type
     )
@@ -57,7 +58,8 @@ def attestation(attachment: Attachment, limits: Limits) -> Evidence:
 
 def material(annotations: Mapping[str, str], limits: Limits) -> Material:
     """Return the certificates, log entry and timestamp in the annotations. Each is optional; a bare key needs none."""
-    chain = _annotation(annotations, _CHAIN, limits).encode().split(_BEGIN)[1:]
+    chain_pem = _annotation(annotations, _CHAIN, limits).encode()
+    chain = [_BEGIN + part for part in chain_pem.split(_BEGIN)[1:]]
     if len(chain) > limits.certificates_per_chain:
         expected, found = f"at most {limits.certificates_per_chain}", str(len(chain))
         raise Refused(Code.LIMIT_EXCEEDED, f"annotation {_CHAIN} has too many certificates", expected=expected, found=found)
@@ -66,7 +68,7 @@ def material(annotations: Mapping[str, str], limits: Limits) -> Material:
     timestamp = _annotation(annotations, _TIMESTAMP, limits)
     return Material(
         certificate=_annotation(annotations, _CERTIFICATE, limits).encode(),
-        chain=tuple(_BEGIN + part for part in chain),
+        chain=tuple(chain),
         log_annotation=log_entry.encode(),
         timestamps=(_timestamp(timestamp),) if timestamp else (),
     )

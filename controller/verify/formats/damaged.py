@@ -8,14 +8,13 @@ The result keeps the parser's reason as its `defect`. Evidence with a defect is 
 checked, so it can never admit an image.
 """
 
-from contextlib import suppress
 from typing import Any
 
 import msgspec
 
 from controller.base.errors import Reason, Refused
 from controller.base.model.attachments import Attachment
-from controller.base.model.evidence import Evidence, Format, Material
+from controller.base.model.evidence import Envelope, Evidence, Format, Material
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.verify.formats import bundle, cosign, dsse
@@ -27,29 +26,18 @@ def read(attachment: Attachment, defect: Reason, limits: Limits) -> tuple[Eviden
         document = msgspec.json.decode(attachment.payload, type=dict[str, Any])
     except (ValueError, RecursionError):
         return ()
-    envelope_json = document.get("dsseEnvelope", document)  # a bundle contains an envelope; a cosign attestation is one
-    if not isinstance(envelope_json, dict) or not isinstance(signatures := envelope_json.get("signatures"), list):
+    is_bundle = "dsseEnvelope" in document  # otherwise it is a cosign attestation, and the whole document is the envelope
+    envelope = _read_envelope(document["dsseEnvelope"] if is_bundle else document, limits)
+    if envelope is None:
         return ()
-    entries = [
-        _unwrapped(signature, "sig") for signature in signatures[: limits.envelope_signatures] if isinstance(signature, dict)
-    ]
     try:
-        envelope = dsse.from_document({**_unwrapped(envelope_json, "payload"), "signatures": entries}, limits)
+        material = bundle.known_material(document, limits) if is_bundle else cosign.material(attachment.annotations, limits)
     except Refused:
-        return ()
-    # If the certificates and log entries cannot be read, go on without them. A public key can still verify the signature.
-    material = Material()
-    with suppress(Refused):
-        is_cosign_attestation = envelope_json is document
-        material = (
-            cosign.material(attachment.annotations, limits)
-            if is_cosign_attestation
-            else bundle.known_material(document, limits)
-        )
+        material = Material()  # without certificates and log entries, a public key can still verify the signature
     # Authorities refuse a bundle with several signatures before they verify any. So such an envelope is passed on as a
-    # cosign attestation, where a public key may verify one of several.
-    is_bundle = envelope_json is not document and len(envelope.signatures) == 1
-    evidence_format = Format.BUNDLE if is_bundle else Format.COSIGN_ATTESTATION
+    # cosign attestation, in which a public key may verify any of the signatures.
+    has_single_signature = len(envelope.signatures) == 1
+    evidence_format = Format.BUNDLE if is_bundle and has_single_signature else Format.COSIGN_ATTESTATION
     claimed_type = dsse.claimed_predicate_type(envelope)
     evidence = Evidence.create(evidence_format, attachment.origin, envelope, material, attachment.annotations, claimed_type)
     # Evidence is identified by `id`, a hash of its parsed content. A damaged copy of valid evidence, which anybody could
@@ -57,7 +45,28 @@ def read(attachment: Attachment, defect: Reason, limits: Limits) -> tuple[Eviden
     return (replace(evidence, id=f"damaged {evidence.id}", defect=defect),)
 
 
-def _unwrapped(document: dict[str, Any], name: str) -> dict[str, Any]:
-    """Remove the line breaks that the program `base64` writes from a member."""
+def _read_envelope(envelope_json: Any, limits: Limits) -> Envelope | None:
+    """Parse an envelope leniently: allow line breaks in base64, and drop signatures that are no objects or too many."""
+    if not isinstance(envelope_json, dict):
+        return None
+    signatures = envelope_json.get("signatures")
+    if not isinstance(signatures, list):
+        return None
+    repaired_signatures = [
+        _without_line_breaks(signature, "sig")
+        for signature in signatures[: limits.envelope_signatures]
+        if isinstance(signature, dict)
+    ]
+    repaired_envelope = {**_without_line_breaks(envelope_json, "payload"), "signatures": repaired_signatures}
+    try:
+        return dsse.from_document(repaired_envelope, limits)
+    except Refused:
+        return None
+
+
+def _without_line_breaks(document: dict[str, Any], name: str) -> dict[str, Any]:
+    """Return the object without line breaks in its member `name`. The program `base64` writes them."""
     text = document.get(name)
-    return {**document, name: text.replace("\r", "").replace("\n", "")} if isinstance(text, str) else document
+    if not isinstance(text, str):
+        return document
+    return {**document, name: text.replace("\r", "").replace("\n", "")}

@@ -51,26 +51,27 @@ def parse_envelope(raw: bytes, limits: Limits) -> ParsedEnvelope:
     check_size(raw, limits)
     document = read_object(raw, WHAT, limit=limits.signature_bytes)
     check_known(document, _MEMBERS, WHAT)
-    encoded, payload = string_member(document, "protected", WHAT), string_member(document, "payload", WHAT)
+    encoded_headers = string_member(document, "protected", WHAT)
+    encoded_payload = string_member(document, "payload", WHAT)
     what = f"{WHAT}.protected"
-    protected = read_object(_url64(encoded, what), what, limit=limits.signature_bytes)
+    protected = read_object(_decode_base64url(encoded_headers, what), what, limit=limits.signature_bytes)
     header = object_member(document, "header", WHAT)
     check_disjoint(protected, header)
     # `x5c` is the certificate chain. `limit=len(raw)` never applies: `check_chain` enforces the real limit.
     entries = array_member(header, "x5c", f"{WHAT}.header", limit=len(raw))
     check_chain(len(entries), limits)
     return ParsedEnvelope(
-        headers=_headers(protected, what),
-        payload=_url64(payload, f"{WHAT}.payload"),
+        headers=_signed_headers(protected, what),
+        payload=_decode_base64url(encoded_payload, f"{WHAT}.payload"),
         # The signature covers the headers and the payload while they are still in base64url, joined by a dot.
-        signed=f"{encoded}.{payload}".encode(),
-        signature=_url64(string_member(document, "signature", WHAT), f"{WHAT}.signature"),
-        chain=tuple(_standard64(entry, f"{WHAT}.header.x5c[{index}]") for index, entry in enumerate(entries)),
-        timestamp=_standard64(header[TIMESTAMP], f"{WHAT}.header.{TIMESTAMP}") if TIMESTAMP in header else b"",
+        signed=f"{encoded_headers}.{encoded_payload}".encode(),
+        signature=_decode_base64url(string_member(document, "signature", WHAT), f"{WHAT}.signature"),
+        chain=tuple(_decode_padded_base64(entry, f"{WHAT}.header.x5c[{index}]") for index, entry in enumerate(entries)),
+        timestamp=_decode_padded_base64(header[TIMESTAMP], f"{WHAT}.header.{TIMESTAMP}") if TIMESTAMP in header else b"",
     )
 
 
-def _headers(protected: Mapping[str, Any], what: str) -> SignedHeaders:
+def _signed_headers(protected: Mapping[str, Any], what: str) -> SignedHeaders:
     critical = array_member(protected, "crit", what, limit=_MAX_CRITICAL)
     if not critical or not all(isinstance(name, str) for name in critical):
         raise malformed("has no valid list of critical headers", expected=f"an array of 1 to {_MAX_CRITICAL} strings")
@@ -101,15 +102,17 @@ def _time(protected: Mapping[str, Any], name: str, what: str) -> float | None:
         raise invalid from None
 
 
-def _url64(encoded: str, what: str) -> bytes:
+def _decode_base64url(encoded: str, what: str) -> bytes:
     """Decode base64url without padding (RFC 7515 section 2)."""
     if not _BASE64URL.fullmatch(encoded):
-        raise malformed("is not base64url without padding", found=f"{what.rpartition('.')[2]} {encoded[-8:]!r}")
+        member_name = what.rpartition(".")[2]
+        raise malformed("is not base64url without padding", found=f"{member_name} {encoded[-8:]!r}")
     return decode64(encoded, what)
 
 
-def _standard64(value: Any, what: str) -> bytes:
+def _decode_padded_base64(value: Any, what: str) -> bytes:
     """Decode base64 in the standard alphabet with padding, as RFC 7515 section 4.1.6 demands for certificates."""
     if not isinstance(value, str) or not _BASE64.fullmatch(value) or len(value) % _GROUP:
-        raise malformed("is not base64 with padding", found=what.rpartition(".")[2])
+        member_name = what.rpartition(".")[2]
+        raise malformed("is not base64 with padding", found=member_name)
     return decode64(value, what)

@@ -25,8 +25,9 @@ from controller.base.settings import Limits
 
 _WHAT: Final = "log entry"
 _HASH_BYTES: Final = 32
-_PROOF_HASHES: Final = 64  # enough for a tree of 2^63 leaves
-_INT64: Final = 2**63
+_MAX_PROOF_HASHES: Final = 64  # enough for a tree of 2^63 leaves
+_INT64_LIMIT: Final = 2**63
+_MAX_INT64_DIGITS: Final = 19
 MEMBERS: Final[Mapping[str, tuple[str, ...]]] = {
     "logIndex": (),
     "logId": ("keyId",),
@@ -36,11 +37,11 @@ MEMBERS: Final[Mapping[str, tuple[str, ...]]] = {
     "inclusionProof": ("logIndex", "rootHash", "treeSize", "hashes", "checkpoint"),
     "canonicalizedBody": (),
 }
-"""The members of an entry in a bundle, and the members of each. As in the rest of a bundle, unknown members are refused."""
+"""The members of an entry in a bundle, with their nested members. Unknown members are refused."""
 
 
 def entries(material: Material, limits: Limits) -> Iterator[LogEntry]:
-    """Yield the entries beside a signature.
+    """Yield the log entries that come with a signature.
 
     Raises:
         Refused: An entry is unreadable. That matters only to authorities that use logs, so it is not raised earlier.
@@ -88,10 +89,10 @@ def from_bundle(document: Mapping[str, Any], limits: Limits) -> LogEntry:
         Refused: `Malformed` or `LimitExceeded`.
     """
     check_known(document, MEMBERS, _WHAT)
-    kind_version = _object(document, "kindVersion")
-    log_id = _object(document, "logId")
-    promise = _object(document, "inclusionPromise")
-    proof = _object(document, "inclusionProof")
+    kind_version = _checked_object(document, "kindVersion")
+    log_id = _checked_object(document, "logId")
+    promise = _checked_object(document, "inclusionPromise")
+    proof = _checked_object(document, "inclusionProof")
     has_proof = document.get("inclusionProof") is not None
     signed_entry_timestamp = b""
     if document.get("inclusionPromise") is not None:
@@ -109,7 +110,7 @@ def from_bundle(document: Mapping[str, Any], limits: Limits) -> LogEntry:
     )
 
 
-def _object(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+def _checked_object(document: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     value = object_member(document, name, _WHAT)
     check_known(value, MEMBERS[name], f"{_WHAT}.{name}")
     return value
@@ -122,7 +123,7 @@ def _proof(document: Mapping[str, Any], limits: Limits) -> InclusionProof:
     checkpoint = optional_string_member(note, "envelope", f"{what}.checkpoint")
     if len(checkpoint) > limits.checkpoint_bytes:
         raise Refused(Code.LIMIT_EXCEEDED, "checkpoint is too long", expected=f"at most {limits.checkpoint_bytes} bytes")
-    hashes = array_member(document, "hashes", what, limit=_PROOF_HASHES)
+    hashes = array_member(document, "hashes", what, limit=_MAX_PROOF_HASHES)
     return InclusionProof(
         index=_number(document, "logIndex", what),
         size=_number(document, "treeSize", what),
@@ -147,8 +148,8 @@ def _number(document: Mapping[str, Any], name: str, what: str) -> int:
     value = document.get(name)
     if value is None:
         return 0
-    if isinstance(value, str) and value.isascii() and value.isdigit() and len(value) < 20:  # noqa: PLR2004 - digits of 2^63
+    if isinstance(value, str) and value.isascii() and value.isdigit() and len(value) <= _MAX_INT64_DIGITS:
         value = int(value)
-    if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value < _INT64:
+    if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value < _INT64_LIMIT:
         raise Refused(Code.MALFORMED, f"{what}.{name} is not a non-negative integer", found=repr(value)[:40])
     return value

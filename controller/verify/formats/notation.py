@@ -36,8 +36,8 @@ TIMESTAMP: Final = f"{PREFIX}timestampSignature"
 PLUGIN: Final = f"{PREFIX}verificationPlugin"
 AWS_SIGNER_PLUGIN: Final = "com.amazonaws.signer.notation.plugin"
 
-_PROCESSED: Final = frozenset({SCHEME, AUTHENTIC_TIME, EXPIRY})  # the headers that affect the verification
-_PLUGIN: Final = re.compile(re.escape(PLUGIN) + r"(MinVersion)?", re.IGNORECASE)
+_PROCESSED_HEADERS: Final = frozenset({SCHEME, AUTHENTIC_TIME, EXPIRY})  # the headers that affect the verification
+_PLUGIN_HEADER: Final = re.compile(re.escape(PLUGIN) + r"(MinVersion)?", re.IGNORECASE)
 WHAT: Final = "Notary Project signature"
 
 
@@ -53,7 +53,7 @@ class SignedHeaders(Struct, frozen=True):
         expiry: When the signature expires (POSIX seconds).
         critical: The labels of the critical headers.
         labels: All labels that are text.
-        texts: The headers whose label and value are text.
+        texts: The headers with text as label and value.
     """
 
     algorithm: str
@@ -122,43 +122,53 @@ def check_chain(count: int, limits: Limits) -> None:
         raise Refused(Code.LIMIT_EXCEEDED, f"{WHAT} has too many certificates", expected=expected, found=str(count))
 
 
-def check_headers(headers: SignedHeaders, extended: frozenset[str] = frozenset()) -> None:
+def check_headers(headers: SignedHeaders, plugin_headers: frozenset[str] = frozenset()) -> None:
     """Check the headers by signature-specification.md, "Standard attributes" and "Extended attributes".
 
-    A signature may demand a verification plugin, which Sigward does not run. For AWS Signer, the caller does the plugin's
-    checks itself, and passes the labels of the headers that it handles as `extended`. Otherwise `extended` is empty.
-
-    A *critical* header is one that a verifier must understand. Each must be present and known here, and each header that
-    this module processes must be listed as critical.
+    Args:
+        headers: The signed headers.
+        plugin_headers: The labels of the headers that the caller checks in place of a verification plugin. Sigward runs no
+            plugins, and does this only for AWS Signer.
 
     Raises:
         Refused: `PluginRequired` if only a plugin can verify the signature, `UnknownCriticalHeader`, `WrongPayloadType`,
             `Malformed`.
     """
-    plugin = next((name for name in sorted(headers.labels - extended) if _PLUGIN.fullmatch(name)), None)
-    if plugin == PLUGIN and headers.texts.get(PLUGIN) == AWS_SIGNER_PLUGIN:
-        error = Refused(Code.PLUGIN_REQUIRED, "a signature of AWS Signer counts only by its signing profile", found=plugin)
-        raise error.advising("ask the platform team to name the signing profile in x509.signingProfiles of the policy")
-    if plugin:
-        raise Refused(
-            Code.PLUGIN_REQUIRED, f"{WHAT} needs a verification plugin, and plugins are not supported", found=plugin
-        )
-    if len(set(headers.critical)) != len(headers.critical):
-        raise malformed("lists a critical header twice")
-    unknown = next((name for name in headers.critical if name not in _PROCESSED | extended), None)
-    if unknown is not None:
-        expected, found = ", ".join(sorted(_PROCESSED)), repr(unknown[:80])
-        raise Refused(Code.UNKNOWN_CRITICAL, f"{WHAT} has an unknown critical header", expected=expected, found=found)
-    missing = next((name for name in headers.critical if name not in headers.labels), None)
-    if missing is not None:
-        raise malformed("lacks a header that it lists as critical", found=missing)
-    for name in _PROCESSED & headers.labels:
-        if name not in headers.critical:
-            raise malformed("has a header that must be listed as critical", expected=name)
+    _refuse_plugin(headers, plugin_headers)
+    _check_critical(headers, plugin_headers)
     if headers.content_type != PAYLOAD:
         found = repr(headers.content_type[:80])
         raise Refused(Code.WRONG_PAYLOAD_TYPE, f"{WHAT} has another payload type", expected=PAYLOAD, found=found)
     _check_times(headers)
+
+
+def _refuse_plugin(headers: SignedHeaders, plugin_headers: frozenset[str]) -> None:
+    """Refuse a header that demands a verification plugin, unless it is among `plugin_headers`."""
+    for label in sorted(headers.labels - plugin_headers):
+        if not _PLUGIN_HEADER.fullmatch(label):
+            continue
+        if label == PLUGIN and headers.texts.get(PLUGIN) == AWS_SIGNER_PLUGIN:
+            message = "a signature of AWS Signer counts only by its signing profile"
+            error = Refused(Code.PLUGIN_REQUIRED, message, found=label)
+            raise error.advising("ask the platform team to name the signing profile in x509.signingProfiles of the policy")
+        message = f"{WHAT} needs a verification plugin, and plugins are not supported"
+        raise Refused(Code.PLUGIN_REQUIRED, message, found=label)
+
+
+def _check_critical(headers: SignedHeaders, plugin_headers: frozenset[str]) -> None:
+    """Check the list of *critical* headers, which a verifier must understand."""
+    if len(set(headers.critical)) != len(headers.critical):
+        raise malformed("lists a critical header twice")
+    for label in headers.critical:
+        if label not in _PROCESSED_HEADERS and label not in plugin_headers:
+            expected, found = ", ".join(sorted(_PROCESSED_HEADERS)), repr(label[:80])
+            raise Refused(Code.UNKNOWN_CRITICAL, f"{WHAT} has an unknown critical header", expected=expected, found=found)
+    for label in headers.critical:
+        if label not in headers.labels:
+            raise malformed("lacks a header that it lists as critical", found=label)
+    for label in _PROCESSED_HEADERS & headers.labels:
+        if label not in headers.critical:
+            raise malformed("has a header that must be listed as critical", expected=label)
 
 
 def _check_times(headers: SignedHeaders) -> None:
@@ -169,13 +179,16 @@ def _check_times(headers: SignedHeaders) -> None:
     if headers.scheme not in SCHEMES:
         expected = " or ".join(sorted(SCHEMES))
         raise malformed("has an unknown signing scheme", expected=expected, found=repr(headers.scheme[:80]))
-    name, signed_at, other_time = SIGNING_TIME, headers.signing_time, headers.authentic_time
     if headers.scheme == SIGNING_AUTHORITY:
-        name, signed_at, other_time = AUTHENTIC_TIME, headers.authentic_time, headers.signing_time
+        label, signed_at = AUTHENTIC_TIME, headers.authentic_time
+        other_scheme_time = headers.signing_time
+    else:
+        label, signed_at = SIGNING_TIME, headers.signing_time
+        other_scheme_time = headers.authentic_time
     if signed_at is None:
-        raise malformed("lacks the signing time of its scheme", expected=name)
-    if other_time is not None:
-        raise malformed("has the signing time of another scheme", expected=f"only {name}")
+        raise malformed("lacks the signing time of its scheme", expected=label)
+    if other_scheme_time is not None:
+        raise malformed("has the signing time of another scheme", expected=f"only {label}")
     if headers.expiry is not None and headers.expiry <= signed_at:
         raise malformed("expires before its signing time", found=str(headers.expiry))
 

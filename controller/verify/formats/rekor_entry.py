@@ -3,8 +3,8 @@
 Rekor v1 (rekor, pkg/types) writes `hashedrekord` 0.0.1, `dsse` 0.0.1, and `intoto` 0.0.1 and 0.0.2. Rekor v2 (rekor-tiles,
 rekor_v2.proto) writes `hashedrekord` 0.0.2 and `dsse` 0.0.2. Other kinds are refused: they prove nothing about a signature.
 
-`read` chooses a reader by kind and version (`_READERS`); `_dsse_2` reads `dsse` 0.0.2, and so on. All return the same
-`RekorEntry`, which `transparency/log.py` compares with the signature in the evidence.
+`read` chooses a reader by kind and version (`_READERS`). All readers return the same type, `RekorEntry`,
+which `transparency/log.py` compares with the signature in the evidence.
 """
 
 import base64
@@ -101,48 +101,48 @@ def read(body: bytes, limits: Limits) -> RekorEntry:
     return reader(object_member(document, "spec", _WHAT), kind, version)
 
 
-def _hashedrekord_1(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
+def _read_hashedrekord_001(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
     signature = object_member(spec, "signature", f"{_WHAT}.spec")
     public_key = object_member(signature, "publicKey", f"{_WHAT}.spec.signature")
     return RekorEntry(
         kind,
         version,
         (LoggedSignature(decode_member(signature, "content", _WHAT), _pem_member(public_key, "content")),),
-        artifact=_hex_hash(object_member(object_member(spec, "data", _WHAT), "hash", _WHAT)),
+        artifact=_read_v1_hash(object_member(object_member(spec, "data", _WHAT), "hash", _WHAT)),
     )
 
 
-def _dsse_1(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
+def _read_dsse_001(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
     return RekorEntry(
         kind,
         version,
         tuple(
             LoggedSignature(decode_member(entry, "signature", _WHAT), _pem_member(entry, "verifier"))
-            for entry in _signatures(spec, f"{_WHAT}.spec")
+            for entry in _signature_objects(spec, f"{_WHAT}.spec")
         ),
-        payload=_hex_hash(object_member(spec, "payloadHash", _WHAT)),
-        envelope=_hex_hash(object_member(spec, "envelopeHash", _WHAT)),
+        payload=_read_v1_hash(object_member(spec, "payloadHash", _WHAT)),
+        envelope=_read_v1_hash(object_member(spec, "envelopeHash", _WHAT)),
     )
 
 
-def _intoto_1(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
+def _read_intoto_001(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
     """Parse an entry by an older `cosign attest`. `content.hash` covers the stored envelope (types/intoto/v0.0.1)."""
     content = object_member(spec, "content", f"{_WHAT}.spec")
     return RekorEntry(
         kind,
         version,
-        (LoggedSignature(None, _pem_member(spec, "publicKey")),),
-        payload=_hex_hash(object_member(content, "payloadHash", _WHAT)),
-        envelope=_hex_hash(object_member(content, "hash", _WHAT)),
+        (LoggedSignature(signature=None, verifier=_pem_member(spec, "publicKey")),),
+        payload=_read_v1_hash(object_member(content, "payloadHash", _WHAT)),
+        envelope=_read_v1_hash(object_member(content, "hash", _WHAT)),
     )
 
 
-def _intoto_2(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
+def _read_intoto_002(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
     """Parse an entry whose signatures and payload are encoded twice: by the envelope and by Rekor (types/intoto/v0.0.2)."""
     content = object_member(spec, "content", f"{_WHAT}.spec")
     what = f"{_WHAT}.spec.content.envelope"
     envelope = object_member(content, "envelope", f"{_WHAT}.spec.content")
-    signatures = _signatures(envelope, what)
+    signatures = _signature_objects(envelope, what)
     payload = optional_string_member(envelope, "payload", what)
     return RekorEntry(
         kind,
@@ -151,46 +151,47 @@ def _intoto_2(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
             LoggedSignature(_decode_twice(string_member(entry, "sig", _WHAT), "signature"), _pem_member(entry, "publicKey"))
             for entry in signatures
         ),
-        payload=_hex_hash(object_member(content, "payloadHash", _WHAT)),
+        payload=_read_v1_hash(object_member(content, "payloadHash", _WHAT)),
         # `envelope` stays None. The entry's `content.hash` covers the envelope as Rekor encoded it, which is stored nowhere.
         payload_type=string_member(envelope, "payloadType", what),
         payload_bytes=_decode_twice(payload, "payload") if payload else None,
     )
 
 
-def _hashedrekord_2(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
+def _read_hashedrekord_002(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
     what = f"{_WHAT}.spec.hashedRekordV002"
     inner = object_member(spec, "hashedRekordV002", f"{_WHAT}.spec")
     return RekorEntry(
         kind,
         version,
-        (_signature_2(object_member(inner, "signature", what)),),
-        artifact=_named_hash(object_member(inner, "data", what)),
+        (_read_v2_signature(object_member(inner, "signature", what)),),
+        artifact=_read_v2_hash(object_member(inner, "data", what)),
     )
 
 
-def _dsse_2(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
+def _read_dsse_002(spec: Mapping[str, Any], kind: str, version: str) -> RekorEntry:
     what = f"{_WHAT}.spec.dsseV002"
     inner = object_member(spec, "dsseV002", f"{_WHAT}.spec")
     return RekorEntry(
         kind,
         version,
-        tuple(map(_signature_2, _signatures(inner, what))),
-        payload=_named_hash(object_member(inner, "payloadHash", what)),
+        tuple(map(_read_v2_signature, _signature_objects(inner, what))),
+        payload=_read_v2_hash(object_member(inner, "payloadHash", what)),
     )
 
 
 _READERS: Final[Mapping[tuple[str, str], Callable[[Mapping[str, Any], str, str], RekorEntry]]] = {
-    ("hashedrekord", "0.0.1"): _hashedrekord_1,
-    ("hashedrekord", "0.0.2"): _hashedrekord_2,
-    ("dsse", "0.0.1"): _dsse_1,
-    ("dsse", "0.0.2"): _dsse_2,
-    ("intoto", "0.0.1"): _intoto_1,
-    ("intoto", "0.0.2"): _intoto_2,
+    ("hashedrekord", "0.0.1"): _read_hashedrekord_001,
+    ("hashedrekord", "0.0.2"): _read_hashedrekord_002,
+    ("dsse", "0.0.1"): _read_dsse_001,
+    ("dsse", "0.0.2"): _read_dsse_002,
+    ("intoto", "0.0.1"): _read_intoto_001,
+    ("intoto", "0.0.2"): _read_intoto_002,
 }
 
 
-def _signatures(document: Mapping[str, Any], what: str) -> list[dict[str, Any]]:
+def _signature_objects(document: Mapping[str, Any], what: str) -> list[dict[str, Any]]:
+    """Return the array `signatures`. An entry with more than one signature is refused."""
     entries = array_member(document, "signatures", what, limit=1)
     for entry in entries:
         if not isinstance(entry, dict):
@@ -198,18 +199,21 @@ def _signatures(document: Mapping[str, Any], what: str) -> list[dict[str, Any]]:
     return entries
 
 
-def _signature_2(signature: Mapping[str, Any]) -> LoggedSignature:
+def _read_v2_signature(signature: Mapping[str, Any]) -> LoggedSignature:
     """Parse a signature of Rekor v2."""
     verifier = object_member(signature, "verifier", f"{_WHAT} signature")
     kinds = [name for name in ("publicKey", "x509Certificate") if verifier.get(name) is not None]
     if len(kinds) != 1:
         expected, found = "a public key or a certificate", " and ".join(kinds) or "none"
         raise Refused(Code.MALFORMED, f"{_WHAT} has no single verifier", expected=expected, found=found)
-    der = object_member(verifier, kinds[0], f"{_WHAT} verifier")
+    (kind,) = kinds
+    key_or_certificate = object_member(verifier, kind, f"{_WHAT} verifier")
     details = string_member(verifier, "keyDetails", f"{_WHAT} verifier")
     return LoggedSignature(
         decode_member(signature, "content", _WHAT),
-        Verifier(decode_member(der, "rawBytes", _WHAT), kinds[0] == "x509Certificate", details),
+        Verifier(
+            decode_member(key_or_certificate, "rawBytes", _WHAT), is_certificate=kind == "x509Certificate", details=details
+        ),
     )
 
 
@@ -218,14 +222,15 @@ def _pem_member(document: Mapping[str, Any], name: str) -> Verifier:
     match = _PEM.fullmatch(decode_member(document, name, _WHAT).strip())
     if not match:
         raise Refused(Code.MALFORMED, f"{_WHAT}.{name} is not a single certificate or public key in PEM")
+    pem_label, wrapped_base64 = match.groups()
     try:
-        der = base64.b64decode(b"".join(match[2].split()), validate=True)
+        der = base64.b64decode(b"".join(wrapped_base64.split()), validate=True)
     except binascii.Error as error:
         raise Refused(Code.MALFORMED, f"{_WHAT}.{name} has PEM that is not base64", found=str(error)[:80]) from None
-    return Verifier(der, match[1] == b"CERTIFICATE")
+    return Verifier(der, is_certificate=pem_label == b"CERTIFICATE")
 
 
-def _hex_hash(document: Mapping[str, Any]) -> Hash:
+def _read_v1_hash(document: Mapping[str, Any]) -> Hash:
     """Parse a hash of Rekor v1: the algorithm has a name like `sha256`, and the digest is in hex."""
     algorithm = string_member(document, "algorithm", f"{_WHAT} hash")
     try:
@@ -235,7 +240,7 @@ def _hex_hash(document: Mapping[str, Any]) -> Hash:
     return _checked_hash(algorithm, value)
 
 
-def _named_hash(document: Mapping[str, Any]) -> Hash:
+def _read_v2_hash(document: Mapping[str, Any]) -> Hash:
     """Parse a hash of Rekor v2: the algorithm has a name like `SHA2_256`, and the digest is in base64."""
     algorithm = string_member(document, "algorithm", f"{_WHAT} hash")
     return _checked_hash(_HASHES.get(algorithm, algorithm), decode_member(document, "digest", _WHAT))

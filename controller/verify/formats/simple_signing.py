@@ -28,6 +28,10 @@ _SIGNED_MESSAGES: Final = ((_ONE_PASS, _LITERAL, _SIGNATURE), (_SIGNATURE, _LITE
 Several signatures are refused, as in containers/image, because programs disagree about their meaning.
 """
 
+# The first two bytes of a signature: its version (4 or 6), and its type (0 for a binary document, 1 for text).
+_BINARY_SIGNATURE_STARTS: Final = (b"\4\0", b"\6\0")
+_TEXT_SIGNATURE_STARTS: Final = (b"\4\1", b"\6\1")
+
 _MAX_PACKETS: Final = 8
 _IS_PACKET: Final = 0x80  # this bit is set in the first byte of every packet
 _NEW_FORMAT: Final = 0x40  # this bit tells the current format of the header from the legacy format
@@ -53,10 +57,10 @@ def read(attachment: Attachment, limits: Limits) -> Evidence:
     _check_length(len(message), limits.signature_bytes)
     if message.lstrip().startswith(b"-----"):
         raise _malformed("an armored or clear-signed text", expected="a binary signed message, as gpg --sign writes it")
-    packets = tuple(_packets(message))
+    packets = tuple(_read_packets(message))
     if [packet.tag for packet in packets] == [_COMPRESSED]:
         message = _decompress(packets[0].body, limits.signature_bytes)
-        packets = tuple(_packets(message))
+        packets = tuple(_read_packets(message))
     tags = tuple(packet.tag for packet in packets)
     if tags not in _SIGNED_MESSAGES:
         raise _malformed(f"packets {', '.join(map(str, tags)) or 'none'}", expected="literal data with a single signature")
@@ -73,73 +77,76 @@ def attach(signatures: bytes, content: bytes) -> list[bytes]:
     Raises:
         Refused: `Malformed` unless all packets are signatures of version 4 or 6.
     """
-
-    def encode(tag: int, body: bytes) -> bytes:
-        return bytes((_IS_PACKET | _NEW_FORMAT | tag, _FIVE_OCTETS)) + len(body).to_bytes(4) + body
-
-    packets = tuple(_packets(signatures))
-    # The first two bytes of a signature: its version (4 or 6), and its type (0 for a binary document, 1 for text).
-    heads = (b"\4\0", b"\4\1", b"\6\0", b"\6\1")
-    if not packets or not all(packet.tag == _SIGNATURE and packet.body.startswith(heads) for packet in packets):
+    packets = tuple(_read_packets(signatures))
+    if not packets or not all(_is_document_signature(packet) for packet in packets):
         raise _malformed("other packets", expected="detached signatures of version 4 or 6")
     # A text signature treats LF, CRLF and a lone CR as the same line end. So an attacker could replace an LF with a CR, and
     # a shell would read two lines of a signed script as one. Therefore such content must not have a lone CR.
-    has_text_signature = any(packet.body[1] for packet in packets)
+    has_text_signature = any(packet.body.startswith(_TEXT_SIGNATURE_STARTS) for packet in packets)
     if has_text_signature and content.count(b"\r") != content.count(b"\r\n"):
         raise _malformed("a text signature over a single carriage return", expected="a binary signature")
-    # A literal packet holds the content, after `b` for binary, an empty file name (1 byte) and no date (4; section 5.9).
-    literal = encode(_LITERAL, b"b" + bytes(5) + content)
-    return [encode(_SIGNATURE, packet.body) + literal for packet in packets]
+    # A literal packet starts with `b` for binary, the length of a file name (1 byte) and a date (4 bytes; section 5.9).
+    literal = _encode_packet(_LITERAL, b"b" + bytes(1) + bytes(4) + content)
+    return [_encode_packet(_SIGNATURE, packet.body) + literal for packet in packets]
 
 
-def _packets(data: bytes) -> Iterator[_Packet]:
+def _is_document_signature(packet: _Packet) -> bool:
+    return packet.tag == _SIGNATURE and packet.body.startswith(_BINARY_SIGNATURE_STARTS + _TEXT_SIGNATURE_STARTS)
+
+
+def _encode_packet(tag: int, body: bytes) -> bytes:
+    return bytes((_IS_PACKET | _NEW_FORMAT | tag, _FIVE_OCTETS)) + len(body).to_bytes(4) + body
+
+
+def _read_packets(data: bytes) -> Iterator[_Packet]:
     position = 0
     for _ in range(_MAX_PACKETS):
         if position == len(data):
             return
-        packet, position = _packet(data, position)
+        packet, position = _read_packet(data, position)
         yield packet
     raise _malformed("too many packets")
 
 
-def _packet(data: bytes, position: int) -> tuple[_Packet, int]:
+def _read_packet(data: bytes, position: int) -> tuple[_Packet, int]:
     """Return the packet at `position`, and the position of the next packet (section 4.2)."""
     first_byte = data[position]
     if not first_byte & _IS_PACKET:
         raise _malformed("bytes that are not a packet")
     if first_byte & _NEW_FORMAT:
-        body, end = _new_format_body(data, position + 1)
+        body, end = _read_new_format_body(data, position + 1)
         return _Packet(first_byte & 0x3F, body), end  # the low six bits are the tag
     # The legacy format: four bits for the tag, and two that say whether the length has 1, 2 or 4 bytes.
+    tag = (first_byte >> 2) & 0x0F
     length_type = first_byte & 3
     if length_type == _INDETERMINATE:
-        return _Packet(first_byte >> 2 & 0x0F, data[position + 1 :]), len(data)
-    octets = 1 << length_type
-    start = position + 1 + octets
-    length = int.from_bytes(_slice(data, position + 1, octets))
-    return _Packet(first_byte >> 2 & 0x0F, _slice(data, start, length)), start + length
+        return _Packet(tag, data[position + 1 :]), len(data)
+    length_bytes = 1 << length_type
+    start = position + 1 + length_bytes
+    length = int.from_bytes(_slice(data, position + 1, length_bytes))
+    return _Packet(tag, _slice(data, start, length)), start + length
 
 
-def _new_format_body(data: bytes, position: int) -> tuple[bytes, int]:
+def _read_new_format_body(data: bytes, position: int) -> tuple[bytes, int]:
     """Return the body at `position`, and the position behind it. It may have several parts (sections 4.2.1 and 4.2.1.4)."""
     pieces = []
     while True:
-        first = _slice(data, position, 1)[0]
+        first_byte = _slice(data, position, 1)[0]
         position += 1
-        partial = _PARTIAL <= first < _FIVE_OCTETS
-        if partial:  # this part has a power of two as its length, and another part follows
-            length = 1 << (first & 0x1F)
-        elif first < _TWO_OCTETS:
-            length = first
-        elif first < _PARTIAL:
-            length = ((first - _TWO_OCTETS) << 8) + _slice(data, position, 1)[0] + _TWO_OCTETS
+        is_partial = _PARTIAL <= first_byte < _FIVE_OCTETS
+        if is_partial:  # this part has a power of two as its length, and another part follows
+            length = 1 << (first_byte & 0x1F)
+        elif first_byte < _TWO_OCTETS:
+            length = first_byte
+        elif first_byte < _PARTIAL:
+            length = ((first_byte - _TWO_OCTETS) << 8) + _slice(data, position, 1)[0] + _TWO_OCTETS
             position += 1
         else:
             length = int.from_bytes(_slice(data, position, 4))
             position += 4
         pieces.append(_slice(data, position, length))
         position += length
-        if not partial:
+        if not is_partial:
             return b"".join(pieces), position
 
 

@@ -30,7 +30,7 @@ PAYLOAD_TYPE: Final = "application/vnd.in-toto+json"
 _TYPES: Final = ("https://in-toto.io/Statement/v0.1", "https://in-toto.io/Statement/v1")
 _WHAT: Final = "in-toto statement"
 _PREDICATE_TYPE: Final = re.compile(rb'"predicateType"\s*:\s*"([!-~]{1,200}?)"')
-_SEARCHED: Final = 4096
+_SEARCHED_BYTES: Final = 4096
 """Bytes at either end of a payload in which its predicate type is searched."""
 
 
@@ -40,7 +40,7 @@ class StatementSubject(Struct, frozen=True):
     Attributes:
         name: The name, or empty. It proves nothing.
         digests: The digests in hex, by the name of their algorithm.
-        annotations: The annotations whose value is a string.
+        annotations: The annotations with string values.
     """
 
     name: str
@@ -64,16 +64,16 @@ class Statement(Struct, frozen=True):
 def is_payload_type(payload_type: str) -> bool:
     """Whether an envelope's `payloadType` is that of an in-toto statement.
 
-    The type may contain the NAME of a predicate. That is ignored: only the statement says what it is (in-toto, envelope.md).
+    That is `application/vnd.in-toto+json` or `application/vnd.in-toto.NAME+json`. NAME hints at the predicate, and is
+    ignored: only the statement determines its predicate type (in-toto, envelope.md).
     """
-    named = media_types.IN_TOTO_NAMED.fullmatch(payload_type)
-    return named is not None and named[1] == "json"  # `application/vnd.in-toto+json` or `application/vnd.in-toto.NAME+json`
+    return media_types.IN_TOTO_NAMED.fullmatch(payload_type) is not None and payload_type.endswith("+json")
 
 
 def parse(raw: bytes, limits: Limits) -> Statement:
     """Parse a statement of version 0.1 or 1.
 
-    Members like `subject` and `Subject` side by side are refused: Go programs ignore the case, and could read the other one.
+    Members like `subject` and `Subject` side by side are refused: Go programs ignore the case, and could read either member.
     This does not apply inside the predicate, which has a format of its own.
 
     Raises:
@@ -104,7 +104,10 @@ def parse_signed(raw: bytes, limits: Limits) -> Statement:
 
 @contextmanager
 def parsing_signed_with(parser: StatementParser) -> Iterator[None]:
-    """Let `parse_signed` call `parser` inside the block. Its result may differ from `parse` only by a `RemotePredicate`."""
+    """Let `parse_signed` call `parser` inside the block. This is how long statements are parsed in a worker process.
+
+    `parser` must return the same as `parse`, except that the predicate may be a handle to the worker (`RemotePredicate`).
+    """
     token = _SIGNED_PARSER.set(parser)
     try:
         yield
@@ -117,8 +120,8 @@ def claimed_predicate_type(payload: bytes) -> str:
 
     The result proves nothing. Only the first and last 4 KiB are searched, because an unverified payload is not parsed.
     """
-    near_start: list[bytes] = _PREDICATE_TYPE.findall(payload[:_SEARCHED])
-    near_end: list[bytes] = _PREDICATE_TYPE.findall(payload[-_SEARCHED:])
+    near_start: list[bytes] = _PREDICATE_TYPE.findall(payload[:_SEARCHED_BYTES])
+    near_end: list[bytes] = _PREDICATE_TYPE.findall(payload[-_SEARCHED_BYTES:])
     # Take the outermost match: a member of the same name inside the predicate is further away from the ends.
     if near_start:
         return near_start[0].decode()

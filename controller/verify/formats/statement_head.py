@@ -10,7 +10,6 @@ digest `sha256:ab…`.
 import json
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from itertools import islice
 from typing import Any, Final
 
@@ -19,11 +18,11 @@ from msgspec import Struct
 from controller.base.model.reference import Digest
 from controller.base.units import MIB
 
-_NAME: Final = re.compile(rb'[{,]\s*"(predicateType|subject)"\s*:\s*', re.IGNORECASE)
+_HEAD_MEMBER_NAME: Final = re.compile(rb'[{,]\s*"(predicateType|subject)"\s*:\s*', re.IGNORECASE)
 _STRING: Final = re.compile(rb'"[^"]*"')
-_MEMBERS: Final = 8
-"""How many members named `predicateType` or `subject` are read. A valid statement has two; others may repeat them."""
-_VALUE_BYTES: Final = 8 * MIB  # the most that is read of a member's value
+_MAX_MEMBERS: Final = 8
+"""How many members named `predicateType` or `subject` are read. A malformed statement may repeat them."""
+_MAX_VALUE_BYTES: Final = 8 * MIB  # the most that is read of a member's value
 
 
 class Head(Struct, frozen=True):
@@ -41,7 +40,7 @@ def read(raw: bytes) -> Head:
     """Return the head of a statement, even if its predicate is too deep or is not valid JSON."""
     types: set[str] = set()
     digests: set[str] = set()
-    for name, value in islice(_outer_members(raw), _MEMBERS):
+    for name, value in islice(_outer_members(raw), _MAX_MEMBERS):
         if name == b"predicatetype" and isinstance(value, str):
             types.add(value)
         elif name == b"subject" and isinstance(value, list):
@@ -65,20 +64,28 @@ def _outer_members(raw: bytes) -> Iterator[tuple[bytes, Any]]:
     Members of the same name inside the predicate are skipped: the brackets before each match give its depth. The value is
     None if it is not JSON.
     """
-    depth, position = 0, 0
-    for match in _NAME.finditer(raw):
-        # A match starts with the `{` or `,` before the name. Count the brackets up to and including that character, starting
-        # from where the last count ended. Depth 1 is directly inside the outermost object.
+    depth = 0  # 1 is directly inside the outermost object
+    counted_up_to = 0
+    for match in _HEAD_MEMBER_NAME.finditer(raw):
+        # A match starts with the `{` or `,` before the name. Count the brackets up to and including that character.
         end = match.start() + 1
-        depth, position = depth + _opened(raw[position:end]), end
+        depth += _count_open_brackets(raw[counted_up_to:end])
+        counted_up_to = end
         if depth == 1:
-            value, text = None, raw[match.end() : match.end() + _VALUE_BYTES].decode(errors="replace")
-            with suppress(ValueError, RecursionError):
-                value, _ = json.JSONDecoder().raw_decode(text)
-            yield match[1].lower(), value
+            yield match[1].lower(), _read_value(raw, start=match.end())
 
 
-def _opened(part: bytes) -> int:
+def _read_value(raw: bytes, start: int) -> Any:
+    """Decode the JSON value at `start`, and ignore the text after it. Return None if it is not JSON."""
+    text = raw[start : start + _MAX_VALUE_BYTES].decode(errors="replace")
+    try:
+        value, _end = json.JSONDecoder().raw_decode(text)
+    except (ValueError, RecursionError):
+        return None
+    return value
+
+
+def _count_open_brackets(part: bytes) -> int:
     """Return the number of brackets that a part of a document leaves open. It must begin and end outside strings."""
     # Brackets in strings do not count. Remove escaped backslashes and quotes first, and then the strings.
     structure = _STRING.sub(b"", part.replace(b"\\\\", b"").replace(b'\\"', b""))

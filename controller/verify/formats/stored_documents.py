@@ -4,8 +4,9 @@ A *document* is an SBOM, a scan or a statement that is stored as a layer without
 policy). Its *holder* is the manifest with this layer, or the index that lists this manifest. A signature of the holder
 covers the document through the digests in between.
 
-Each pair of a document and a signature is a *piece* of evidence: two documents and three signatures give six pieces. So a
-forged signature cannot spoil the result for a valid one. The evidence pipeline calls `read`, and
+Every pair of a document and a signature becomes a separate `Evidence`, here called a *piece*: two documents and three
+signatures give six pieces. So a forged signature cannot spoil the result of a valid signature. The evidence pipeline calls
+`read` with the documents of a manifest and the signatures of their holder (`HeldDocuments`), and
 `authorities/stored_documents.py` verifies the pieces.
 """
 
@@ -33,13 +34,17 @@ def read(held: HeldDocuments, limits: Limits) -> tuple[tuple[Evidence, ...], Gap
 
     If there are more signatures than the limit, the second result is a `Gap`, which records that some were not read.
     """
-    signatures, limit = _signatures(held, limits), limits.signatures_per_document
-    pieces = tuple(piece for layer in held.layers for piece in _pieces(held, layer, signatures[:limit]))
+    signatures = _distinct_signatures(held, limits)
+    limit = limits.signatures_per_document
+    pieces: list[Evidence] = []
+    for layer in held.layers:
+        pieces.extend(_pair_with_signatures(held, layer, signatures[:limit]))
     if len(signatures) <= limit:
-        return pieces, None
+        return tuple(pieces), None
     message = f"the list of signatures of {held.holder.digest.short} is over limits.signaturesPerDocument"
-    reason = Reason(Code.LIMIT_EXCEEDED, message, f"at most {limit}", str(len(signatures)))
-    return pieces, Gap(str(held.origin), reason, is_final=True, hides_attestations=True, holder=held.holder.digest)
+    reason = Reason(Code.LIMIT_EXCEEDED, message, expected=f"at most {limit}", found=str(len(signatures)))
+    gap = Gap(str(held.origin), reason, is_final=True, hides_attestations=True, holder=held.holder.digest)
+    return tuple(pieces), gap
 
 
 def signature_entries(held: HeldDocuments, pieces: Iterable[Evidence]) -> list[tuple[Listed | None, str]]:
@@ -47,11 +52,13 @@ def signature_entries(held: HeldDocuments, pieces: Iterable[Evidence]) -> list[t
 
     A `Listed` is an entry in a registry's list of attachments, such as a referrer. It is None if there is no such entry.
     """
-    by_origin = {attachment.origin: attachment.listed for attachment in held.signatures}
+    entries_by_origin = {attachment.origin: attachment.listed for attachment in held.signatures}
     entries = []
     for piece in pieces:
-        signature = piece.holder.signature if piece.holder else None
-        entries.append((by_origin[signature.origin] if signature else None, piece.id))
+        entry = None
+        if piece.holder is not None and piece.holder.signature is not None:
+            entry = entries_by_origin[piece.holder.signature.origin]
+        entries.append((entry, piece.id))
     return entries
 
 
@@ -71,25 +78,29 @@ def unsigned(held: HeldDocuments) -> list[UncountedDocument]:
     return [UncountedDocument(held.place, predicate_type, repository, holder, is_unsigned=True) for predicate_type in types]
 
 
-def among_referrers(found: Discovery, repository: Repository) -> list[UncountedDocument]:
-    """Describe one document of each type among the image's referrers, which were passed over as unsigned.
+def among_referrers(discovery: Discovery, repository: Repository) -> list[UncountedDocument]:
+    """Describe the unsigned documents among the image's referrers, at most one per predicate type.
 
-    The search for signatures and attestations sees such documents. A message can then point the user to `storedAs`.
+    The search for signatures and attestations (`discovery`) skips them. A message can then point the user to `storedAs`.
     """
-    holders: dict[str, Digest] = {}
-    for referrer in found.referrers:
+    holders_by_type: dict[str, Digest] = {}
+    for referrer in discovery.referrers:
         if referrer.artifact_type in media_types.DOCUMENTS:
-            holders[media_types.DOCUMENTS[referrer.artifact_type]] = referrer.digest
-    for attachment in found.attachments:
-        is_statement = statement.is_payload_type(attachment.media_type)
-        if is_statement and (claimed := statement.claimed_predicate_type(attachment.payload)):
-            holders[claimed] = attachment.origin.manifest
+            holders_by_type[media_types.DOCUMENTS[referrer.artifact_type]] = referrer.digest
+    for attachment in discovery.attachments:
+        if not statement.is_payload_type(attachment.media_type):
+            continue
+        claimed_type = statement.claimed_predicate_type(attachment.payload)
+        if claimed_type:
+            holders_by_type[claimed_type] = attachment.origin.manifest
     place = DocumentPlace.SIGNED_REFERRERS
-    return [UncountedDocument(place, predicate_type, repository, holder) for predicate_type, holder in holders.items()]
+    return [
+        UncountedDocument(place, predicate_type, repository, holder) for predicate_type, holder in holders_by_type.items()
+    ]
 
 
-def _signatures(held: HeldDocuments, limits: Limits) -> list[Evidence]:
-    """Return the signatures of the holder, each once."""
+def _distinct_signatures(held: HeldDocuments, limits: Limits) -> list[Evidence]:
+    """Return the signatures of the holder, without duplicates."""
     signatures: dict[str, Evidence] = {}
     for attachment in held.signatures:
         with suppress(Refused):
@@ -99,7 +110,7 @@ def _signatures(held: HeldDocuments, limits: Limits) -> list[Evidence]:
     return list(signatures.values())
 
 
-def _pieces(held: HeldDocuments, layer: DocumentLayer, signatures: list[Evidence]) -> Iterator[Evidence]:
+def _pair_with_signatures(held: HeldDocuments, layer: DocumentLayer, signatures: list[Evidence]) -> Iterator[Evidence]:
     """Yield the evidence for the document in one layer: a piece for each signature of the holder."""
     content = layer.content
     if content is None or not signatures:
@@ -107,23 +118,18 @@ def _pieces(held: HeldDocuments, layer: DocumentLayer, signatures: list[Evidence
     claimed_type = layer.predicate_type
     if layer.is_statement and not claimed_type:
         claimed_type = statement.claimed_predicate_type(content)
-        # Some tools store a signed DSSE envelope under the media type of a statement. That is no unsigned document, so skip
-        # it. It has the member `payloadType`, and neither the quick search above nor the thorough one finds a predicate
-        # type.
-        if not claimed_type and _ENVELOPE_MEMBER in content and not statement_head.read(content).predicate_type:
+        if not claimed_type and _is_signed_envelope(content):
             return
-    earlier_of_type = [
-        other for other in held.layers if other.number < layer.number and other.predicate_type == layer.predicate_type
-    ]
+    earlier_types = {other.predicate_type for other in held.layers if other.number < layer.number}
     holder = Holder(
         place=held.place,
         digest=held.holder.digest,
         attached_to=held.attached_to,
-        subject=_subject(held, layer, content),
+        subject=_claimed_subject(held, layer, content),
         manifest_subject=held.manifest.subject.digest if held.manifest.subject else None,
         predicate_type=layer.predicate_type,
         is_statement=layer.is_statement,
-        is_first_of_type=not earlier_of_type,
+        is_first_of_type=layer.predicate_type not in earlier_types,
     )
     evidence_format = Format.SIGNED_INDEX if held.place is DocumentPlace.SIGNED_INDEX else Format.SIGNED_MANIFEST
     origin = replace(held.origin, place=f"{held.origin.place}, layer {layer.number}")
@@ -144,15 +150,21 @@ def _pieces(held: HeldDocuments, layer: DocumentLayer, signatures: list[Evidence
         )
 
 
-def _subject(held: HeldDocuments, layer: DocumentLayer, content: bytes) -> Digest:
+def _is_signed_envelope(content: bytes) -> bool:
+    """Whether a layer with the media type of a statement contains a signed DSSE envelope instead, as some tools store it.
+
+    An envelope has the member `payloadType`, and no member `predicateType`.
+    """
+    return _ENVELOPE_MEMBER in content and not statement_head.read(content).predicate_type
+
+
+def _claimed_subject(held: HeldDocuments, layer: DocumentLayer, content: bytes) -> Digest:
     """Return the digest of the image that the document claims to describe. The claim is verified later.
 
     That is the digest to which its manifest is attached, with one exception: a statement that is a referrer of an index may
-    describe one of the platforms. If it has exactly one subject digest of the same algorithm, that digest is returned.
+    describe a single platform. If it has exactly one subject digest with the index's algorithm, that digest is returned.
     """
-    subject = held.manifest.subject
-    is_for_index = subject is not None and subject.digest == held.attached_to and subject.media_type in media_types.INDEXES
-    if held.place.is_in_index or not is_for_index or not layer.is_statement:
+    if not layer.is_statement or not _is_referrer_of_index(held):
         return held.attached_to
     head = statement_head.read(content)
     subject_digests = [digest for digest in head.digests if digest.startswith(f"{held.attached_to.algorithm}:")]
@@ -160,3 +172,11 @@ def _subject(held: HeldDocuments, layer: DocumentLayer, content: bytes) -> Diges
         with suppress(Invalid):
             return Digest.parse(subject_digests[0])
     return held.attached_to
+
+
+def _is_referrer_of_index(held: HeldDocuments) -> bool:
+    """Whether the documents' manifest is attached to an index by its OCI field `subject`, and is not listed inside it."""
+    subject = held.manifest.subject
+    if held.place.is_in_index or subject is None:
+        return False
+    return subject.digest == held.attached_to and subject.media_type in media_types.INDEXES

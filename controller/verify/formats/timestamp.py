@@ -5,10 +5,10 @@ Specifications: RFC 3161 section 2.4.2 (response, TSTInfo), RFC 5652 section 5 (
 
 A timestamp is nested ASN.1. The functions follow this nesting, and read the fields in the order of the specification:
 
-    TimeStampResp            `read`         a status and the token
-      SignedData             `_token`       content, certificates, and one signer
-        TSTInfo              `_info`        the time, its accuracy, and the imprint: the hash of the timestamped data
-        SignerInfo           `_timestamp`   the signature over the signed attributes, which contain the hash of TSTInfo
+    TimeStampResp     `read`                a status and the token
+      SignedData      `_read_token`         content, certificates, and one signer
+        TSTInfo       `_read_tst_info`      the time, its accuracy, and the imprint: the hash of the timestamped data
+        SignerInfo    `_read_signer_info`   the signature over the signed attributes, which contain the hash of TSTInfo
 
 `element.inside()` returns a reader for the fields of an element. `take` reads the next field, which must have the given tag,
 and `end` checks that no field is left.
@@ -103,6 +103,20 @@ class TimestampToken(Struct, frozen=True):
     signed_as_stored: bytes = b""
 
 
+class _TstInfo(Struct, frozen=True):
+    time: float
+    accuracy: float
+    imprint: Imprint
+
+
+class _SignedAttribute(Struct, frozen=True):
+    encoded_oid: bytes
+    encoded_value: bytes
+
+
+_Attributes = Mapping[str, _SignedAttribute]
+
+
 def read(raw: bytes, limits: Limits, *, allow_ber: bool = False) -> TimestampToken:
     """Parse a TimeStampResp, or a token without a response around it.
 
@@ -120,43 +134,43 @@ def read(raw: bytes, limits: Limits, *, allow_ber: bool = False) -> TimestampTok
     # A response begins with its status, a SEQUENCE. A bare token begins with an object identifier instead.
     status = reader.take_optional(der.SEQUENCE)
     if status is None:
-        return _token(outer, limits, allow_ber=allow_ber)
+        return _read_token(outer, limits, allow_ber=allow_ber)
     status_code = status.inside().take(der.INTEGER).integer()
     token = reader.take_optional(der.SEQUENCE)
     reader.end()
     if status_code not in _GRANTED or token is None:
         raise _invalid("was not granted by the authority", "status granted", f"status {status_code}")
-    return _token(token, limits, allow_ber=allow_ber)
+    return _read_token(token, limits, allow_ber=allow_ber)
 
 
-def _token(content_info: Element, limits: Limits, *, allow_ber: bool) -> TimestampToken:
+def _read_token(content_info: Element, limits: Limits, *, allow_ber: bool) -> TimestampToken:
     """Parse a token: a ContentInfo with SignedData (RFC 5652 sections 3 and 5.1)."""
     reader = content_info.inside()
     kind = reader.take(der.OBJECT_IDENTIFIER).oid()
     if kind != SIGNED_DATA:
         raise _invalid("is not SignedData", SIGNED_DATA, kind)
-    explicit = reader.take(der.explicit(0)).inside()
+    wrapper = reader.take(der.explicit(0)).inside()
     reader.end()
-    signed_data = explicit.take(der.SEQUENCE).inside()
-    explicit.end()
+    signed_data = wrapper.take(der.SEQUENCE).inside()
+    wrapper.end()
     # SignedData has version 3 if its content is anything but plain data, such as a TSTInfo (RFC 5652 section 5.1).
     _check_version(signed_data, 3)
     digest_algorithms = signed_data.take(der.SET).inside().all(der.SEQUENCE, limit=_MAX_ELEMENTS)
-    content = _content(signed_data.take(der.SEQUENCE))
-    embedded = signed_data.take_optional(der.explicit(0))
+    content = _read_content(signed_data.take(der.SEQUENCE))
+    certificate_set = signed_data.take_optional(der.explicit(0))
     signed_data.take_optional(der.explicit(1))  # revocation lists are ignored: the signature does not cover them
     signers = signed_data.take(der.SET).inside()
     signed_data.end()
     signer = signers.take(der.SEQUENCE)
     signers.end()  # only the authority signs (RFC 3161 section 2.4.2)
-    certificates = () if embedded is None else _certificates(embedded, limits)
-    timestamp = _timestamp(content, signer.inside(), certificates, allow_ber=allow_ber)
+    certificates = () if certificate_set is None else _read_certificates(certificate_set, limits)
+    timestamp = _read_signer_info(content, signer.inside(), certificates, allow_ber=allow_ber)
     if timestamp.digest_algorithm not in {_hash_name(algorithm, "digest algorithm") for algorithm in digest_algorithms}:
         raise _invalid("does not list its digest algorithm (RFC 5652 section 5.1)", timestamp.digest_algorithm)
     return timestamp
 
 
-def _content(encapsulated: Element) -> bytes:
+def _read_content(encapsulated: Element) -> bytes:
     """Return the encoded TSTInfo inside an EncapsulatedContentInfo (RFC 5652 section 5.2)."""
     reader = encapsulated.inside()
     kind = reader.take(der.OBJECT_IDENTIFIER).oid()
@@ -169,9 +183,9 @@ def _content(encapsulated: Element) -> bytes:
     return content
 
 
-def _certificates(embedded: Element, limits: Limits) -> tuple[bytes, ...]:
+def _read_certificates(certificate_set: Element, limits: Limits) -> tuple[bytes, ...]:
     """Return the certificates. They are not signed, and authorities do not sort them (RFC 5652 section 5.1)."""
-    reader = embedded.inside()
+    reader = certificate_set.inside()
     certificates: list[bytes] = []
     while reader.has_more:
         if len(certificates) == limits.certificates_per_chain:
@@ -181,33 +195,35 @@ def _certificates(embedded: Element, limits: Limits) -> tuple[bytes, ...]:
     return tuple(certificates)
 
 
-def _timestamp(content: bytes, signer: Reader, certificates: tuple[bytes, ...], *, allow_ber: bool) -> TimestampToken:
+def _read_signer_info(content: bytes, signer: Reader, certificates: tuple[bytes, ...], *, allow_ber: bool) -> TimestampToken:
     """Parse the SignerInfo (RFC 5652 section 5.3) and the TSTInfo `content`, and combine them into the token."""
     version = signer.take(der.INTEGER).integer()
-    signer_id = _signer_id(signer.take(der.SEQUENCE, der.implicit(0)))
+    signer_id = _read_signer_id(signer.take(der.SEQUENCE, der.implicit(0)))
     # The version is 3 if the signer is named by a key identifier, and 1 if by issuer and serial number (section 5.3).
-    if version != (3 if signer_id.key_identifier else 1):
+    expected_version = 3 if signer_id.key_identifier else 1
+    if version != expected_version:
         raise _invalid("has another version of SignerInfo", found=str(version))
     digest_algorithm = _hash_name(signer.take(der.SEQUENCE), "digest algorithm")
     stored_attributes = signer.take(der.explicit(0))
-    attributes = _attributes(stored_attributes)
+    attributes = _read_attributes(stored_attributes)
     signature_algorithm = signer.take(der.SEQUENCE).inside().take(der.OBJECT_IDENTIFIER).oid()
     signature = signer.take(der.OCTET_STRING).content
     signer.take_optional(der.explicit(1))  # unsigned attributes
     signer.end()
-    time, accuracy, imprint = _info(content, allow_ber=allow_ber)
-    content_type = der.read(_required(attributes, CONTENT_TYPE, "content type"), _WHAT, der.OBJECT_IDENTIFIER).oid()
+    tst_info = _read_tst_info(content, allow_ber=allow_ber)
+    content_type = der.read(_required_value(attributes, CONTENT_TYPE, "content type"), _WHAT, der.OBJECT_IDENTIFIER).oid()
     if content_type != TST_INFO:
         raise _invalid("has signed attributes for another type of content", TST_INFO, content_type)
-    digest = der.read(_required(attributes, MESSAGE_DIGEST, "message digest"), _WHAT, der.OCTET_STRING).content
+    digest = der.read(_required_value(attributes, MESSAGE_DIGEST, "message digest"), _WHAT, der.OCTET_STRING).content
     # The signature covers the attributes encoded as a SET, not with the tag under which they are stored (section 5.4).
     signed = der.encode_set(
-        der.encode(der.SEQUENCE, der_oid, der.encode(der.SET, value)) for der_oid, value in attributes.values()
+        der.encode(der.SEQUENCE, attribute.encoded_oid, der.encode(der.SET, attribute.encoded_value))
+        for attribute in attributes.values()
     )
     return TimestampToken(
-        time=time,
-        accuracy=accuracy,
-        imprint=imprint,
+        time=tst_info.time,
+        accuracy=tst_info.accuracy,
+        imprint=tst_info.imprint,
         signer=signer_id,
         certificate_hashes=_certificate_hashes(attributes),
         digest_algorithm=digest_algorithm,
@@ -221,15 +237,12 @@ def _timestamp(content: bytes, signer: Reader, certificates: tuple[bytes, ...], 
     )
 
 
-_Attributes = Mapping[str, tuple[bytes, bytes]]
-
-
-def _attributes(element: Element) -> _Attributes:
-    """Return the encoded identifier and the encoded value of each attribute, by its identifier.
+def _read_attributes(element: Element) -> _Attributes:
+    """Return the signed attributes by their object identifiers.
 
     An attribute occurs once and has a single value (RFC 5652 section 11).
     """
-    attributes: dict[str, tuple[bytes, bytes]] = {}
+    attributes: dict[str, _SignedAttribute] = {}
     for attribute in element.inside().all(der.SEQUENCE, limit=_MAX_ELEMENTS):
         reader = attribute.inside()
         oid = reader.take(der.OBJECT_IDENTIFIER)
@@ -239,26 +252,26 @@ def _attributes(element: Element) -> _Attributes:
         values.end()
         if oid.oid() in attributes:
             raise _invalid("has a signed attribute twice", found=oid.oid())
-        attributes[oid.oid()] = (oid.raw, value.raw)
+        attributes[oid.oid()] = _SignedAttribute(oid.raw, value.raw)
     return attributes
 
 
-def _required(attributes: _Attributes, oid: str, name: str) -> bytes:
+def _required_value(attributes: _Attributes, oid: str, name: str) -> bytes:
     """Return the encoded value of a signed attribute that must be present."""
     if oid not in attributes:
         raise _invalid(f"lacks the signed attribute {name} (RFC 5652 section 5.3)")
-    return attributes[oid][1]
+    return attributes[oid].encoded_value
 
 
-def _signer_id(element: Element) -> SignerId:
+def _read_signer_id(element: Element) -> SignerId:
     """Parse either form of the ID: a key identifier (tag [0]), or issuer and serial number. The other form stays empty."""
     if element.tag == der.implicit(0):
-        return SignerId(b"", 0, element.content)
+        return SignerId(issuer=b"", serial=0, key_identifier=element.content)
     reader = element.inside()
     issuer = reader.take(der.SEQUENCE).raw
     serial = reader.take(der.INTEGER).integer()
     reader.end()
-    return SignerId(issuer, serial, b"")
+    return SignerId(issuer, serial, key_identifier=b"")
 
 
 def _certificate_hashes(attributes: _Attributes) -> tuple[CertificateHash, ...]:
@@ -269,12 +282,12 @@ def _certificate_hashes(attributes: _Attributes) -> tuple[CertificateHash, ...]:
     """
     hashes: list[CertificateHash] = []
     if SIGNING_CERTIFICATE_V2 in attributes:
-        identifier = _first_identifier(attributes[SIGNING_CERTIFICATE_V2][1])
+        identifier = _first_identifier(attributes[SIGNING_CERTIFICATE_V2].encoded_value)
         algorithm = identifier.take_optional(der.SEQUENCE)
         name = "sha256" if algorithm is None else _hash_name(algorithm, "certificate hash")
         hashes.append(CertificateHash(name, identifier.take(der.OCTET_STRING).content))
     if SIGNING_CERTIFICATE in attributes:
-        identifier = _first_identifier(attributes[SIGNING_CERTIFICATE][1])
+        identifier = _first_identifier(attributes[SIGNING_CERTIFICATE].encoded_value)
         hashes.append(CertificateHash("sha1", identifier.take(der.OCTET_STRING).content))
     if not hashes:
         raise _invalid("does not identify its signing certificate (RFC 3161 section 2.4.2, RFC 5816)")
@@ -283,21 +296,22 @@ def _certificate_hashes(attributes: _Attributes) -> tuple[CertificateHash, ...]:
 
 def _first_identifier(value: bytes) -> Reader:
     """Return a reader for the first ESSCertID in the list of a SigningCertificate attribute."""
-    return der.read(value, _WHAT).inside().take(der.SEQUENCE).inside().take(der.SEQUENCE).inside()
+    identifiers = der.read(value, _WHAT).inside().take(der.SEQUENCE)
+    return identifiers.inside().take(der.SEQUENCE).inside()
 
 
-def _info(content: bytes, *, allow_ber: bool) -> tuple[float, float, Imprint]:
+def _read_tst_info(content: bytes, *, allow_ber: bool) -> _TstInfo:
     """Parse a TSTInfo (RFC 3161 section 2.4.2). Its policy, serial number, nonce and authority's name are not needed."""
     reader = der.read(content, _WHAT).inside()
     _check_version(reader, 1)
     reader.take(der.OBJECT_IDENTIFIER)  # policy
-    imprint = _imprint(reader.take(der.SEQUENCE).inside())
+    imprint = _read_imprint(reader.take(der.SEQUENCE).inside())
     reader.take(der.INTEGER)  # serial number
     time_field = reader.take(der.GENERALIZED_TIME)
     if allow_ber and (padded := _TRAILING_ZEROS.fullmatch(time_field.content)):
         time_field = replace(time_field, content=padded.expand(rb"\1\2Z"))  # `…05.120Z` becomes `…05.12Z`
     time = time_field.time()
-    accuracy = reader.take_optional(der.SEQUENCE)
+    accuracy_field = reader.take_optional(der.SEQUENCE)
     reader.take_optional(der.BOOLEAN)  # ordering
     reader.take_optional(der.INTEGER)  # nonce
     reader.take_optional(der.explicit(0))  # the authority's name
@@ -305,7 +319,8 @@ def _info(content: bytes, *, allow_ber: bool) -> tuple[float, float, Imprint]:
     reader.end()
     if extensions is not None:
         _check_extensions(extensions)
-    return time, _accuracy(accuracy.inside()) if accuracy is not None else 0.0, imprint
+    accuracy = 0.0 if accuracy_field is None else _read_accuracy(accuracy_field.inside())
+    return _TstInfo(time, accuracy, imprint)
 
 
 def _check_version(reader: Reader, expected: int) -> None:
@@ -314,23 +329,25 @@ def _check_version(reader: Reader, expected: int) -> None:
         raise _invalid("has another version", str(expected), str(found))
 
 
-def _imprint(reader: Reader) -> Imprint:
+def _read_imprint(reader: Reader) -> Imprint:
     name = _hash_name(reader.take(der.SEQUENCE), "message imprint")
     value = reader.take(der.OCTET_STRING).content
     reader.end()
     return Imprint(name, value)
 
 
-def _accuracy(reader: Reader) -> float:
+def _read_accuracy(reader: Reader) -> float:
     """Return the accuracy in seconds. It is stored as seconds, milliseconds and microseconds, each optional."""
-    seconds = reader.take_optional(der.INTEGER)
-    millis = reader.take_optional(der.implicit(0))
-    micros = reader.take_optional(der.implicit(1))
+    fields = (
+        reader.take_optional(der.INTEGER),
+        reader.take_optional(der.implicit(0)),
+        reader.take_optional(der.implicit(1)),
+    )
     reader.end()
-    parts = [part.integer() if part is not None else 0 for part in (seconds, millis, micros)]
-    if min(parts) < 0 or max(parts[1:]) > _MAX_FRACTION:
+    seconds, millis, micros = (0 if field is None else field.integer() for field in fields)
+    if min(seconds, millis, micros) < 0 or max(millis, micros) > _MAX_FRACTION:
         raise _invalid("has an invalid accuracy", "seconds, and at most 999 milliseconds and microseconds")
-    return parts[0] + parts[1] / 1e3 + parts[2] / 1e6
+    return seconds + millis / 1e3 + micros / 1e6
 
 
 def _check_extensions(element: Element) -> None:

@@ -34,11 +34,11 @@ class _RevocationEntry(Struct, frozen=True):
     invalid_since: float | None = None
 
 
-def check_full_list(certificate: Certificate, full_list: RevocationList, there_by: float | None) -> NotListed:
+def check_full_list(certificate: Certificate, full_list: RevocationList, existed_by: float | None) -> NotListed:
     """Look `certificate` up in a full list.
 
-    `there_by` (POSIX seconds) is a proven time at which the image's signature existed. A revocation with a later invalidity
-    date is ignored.
+    `existed_by` (POSIX seconds) is a proven time at which the image's signature existed. A revocation with a later
+    invalidity date is ignored.
 
     Raises:
         Refused: `CertificateRevoked`, with the time of the next list if the certificate is on hold; `RevocationUnknown` if
@@ -47,7 +47,7 @@ def check_full_list(certificate: Certificate, full_list: RevocationList, there_b
     # The entry is looked up first: a revocation applies even if the server has sent the wrong kind of list.
     entry = _read_entry(certificate, full_list)
     if entry is not None:
-        _refuse_if_revoked(certificate, entry, full_list, there_by)
+        _refuse_if_revoked(certificate, entry, full_list, existed_by)
     _require_conclusive(full_list)
     return NotListed(until=full_list.next_update, reasons=full_list.reasons)
 
@@ -56,7 +56,7 @@ def check_delta_list(
     certificate: Certificate,
     full_list: RevocationList,
     delta_list: RevocationList,
-    there_by: float | None,
+    existed_by: float | None,
     hold_error: Refused | None,
 ) -> NotListed:
     """Look `certificate` up in a delta list that continues `full_list`.
@@ -73,7 +73,7 @@ def check_delta_list(
     """
     entry = _read_entry(certificate, delta_list)
     if entry is not None:
-        _refuse_if_revoked(certificate, entry, delta_list, there_by)
+        _refuse_if_revoked(certificate, entry, delta_list, existed_by)
     # The full list must be at least as new as the base of the delta list, and not newer than the delta list.
     if delta_list.base_number is None or not delta_list.base_number <= full_list.number <= delta_list.number:
         numbers = f"{delta_list.base_number}..{delta_list.number}"
@@ -152,12 +152,12 @@ def _read_certificate_issuer(entry: x509.RevokedCertificate) -> x509.Name | None
 
 
 def _refuse_if_revoked(
-    certificate: Certificate, entry: _RevocationEntry, revocation_list: RevocationList, there_by: float | None
+    certificate: Certificate, entry: _RevocationEntry, revocation_list: RevocationList, existed_by: float | None
 ) -> None:
     """Raise `CertificateRevoked`, except in the three cases in which an entry does not revoke the certificate."""
     if entry.reason is x509.ReasonFlags.remove_from_crl:
         return  # the entry lifts a hold
-    if there_by is not None and entry.invalid_since is not None and there_by < entry.invalid_since:
+    if existed_by is not None and entry.invalid_since is not None and existed_by < entry.invalid_since:
         return  # the image was signed before the key was compromised
     is_on_hold = entry.reason is x509.ReasonFlags.certificate_hold
     if is_on_hold and revocation_list.is_outdated:

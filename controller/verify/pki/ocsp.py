@@ -79,12 +79,12 @@ def build_request(certificate: Certificate, issuer: Certificate) -> bytes:
 
 
 def check(
-    raw: bytes, certificate: Certificate, issuer: Certificate, now: float, limits: Limits, there_by: float | None = None
+    raw: bytes, certificate: Certificate, issuer: Certificate, now: float, limits: Limits, existed_by: float | None = None
 ) -> GoodAnswer:
     """Check a response about `certificate` at `now`.
 
-    `there_by` (POSIX seconds) is a proven time at which the image's signature existed. A revocation with a later invalidity
-    date is ignored (trust-store-trust-policy.md, "Revocation Checking with OCSP", 3.1).
+    `existed_by` (POSIX seconds) is a proven time at which the image's signature existed. A revocation with a later
+    invalidity date is ignored (trust-store-trust-policy.md, "Revocation Checking with OCSP", 3.1).
 
     Raises:
         Refused: `CertificateRevoked`; `Malformed` for a response that is not DER; `RevocationUnknown` if the response is not
@@ -100,7 +100,7 @@ def check(
         signature_check = _check_signature(response, raw, issuer, now, limits)
         # The order matters: a revocation is raised first, before any fault that only invalidates the status "good".
         for single in singles:
-            _refuse_if_revoked(response, single, certificate, now, limits, there_by)
+            _refuse_if_revoked(response, single, certificate, now, limits, existed_by)
         _check_good(response, singles, certificate, now, limits)
     except PARSE_ERRORS as error:
         raise answer_error("cannot be read", str(error)) from None
@@ -263,13 +263,13 @@ def _refuse_if_revoked(
     certificate: Certificate,
     now: float,
     limits: Limits,
-    there_by: float | None,
+    existed_by: float | None,
 ) -> None:
     """Raise `CertificateRevoked` if the single response states a revocation that applies to the image's signature."""
     next_update = _next_update(single, limits)
     if single.certificate_status is not ocsp.OCSPCertStatus.REVOKED:
         return
-    if there_by is not None and there_by < _read_invalidity_date(response):
+    if existed_by is not None and existed_by < _read_invalidity_date(response):
         return  # the image was signed before the key was compromised
     stated_reason = _read_reason(single)
     is_on_hold = stated_reason is x509.ReasonFlags.certificate_hold

@@ -59,14 +59,14 @@ class Inquiry(Struct, frozen=True):
     Attributes:
         answers: The answers so far.
         now: The current time (POSIX seconds).
-        there_by: A proven time at which the image's signature existed (POSIX seconds); None if there is no proof. A
+        existed_by: A proven time at which the image's signature existed (POSIX seconds); None if there is no proof. A
             revocation with a later invalidity date does not affect the signature.
         limits: Bounds for the answers.
     """
 
     answers: StatusResponses
     now: float
-    there_by: float | None
+    existed_by: float | None
     limits: Limits
 
     def unanswered(self, requests: Iterable[StatusRequest]) -> tuple[StatusRequest, ...]:
@@ -226,7 +226,7 @@ def _check_ocsp_response(
 ) -> float:
     """Return until when the certificate is good according to the response to `request`."""
     issuer = ca_chain[0]
-    good_answer = ocsp.check(inquiry.answer(request), certificate, issuer, inquiry.now, inquiry.limits, inquiry.there_by)
+    good_answer = ocsp.check(inquiry.answer(request), certificate, issuer, inquiry.now, inquiry.limits, inquiry.existed_by)
     if good_answer.responder is None:
         return good_answer.until
     # The CA has delegated the signing to a responder, and the responder's certificate needs a revocation check, too.
@@ -246,7 +246,7 @@ def _check_responder(responder: Certificate, ca_chain: Chain, inquiry: Inquiry) 
         raise answer_error(why, responder.subject)
     try:
         # The responder signed its response recently, so its revocation applies however early the image was signed.
-        return _check_certificate(responder, ca_chain, replace(inquiry, there_by=None), is_responder=True)
+        return _check_certificate(responder, ca_chain, replace(inquiry, existed_by=None), is_responder=True)
     except Refused as error:
         if error.reason.code is not Code.CERTIFICATE_REVOKED:
             raise
@@ -287,7 +287,7 @@ def _check_list(
     full_list = crl.read(inquiry.answer(request), point, certificate, ca_chain, inquiry.now, inquiry.limits)
     delta_points = full_list.delta_points or distribution_points.for_delta_lists(certificate)
     if not delta_points:
-        return crl_lookup.check_full_list(certificate, full_list, inquiry.there_by)
+        return crl_lookup.check_full_list(certificate, full_list, inquiry.existed_by)
 
     hold_error = _find_hold(certificate, full_list, inquiry)
     try:
@@ -307,7 +307,7 @@ def _find_hold(certificate: Certificate, full_list: crl.RevocationList, inquiry:
         Refused: `CertificateRevoked` if the full list revokes the certificate permanently.
     """
     try:
-        crl_lookup.check_full_list(certificate, full_list, inquiry.there_by)
+        crl_lookup.check_full_list(certificate, full_list, inquiry.existed_by)
     except Refused as error:
         if error.reason.code is not Code.CERTIFICATE_REVOKED:
             # The full list does not show the status, for example because it has expired. A delta list may still revoke the
@@ -341,7 +341,7 @@ def _check_delta_lists(
                 inquiry.answer(request), expected_point, certificate, ca_chain, inquiry.now, inquiry.limits
             )
             good_results.append(
-                crl_lookup.check_delta_list(certificate, full_list, delta_list, inquiry.there_by, hold_error)
+                crl_lookup.check_delta_list(certificate, full_list, delta_list, inquiry.existed_by, hold_error)
             )
     if not good_results:
         failures.raise_first()

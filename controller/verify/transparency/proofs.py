@@ -39,7 +39,7 @@ class Proofs(Struct, frozen=True):
         periods: The validity periods of the logs and timestamp authorities that proved anything.
         logged: Whether a trusted log contains the signature.
         skipped: Why a log entry or a timestamp was ignored, for the error message if a proof is missing.
-        there_by: The earliest time (POSIX seconds) at which the signature existed for certain.
+        existed_by: The earliest time (POSIX seconds) at which the signature existed for certain.
         tsa_chains: The certificate chains of the timestamp authorities.
         depends_on: The keys and certificates of the logs and timestamp authorities, as in `Verified.depends_on`. If a
             policy revokes any of them, the proofs are void.
@@ -49,7 +49,7 @@ class Proofs(Struct, frozen=True):
     periods: tuple[Period, ...] = ()
     logged: bool = False
     skipped: Refused | None = None
-    there_by: float | None = None
+    existed_by: float | None = None
     tsa_chains: tuple[Chain, ...] = ()
     depends_on: frozenset[str] = frozenset()
 
@@ -100,7 +100,7 @@ def check(
         periods=periods,
         logged=bool(inclusions),
         skipped=unknown_tsa_error or unknown_log_error,
-        there_by=min(upper_bounds, default=None),
+        existed_by=min(upper_bounds, default=None),
         tsa_chains=chains,
         depends_on=depends_on,
     )
