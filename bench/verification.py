@@ -104,7 +104,7 @@ def _bills() -> Iterator[tuple[str, EvidenceVerifier, Evidence, float]]:
         (f"{_BILL}, as Syft writes them", CYCLONEDX, "components", syft_components(2000)),
     )
     denied = tuple(DeniedPackage.parse(text, "") for text in ("pkg:npm/event-stream@3.3.6", "pkg:npm/lodash@<4.17.21"))
-    rule = SbomRule(denied, LicenseLists(deny=("agpl-*",)), supplier=False, most=10_000)
+    rule = SbomRule(denied, LicenseLists(deny=("agpl-*",)), requires_supplier=False, max_components=10_000)
     for name, kind, member, parts in documents:
         signed = keyed.attestation(keyed.statement(kind, {**keyed.bill(kind), member: parts}), key)
         size = f"{name} ({signed.size // 1024} KiB)"

@@ -83,7 +83,12 @@ def pki() -> X509Authority:
 def verifier_calls() -> dict[str, VerifierCall]:
     keyed, keyless, release, now = stored.keyed_verifier(KEY), SIGSTORE.authority(), pki(), sigstore.NOW
     logged = KeyedAuthority("release", [stored.named_key(KEY)], root=SIGSTORE.root())
-    rule = SbomRule((DeniedPackage.parse("pkg:npm/left-pad", ""),), LicenseLists(deny=("gpl-*",)), supplier=True, most=100)
+    rule = SbomRule(
+        (DeniedPackage.parse("pkg:npm/left-pad", ""),),
+        LicenseLists(deny=("gpl-*",)),
+        requires_supplier=True,
+        max_components=100,
+    )
     cyclonedx, spdx = (ContentAuthority(keyed, [kind], [rule]) for kind in (CYCLONEDX, SPDX))
     stamped = EnvelopeSpec(stamp=lambda raw: CLOCK.token(raw, NOW - 60, TimestampSpec(embedded=(CLOCK.signer.der,))))
     by_ocsp, by_list = issued(ocsp=(OCSP,)), issued(lists=(LIST,))

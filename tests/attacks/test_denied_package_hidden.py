@@ -214,7 +214,7 @@ def test_an_allowed_licence_with_a_restriction_is_denied(name: str) -> None:
     assert report_for(document, CYCLONEDX, licenses={"allow": ["MIT"]}).verdict is Verdict.ALLOW
 
 
-RULE = SbomRule((DeniedPackage.parse(DENIED, "deny"),), LicenseLists(), supplier=False, most=1000)
+RULE = SbomRule((DeniedPackage.parse(DENIED, "deny"),), LicenseLists(), requires_supplier=False, max_components=1000)
 
 
 def admits(document: Any) -> bool:

@@ -84,7 +84,7 @@ def _compile_attestation(
     )
     # Some types of documents, such as SBOMs, contain the digest of the image that they describe. That digest decides to
     # which platform of an index a document belongs.
-    contains_image_digest = described_image.has_names(predicate_type)
+    contains_image_digest = described_image.can_name_image(predicate_type)
     checks_single_platforms = platforms is not Platforms.INDEX
     reads_image_digest = contains_image_digest and (needs_content or checks_single_platforms)
     content_verifiers: tuple[CompiledAuthority, ...] = ()

@@ -2,8 +2,10 @@
 
 An *authority* is a trusted signer of a policy. It verifies an in-toto statement, and returns the results as *facts*
 (`Verified`). `ContentAuthority` wraps an authority: it verifies the statement with the authority, and then checks its
-predicate. Thus the result is cached as any result of an authority, by the evidence and a fingerprint of all rules, and a
-long payload is read once and dropped.
+predicate.
+
+The caller caches the facts of every authority, by the evidence and the authority's `fingerprint`. The fingerprint of a
+`ContentAuthority` covers its rules, so the result of the rules is cached, too, and a long predicate is read only once.
 """
 
 import hashlib
@@ -99,83 +101,104 @@ class ContentAuthority:
         """
         if not isinstance(evidence.content, Envelope):
             raise Refused(Code.WRONG_FORMAT, "not a statement", found=evidence.format)
+        # `map_facts` returns `check(verify())`. It also calls `check` if `verify` must first wait for a revocation status.
         verify = partial(self.inner.verify, evidence, subject, now)
-        return map_facts(verify, partial(self.check, now=now))
+        check = partial(self.check, now=now)
+        return map_facts(verify, check)
 
     def check(self, facts: tuple[Verified, ...], now: float) -> tuple[Verified, ...]:
         """Check the content of facts that `inner` has verified. Their predicate is not changed: other checks share it."""
-        results: dict[int, ReadResult] = {}  # by the predicate, which all facts of a statement share
+        # A statement with several signatures has several facts with the same predicate object, which is read only once.
+        results_by_predicate: dict[int, ReadResult] = {}
         checked_facts = []
         for fact in facts:
-            matching = (wanted for wanted in self._types if matches_type(fact.predicate_type, wanted))
-            predicate_type = next(matching, "") if fact.claim is Claim.ATTESTATION else ""
-            if not predicate_type or fact.problem:
+            predicate_type = self._type_to_check(fact)
+            if not predicate_type:
                 checked_facts.append(fact)
                 continue
-            key = id(fact.predicate)
-            if key not in results:
-                results[key] = self._read_predicate(fact, predicate_type, now)
-            checked_facts.append(self._add_result(fact, results[key], now))
+            predicate_id = id(fact.predicate)
+            if predicate_id not in results_by_predicate:
+                results_by_predicate[predicate_id] = self._read_predicate(fact, predicate_type, now)
+            checked_facts.append(self._add_result(fact, results_by_predicate[predicate_id], now))
         return tuple(checked_facts)
 
+    def _type_to_check(self, fact: Verified) -> str | None:
+        """Return the entry of `types` that matches the fact; None if the content of the fact needs no check."""
+        if fact.claim is not Claim.ATTESTATION or fact.problem:
+            return None
+        for predicate_type in self._types:
+            if matches_type(fact.predicate_type, predicate_type):
+                return predicate_type
+        return None
+
     def _read_predicate(self, fact: Verified, predicate_type: str, now: float) -> ReadResult:
-        """Apply the reader and the rules to the predicate of a fact, in the process that holds the predicate."""
-        context = ReadContext(fact.digest, predicate_type, now, dict(fact.signer.claims), is_held=fact.holder is not None)
-        read = partial(_read, self._reader, self._rules, context)
+        """Apply the reader and the rules to the predicate of a fact."""
+        context = ReadContext(
+            subject=fact.digest,
+            predicate_type=predicate_type,
+            now=now,
+            claims=dict(fact.signer.claims),
+            is_unsigned_document=fact.holder is not None,  # `holder` is the signed index or manifest that contains it
+        )
         if isinstance(fact.predicate, RemotePredicate):
-            return fact.predicate.apply(read)
-        return read(fact.predicate)
+            # A long predicate stays in a worker process. `apply` pickles the function, and calls it there.
+            return fact.predicate.apply(partial(_read, self._reader, self._rules, context))
+        return _read(self._reader, self._rules, context, fact.predicate)
 
     def _add_result(self, fact: Verified, result: ReadResult, now: float) -> Verified:
         """Return a copy of the fact with the result of reading its predicate, and of the check of its age."""
-        # The document's own time is not proven. It can make the statement older, but cannot replace the signing time.
-        since = fact.signed_at
-        if since is not None and result.created is not None:
-            since = min(since, result.created)
-        too_old, until = self._check_age(since, now)
-        # The `names` and `platform_names` of a result are digests by which the document names its image.
-        fact = replace(fact, platform_hashes=result.platform_names)
+        # The time in the document is not proven. It can make the statement older, but cannot replace the signing time.
+        created_at = fact.signed_at
+        if created_at is not None and result.created is not None:
+            created_at = min(created_at, result.created)
+        age_problem, too_old_at = self._check_age(created_at, now)
+
+        fact = replace(fact, platform_hashes=result.platform_digests)
         if self._reader:
             fact = replace(
                 fact,
                 content=result.content,
-                subject_hashes=result.names,
+                subject_hashes=result.subject_digests,
                 warnings=(*fact.warnings, *result.warnings),
                 note=result.note,
-                predicate=None,  # the reader has taken what is needed, and the cached fact must not hold a long document
+                predicate=None,  # the fact is cached, and must not hold a long document
             )
-        if reason := result.problem or too_old:
-            return replace(fact, problem=reason)
-        return replace(fact, valid_until=min(fact.valid_until, until, result.until))
+        problem = result.problem or age_problem
+        if problem:
+            return replace(fact, problem=problem)
+        return replace(fact, valid_until=min(fact.valid_until, too_old_at, result.until))
 
-    def _check_age(self, since: float | None, now: float) -> tuple[Reason | None, float]:
+    def _check_age(self, created_at: float | None, now: float) -> tuple[Reason | None, float]:
         """Return why a statement is not known to be young enough, and when it will be too old (POSIX seconds)."""
         if self._max_age is None:
             return None, math.inf
-        expected = f"at most {_hours(self._max_age)} old"
-        if since is None:
+        expected = f"at most {_format_hours(self._max_age)} old"
+        if created_at is None:
             return Reason(Code.TIME_NOT_PROVEN, "nothing proves when it was signed", expected, UNPROVEN), math.inf
-        if now > since + self._max_age:
-            return Reason(Code.TOO_OLD, "it is too old", expected, _hours(now - since)), math.inf
-        return None, since + self._max_age
+        if now > created_at + self._max_age:
+            return Reason(Code.TOO_OLD, "it is too old", expected, _format_hours(now - created_at)), math.inf
+        return None, created_at + self._max_age
 
 
 def _read(reader: ContentReader | None, rules: Sequence[ContentRule], context: ReadContext, predicate: Any) -> ReadResult:
-    """Apply the reader and the rules to a predicate. An exception of theirs becomes the `problem` of the result."""
+    """Apply the reader and the rules to a predicate. An exception becomes the `problem` of the result."""
     try:
         result = reader.read(predicate, context) if reader else ReadResult()
-        problem = next((reason for rule in rules if (reason := rule.problem(predicate))), None)
-        result = replace(result, problem=result.problem or problem)
+        for rule in rules:
+            violation = rule.problem(predicate)
+            if violation:
+                result = replace(result, problem=result.problem or violation)
+                break
     except Refused as error:
-        result = ReadResult(error.reason)
+        result = ReadResult(problem=error.reason)
     except STOP_EXCEPTIONS:
         raise
     except BaseException as error:  # noqa: BLE001 - a statement that cannot be read fails (CVE-2026-44310)
-        result = ReadResult(Reason(Code.INTERNAL, "the content could not be evaluated", found=type(error).__name__))
+        result = ReadResult(problem=Reason(Code.INTERNAL, "the content could not be evaluated", found=type(error).__name__))
     # Also note the digests that tell which platform of an index the document describes, even if it violates a rule.
-    platform_digests = described_image.names(context.predicate_type, predicate, known=result.names)
-    return replace(result, platform_names=result.platform_names | platform_digests)
+    further_digests = described_image.find_digests(context.predicate_type, predicate, known=result.subject_digests)
+    return replace(result, platform_digests=result.platform_digests | further_digests)
 
 
-def _hours(seconds: float) -> str:
+def _format_hours(seconds: float) -> str:
     return f"{round(seconds / 3600, 1):.10g}h"

@@ -1,6 +1,6 @@
 """Find the digests that tell for which platform of an index an SBOM or a scan was made.
 
-A document counts only for the platform that it describes (rule 14). An SBOM may be attested for the whole index, but name
+A document counts only for the platform that it describes. An SBOM may be attested for the whole index, but name
 the manifest of linux/amd64: then it says nothing about linux/arm64. `content_check` stores these digests with the verified
 statement.
 
@@ -8,7 +8,7 @@ Only members that identify the described image count, and never its dependencies
 if it violates a rule or exceeds a limit: otherwise the document of another platform could replace it.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 
 from controller.base.errors import Refused
@@ -18,53 +18,76 @@ from controller.policy.predicates.fields import member, read_document, text, tex
 from controller.policy.predicates.sbom import spdx, spdx3
 from controller.policy.predicates.scans import cyclonedx_subject, grype, trivy
 
-_SCANS: Final = (VULN, *IN_TOTO_VULNS)
-_WHAT: Final = "the document"
-_IMAGE_ID: Final = "ImageID: "
-"""Trivy's name for the digest of the configuration (pkg/sbom/spdx/marshal.go). Its package URL names the index."""
+_SCAN_TYPES: Final = (VULN, *IN_TOTO_VULNS)
+_LABEL: Final = "the document"
+_IMAGE_ID_PREFIX: Final = "ImageID: "
+"""In SPDX, Trivy writes this text before the digest of the image's configuration (pkg/sbom/spdx/marshal.go).
+
+Only that digest tells the platform, because Trivy's package URL of the image has the digest of the index.
+"""
 
 
-def has_names(predicate_type: str) -> bool:
+def can_name_image(predicate_type: str) -> bool:
     """Whether documents of this type can name their image. Provenance and other statements have only their subjects."""
-    return any(matches_type(predicate_type, known) for known in (CYCLONEDX, SPDX, *_SCANS))
+    return any(matches_type(predicate_type, document_type) for document_type in (CYCLONEDX, SPDX, *_SCAN_TYPES))
 
 
-def names(predicate_type: str, predicate: Any, *, known: frozenset[str]) -> frozenset[str]:
+def find_digests(predicate_type: str, predicate: Any, *, known: frozenset[str]) -> frozenset[str]:
     """Return the SHA-256 digests (hex) by which a document names its image; none for an unreadable document.
 
     `known` are the digests that the document's reader has found already. They are left out, and not searched for again.
     """
-    # The reader of scans finds all digests itself, so a scan with `known` digests need not be parsed again.
-    if not has_names(predicate_type) or (known and predicate_type in _SCANS):
+    if not can_name_image(predicate_type):
+        return frozenset()
+    if known and predicate_type in _SCAN_TYPES:  # the reader of scans finds all digests, so none is left to find
         return frozenset()
     try:
-        document = read_document(predicate, _WHAT)
-        if predicate_type in _SCANS:
-            document = read_document(member(document, "scanner").get("result"), _WHAT)
-        return _of_document(document, known) - known
+        document = read_document(predicate, _LABEL)
+        if predicate_type in _SCAN_TYPES:
+            document = read_document(member(document, "scanner").get("result"), _LABEL)
+        return _document_digests(document, known) - known
     except Refused:
         return frozenset()
 
 
-def _of_document(document: Mapping[str, Any], known: frozenset[str]) -> frozenset[str]:
+def _document_digests(document: Mapping[str, Any], known: frozenset[str]) -> frozenset[str]:
     """Return the digests of the described image in CycloneDX, SPDX 3, SPDX 2, or a report of Trivy or Grype."""
     if "bomFormat" in document:
         return cyclonedx_subject.subject_digests(document)
+    # For SPDX, a `known` that is not empty is the result of `spdx.subject_digests`. That slow call is not repeated.
     if spdx3.is_spdx3(document):
-        # For SPDX, the reader has already called `subject_digests` if `known` is not empty, and the call is slow.
-        return known or spdx.subject_digests(spdx3.as_spdx2(document, _WHAT), _WHAT)
+        return known or spdx.subject_digests(spdx3.as_spdx2(document, _LABEL), _LABEL)
     if "spdxVersion" in document:
-        return (known or spdx.subject_digests(document, _WHAT)) | (frozenset(_image_ids(document)) - {""})
+        subject_digests = known or spdx.subject_digests(document, _LABEL)
+        return subject_digests | _trivy_image_ids(document)
     return trivy.subject_digests(document) | grype.subject_digests(document)
 
 
-def _image_ids(document: Mapping[str, Any]) -> Iterator[str]:
-    """Return Trivy's `ImageID`: an annotation of the image's package, or an attribution text in older releases."""
-    packages, roots = document.get("packages"), spdx.root_ids(document, _WHAT)
-    for package in packages if isinstance(packages, list) else ():
-        identifier = text(package.get("SPDXID")) if isinstance(package, dict) else ""
-        if identifier.startswith("SPDXRef-ContainerImage-") and (identifier in roots or not roots):
-            annotations = package.get("annotations")
-            entries = [entry for entry in annotations if isinstance(entry, dict)] if isinstance(annotations, list) else []
-            remarks = (*texts(package.get("attributionTexts")), *(text(entry.get("comment")) for entry in entries))
-            yield from (of_text(remark.removeprefix(_IMAGE_ID)) for remark in remarks if remark.startswith(_IMAGE_ID))
+def _trivy_image_ids(document: Mapping[str, Any]) -> set[str]:
+    """Return the digests that Trivy writes as `ImageID` in the image's package of an SPDX document."""
+    root_ids = spdx.root_ids(document, _LABEL)
+    packages = document.get("packages")
+    if not isinstance(packages, list):
+        return set()
+    digests = set()
+    for package in packages:
+        if not isinstance(package, dict):
+            continue
+        identifier = text(package.get("SPDXID"))
+        if not identifier.startswith("SPDXRef-ContainerImage-"):
+            continue
+        if root_ids and identifier not in root_ids:  # the document describes a different image
+            continue
+        for remark in _package_remarks(package):
+            if remark.startswith(_IMAGE_ID_PREFIX):
+                digests.add(of_text(remark.removeprefix(_IMAGE_ID_PREFIX)))
+    return digests - {""}
+
+
+def _package_remarks(package: Mapping[str, Any]) -> list[str]:
+    """Return the attribution texts of an SPDX package, which older releases of Trivy use, and its annotations."""
+    remarks = list(texts(package.get("attributionTexts")))
+    annotations = package.get("annotations")
+    if isinstance(annotations, list):
+        remarks += [text(annotation.get("comment")) for annotation in annotations if isinstance(annotation, dict)]
+    return remarks

@@ -1,4 +1,4 @@
-"""What the reader of a predicate is given, and what it returns."""
+"""The input and the result of a `ContentReader`, which reads the predicate of a verified statement."""
 
 import math
 from collections.abc import Mapping
@@ -18,14 +18,14 @@ class ReadContext(Struct, frozen=True):
         predicate_type: The predicate type, as written in the policy.
         now: The current time (POSIX seconds).
         claims: The claims in the signer's certificate, by name.
-        is_held: Whether the document has no signature of its own, and counts through that of an index or manifest.
+        is_unsigned_document: Whether the document is unsigned, and trusted as a part of a signed index or manifest.
     """
 
     subject: Digest
     predicate_type: str
     now: float
     claims: Mapping[str, str] = {}
-    is_held: bool = False
+    is_unsigned_document: bool = False
 
 
 class ReadResult(Struct, frozen=True):
@@ -34,20 +34,20 @@ class ReadResult(Struct, frozen=True):
     Attributes:
         problem: Why the statement fails.
         until: When the predicate must be read again (POSIX seconds).
-        content: The values that `decision/` needs.
-        created: When the document was created, by its own statement (POSIX seconds). Its age counts from this time or from
-            the proven signing time, whichever is earlier.
-        names: The SHA-256 digests (hex) of the subject, by the document's own statement.
+        content: The values that the admission decision needs later, such as the findings of a scan.
+        created: The creation time that the document states (POSIX seconds). The document's age counts from this time or
+            from the proven signing time, whichever is earlier.
+        subject_digests: The SHA-256 digests (hex) that the document states for its image.
         warnings: Reasons that are shown although the statement passes.
-        note: A remark for `explain`.
-        platform_names: The SHA-256 digests (hex) that tell for which platform of an index the document was made.
+        note: A remark for the output of `sigward explain`.
+        platform_digests: The SHA-256 digests (hex) that tell for which platform of an index the document was made.
     """
 
     problem: Reason | None = None
     until: float = math.inf
     content: tuple[Any, ...] = ()
     created: float | None = None
-    names: frozenset[str] = frozenset()
+    subject_digests: frozenset[str] = frozenset()
     warnings: tuple[Reason, ...] = ()
     note: str = ""
-    platform_names: frozenset[str] = frozenset()
+    platform_digests: frozenset[str] = frozenset()

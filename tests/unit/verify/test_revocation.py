@@ -84,7 +84,7 @@ def test_content_is_evaluated_after_all_revocation_responses(denied: str, rule: 
     of = by_both()  # OCSP does not answer, so the list is fetched next
     signed = payloads.encode(payloads.envelope(stored.statement(CYCLONEDX), SigningKey(of.key)))
     evidence = stored.single_evidence(stored.attachment(DSSE, signed, company.beside(of, *of.chain[1:])))
-    content = SbomRule((DeniedPackage.parse(denied, ""),), LicenseLists(), supplier=False, most=10)
+    content = SbomRule((DeniedPackage.parse(denied, ""),), LicenseLists(), requires_supplier=False, max_components=10)
     rules = (CompiledValidation(compile_expression(rule, "f", VALIDATION, LIMITS)),)
     by = ValidationAuthority(ContentAuthority(checking_verifier(), [CYCLONEDX], [content]), [CYCLONEDX], rules, LIMITS)
     with pytest.raises(NeedsStatus) as caught:

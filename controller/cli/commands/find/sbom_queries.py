@@ -21,7 +21,7 @@ from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.markers import ALLOW_EMPTY
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.sbom import entry_mistakes, generators, package_urls, spdx
-from controller.policy.predicates.sbom.check import SbomRule, components, read_bill
+from controller.policy.predicates.sbom.check import SbomRule, components, read_sbom
 from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.cyclonedx_licenses import is_stated
@@ -47,7 +47,7 @@ class SbomQuery(PredicateQuery):
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Search an SBOM. An incomplete SBOM is searched, too, and keeps its problem."""
         result = self._rule.read(predicate, context)
-        sbom = read_bill(predicate)
+        sbom = read_sbom(predicate)
         problem = result.problem
         hits: tuple[Hit, ...] = ()
         if problem is None:  # the rule passes: there is no hit
@@ -61,7 +61,7 @@ class SbomQuery(PredicateQuery):
                 problem = None
         # The rule leaves a note only if it met licences that it does not recognise.
         note = "some licences are not recognised, and may be the one you look for" if result.note else ""
-        return ReadResult(problem, content=(QueryAnswer(hits, note),), names=result.names)
+        return ReadResult(problem, content=(QueryAnswer(hits, note),), subject_digests=result.subject_digests)
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:  # noqa: ARG002 - for subclasses
         """Return the list `deny` of a policy. `hit_entries` are the entries of the hits."""
@@ -69,7 +69,7 @@ class SbomQuery(PredicateQuery):
 
     def _candidate_components(self, sbom: Mapping[str, Any]) -> Iterator[Component]:
         """Return the components that may violate the rule."""
-        return components(sbom, self._rule.most, self._rule.component_filter())
+        return components(sbom, self._rule.max_components, self._rule.component_filter())
 
     def _why_inconclusive(self, sbom: Mapping[str, Any]) -> Reason | None:  # noqa: ARG002 - for subclasses
         """Return why an SBOM that passes the rule proves nothing."""
@@ -87,7 +87,9 @@ class PackageQuery(SbomQuery):
 
     def __init__(self, values: Sequence[str], limits: Limits) -> None:
         denied = tuple(entry for value in values for entry in _denied_packages(value.strip()))
-        super().__init__(values, SbomRule(denied, LicenseLists(), supplier=False, most=limits.sbom_components))
+        super().__init__(
+            values, SbomRule(denied, LicenseLists(), requires_supplier=False, max_components=limits.sbom_components)
+        )
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:
         """Return the list `packages.deny` for `--print-policy`.
@@ -138,17 +140,17 @@ def _denied_packages(value: str) -> list[DeniedPackage]:
         return _entries_of_url(value)
     if _VULNERABILITY.fullmatch(value):
         raise _invalid_package("names a vulnerability", "a package, or the flag --vulnerability", value)
-    name = package_urls.grouped(value)
+    name = package_urls.with_slashes(value)
     if not _is_plain_name(name):
         raise _invalid_package("is invalid", _NAME_OR_URL, value)
     names = [name] if name.startswith("@") else [name, f"*/{name}"]  # `@` starts the scope of an npm package
-    urls = [f"{type_prefix}/{pattern}" for type_prefix in sorted(package_urls.REGISTERED) for pattern in names]
-    return [DeniedPackage.parse(url, "--package") for url in urls if package_urls.read(url)]
+    urls = [f"{type_prefix}/{pattern}" for type_prefix in sorted(package_urls.REGISTERED_PREFIXES) for pattern in names]
+    return [DeniedPackage.parse(url, "--package") for url in urls if package_urls.parse_purl(url)]
 
 
 def _is_plain_name(name: str) -> bool:
     """Whether a value is the name of a single package, without a version or qualifiers."""
-    as_url = package_urls.read(f"pkg:generic/{name}")
+    as_url = package_urls.parse_purl(f"pkg:generic/{name}")
     if as_url is None or as_url.version or as_url.details:
         return False
     if len(name.split()) != 1 or "?" in name:
@@ -182,15 +184,16 @@ class LicenseQuery(SbomQuery):
     def __init__(self, values: Sequence[str], limits: Limits) -> None:
         denied = tuple(name for value in values for name in parse_list_entry(value, "--license"))
         super().__init__(
-            values, SbomRule(denied=(), licences=LicenseLists(deny=denied), supplier=False, most=limits.sbom_components)
+            values,
+            SbomRule(
+                denied=(), licences=LicenseLists(deny=denied), requires_supplier=False, max_components=limits.sbom_components
+            ),
         )
 
     def _why_inconclusive(self, sbom: Mapping[str, Any]) -> Reason | None:
         """Return a problem if no package states a licence: such an SBOM passes every list of denied licences."""
-        # A filter skips the components that surely pass. This filter accepts no licence, so it skips nothing.
-        read_all = ComponentFilter(denied=None, is_accepted=lambda _licences: False, has_supplier=None, most=0)
-        for component in components(sbom, self._rule.most, read_all):
-            if component.is_part and is_stated(component.licences):
+        for component in components(sbom, self._rule.max_components, ComponentFilter.skipping_nothing()):
+            if component.is_package and is_stated(component.licences):
                 return None
         return inconclusive_reason("the SBOM states no licence of any package")
 

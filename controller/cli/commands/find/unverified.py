@@ -100,13 +100,13 @@ def _read_predicate(query: PredicateQuery, stated_type: str, predicate: Any, dig
         return None
     try:
         result = query.read(predicate, ReadContext(digest, predicate_type, time.time()))
-        platform_hashes = described_image.names(predicate_type, predicate, known=result.names)
+        platform_hashes = described_image.find_digests(predicate_type, predicate, known=result.subject_digests)
     except Refused as error:
         return SearchedDocument(problem=error.reason)
     except Exception as error:  # noqa: BLE001 - everybody can push such a document, and it must not end the search
         return SearchedDocument(problem=Reason(Code.INTERNAL, "a document could not be read", found=type(error).__name__))
     answer = result.content[0] if result.content else QueryAnswer()
-    return SearchedDocument(answer, result.problem, subject_hashes=result.names, platform_hashes=platform_hashes)
+    return SearchedDocument(answer, result.problem, subject_hashes=result.subject_digests, platform_hashes=platform_hashes)
 
 
 def _read_signer(query: SignerQuery, piece: VerifiedPiece, limits: Limits) -> SearchedDocument:

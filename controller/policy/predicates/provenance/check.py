@@ -77,9 +77,9 @@ class ProvenanceRule(Struct, frozen=True):
         """
         build = Build.parse(predicate)
         problem = workflow_runs.find_contradiction(build, context.claims)
-        # `is_held` means that the provenance has no signature of its own, but is a part of a signed image. The author of the
-        # image could have put any file there, so it proves no more than level 1.
-        if context.is_held and self.level > 1:
+        # Unsigned provenance is only a part of a signed image. The author of the image could have put any file there, so it
+        # proves no more than level 1.
+        if context.is_unsigned_document and self.level > 1:
             expected, found = f"SLSA build level {self.level}", "level 1, as all provenance without a signature of its own"
             problem = Reason(
                 Code.LEVEL_NOT_MET, "the provenance is not an attestation", expected, found, _ATTESTATION_ADVICE

@@ -1,14 +1,13 @@
-"""Evaluate the rules of a policy for bills of materials: complete, without denied packages and licences.
+"""Evaluate the rules of a policy for SBOMs: complete, without denied packages and licences.
 
-`ContentAuthority` calls `SbomRule.read` with the predicate of a verified attestation. The *bill* is the SBOM as decoded
-JSON, in CycloneDX or SPDX. Its entries are read as `Component`s. A *part* is a package in the image: it is neither a file
-nor the image itself. For speed, a `ComponentFilter` skips the components that certainly meet all rules.
+`ContentAuthority` calls `SbomRule.read` with the predicate of a verified attestation. The SBOM is decoded JSON, in CycloneDX
+(which has the member `bomFormat`) or SPDX. Its entries are read as `Component`s: packages, files, and the image itself. For
+speed, a `ComponentFilter` skips the components that certainly meet all rules.
 """
 
 import hashlib
 import re
-from collections.abc import Iterable, Iterator, Mapping
-from functools import partial
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec import Struct
@@ -18,19 +17,22 @@ from controller.base.structs import replace
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.fields import first_few, read_document, unwrapped
 from controller.policy.predicates.licenses.check import LicenseEvaluation, LicenseLists
+from controller.policy.predicates.licenses.stated import License
 from controller.policy.predicates.markers import ALLOW_EMPTY, EMPTY, IN_JSON, ONLY_IMAGES, ONLY_RECOGNIZED
 from controller.policy.predicates.reading import ReadContext, ReadResult
-from controller.policy.predicates.sbom import cyclonedx, generators, packages, spdx, spdx3
+from controller.policy.predicates.sbom import cyclonedx, generators, package_urls, spdx, spdx3
 from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.image_lists import lists_only_images
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
-_WHAT: Final = "the SBOM"
-_NO_INVENTORY: Final = Reason(
+_LABEL: Final = "the SBOM"
+_LISTS_ONLY_IMAGES: Final = Reason(
     Code.WRONG_PREDICATE_TYPE, "it lists images, and not their software", "components that are software", ONLY_IMAGES
 )
-_TAG_VALUE: Final = re.compile(r"^\ufeff?SPDXVersion:", re.MULTILINE)
+_SPDX_TAG_VALUE: Final = re.compile(r"^\ufeff?SPDXVersion:", re.MULTILINE)
+_WITHOUT_LICENCE: Final = ("",)
+"""The licences to evaluate for a component that states none. An `allow` list refuses the empty licence."""
 
 
 class SbomRule(Struct, frozen=True):
@@ -39,63 +41,55 @@ class SbomRule(Struct, frozen=True):
     Attributes:
         denied: The denied packages.
         licences: The lists of licences.
-        supplier: Whether every component must have a supplier.
-        most: The maximum number of components.
+        requires_supplier: Whether every component must have a supplier.
+        max_components: The maximum number of components.
         allow_empty: Whether a document may have no components.
     """
 
     denied: tuple[DeniedPackage, ...]
     licences: LicenseLists
-    supplier: bool
-    most: int
+    requires_supplier: bool
+    max_components: int
     allow_empty: bool = False
 
     @property
     def fingerprint(self) -> str:
         """Identifies the rule, and changes whenever the rule changes."""
-        lists = (sorted(self.licences.allow), sorted(self.licences.deny), self.licences.unrecognized)
+        licence_lists = (sorted(self.licences.allow), sorted(self.licences.deny), self.licences.unrecognized)
         parts = (
             "sbom 13",  # results are cached by fingerprint: raise the number when the meaning of the rules changes
             sorted(package.text for package in self.denied),
-            lists,
-            self.supplier,
-            self.most,
+            licence_lists,
+            self.requires_supplier,
+            self.max_components,
             self.allow_empty,
         )
         return hashlib.sha256(repr(parts).encode()).hexdigest()
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
-        """Evaluate the rules. `decision/` compares the digests in the document with the image and its platforms.
+        """Evaluate the rules. The result also has the digests that the SBOM states for its image.
 
         Raises:
             Refused: `Malformed`, `Ambiguous`, `LimitExceeded`.
         """
-        bill = read_bill(predicate)
-        member_of_other_format = "spdxVersion" if context.predicate_type == CYCLONEDX else "bomFormat"
-        if member_of_other_format in bill:
-            what, found = f"{_WHAT} does not have the type of its statement", f"a document with {member_of_other_format}"
-            raise Refused(Code.MALFORMED, what, expected=context.predicate_type, found=found)
-        licences = LicenseEvaluation(self.licences)
-        if self._lists_only_images(bill):
-            return ReadResult(_NO_INVENTORY)
-        problem = self._problem(bill, licences, allow_empty=False)
-        # The first pass never allows an empty document, so that its reason shows whether the document is empty. If it is,
-        # and the policy allows that, a second pass checks the other rules, and the marker `EMPTY` in the result notes it.
+        sbom = read_sbom(predicate)
+        _check_format(sbom, context.predicate_type)
+        evaluation = LicenseEvaluation(self.licences)
+        if self._lists_only_permitted_images(sbom):
+            return ReadResult(problem=_LISTS_ONLY_IMAGES)
+
+        # The result must tell whether the SBOM passes only because of `allow_empty`. So first evaluate it without that.
+        problem = self._first_violation(sbom, evaluation, allow_empty=False)
         is_empty = problem is not None and problem.expected == ALLOW_EMPTY
-        content = EMPTY if is_empty and self.allow_empty else ()
-        if content:
-            problem = self._problem(bill, licences, allow_empty=True)
-        subject = cyclonedx.subject_digests(bill) if "bomFormat" in bill else spdx.subject_digests(bill, _WHAT)
-        return ReadResult(problem, content=content, names=subject, warnings=licences.warnings, note=licences.note)
+        content: tuple[str, ...] = ()
+        if is_empty and self.allow_empty:
+            content = EMPTY
+            problem = self._first_violation(sbom, evaluation, allow_empty=True)
 
-    def _lists_only_images(self, bill: Mapping[str, Any]) -> bool:
-        """Whether the document lists images instead of software, and none of them is denied.
-
-        A document with a denied image is evaluated as any other, so that it fails with that reason.
-        """
-        read_all = ComponentFilter(denied=None, is_accepted=lambda _: False, has_supplier=None, most=0)  # it skips nothing
-        all_components = partial(components, bill, self.most, read_all)
-        return lists_only_images(all_components()) and self._denied_packages(all_components(), bill) is None
+        digests = cyclonedx.subject_digests(sbom) if "bomFormat" in sbom else spdx.subject_digests(sbom, _LABEL)
+        return ReadResult(
+            problem=problem, content=content, subject_digests=digests, warnings=evaluation.warnings, note=evaluation.note
+        )
 
     def problem(self, predicate: Any) -> Reason | None:
         """Return why the document violates a rule, or None. Unlike `read`, it returns no digests and no warnings.
@@ -103,108 +97,122 @@ class SbomRule(Struct, frozen=True):
         Raises:
             Refused: For the reasons that `read` lists.
         """
-        return self._problem(read_bill(predicate), LicenseEvaluation(self.licences), allow_empty=self.allow_empty)
+        return self._first_violation(read_sbom(predicate), LicenseEvaluation(self.licences), allow_empty=self.allow_empty)
 
-    def _problem(self, bill: Mapping[str, Any], licences: LicenseEvaluation, *, allow_empty: bool) -> Reason | None:
-        """Return the first violation: an incomplete document, a denied package, a licence, a missing supplier."""
-        component_filter = self.component_filter(licences)
-        listed = tuple(components(bill, self.most, component_filter))
-        parts = tuple(component for component in listed if component.is_part)
+    def component_filter(self, evaluation: LicenseEvaluation | None = None) -> ComponentFilter:
+        """Return a filter that skips the components that certainly meet these rules."""
+        licence_problem = (evaluation or LicenseEvaluation(self.licences)).problem
 
-        # First check that the document is complete. `has_parts` tells whether the filter has skipped a package.
-        missing = [] if "bomFormat" in bill else spdx.missing(bill)
-        if missing:
-            expected = f"all of {', '.join(missing)}"
-            return Reason(Code.SBOM_INCOMPLETE, f"{_WHAT} lacks required members", expected, "none of them")
-        lacks_software = not component_filter.has_parts and not any(component.is_software for component in parts)
-        if lacks_software:
-            if other := cyclonedx.other_content(bill):
-                expected, found = "components that are software", f"only {other}"
-                return Reason(Code.WRONG_PREDICATE_TYPE, "it does not list the software in the image", expected, found)
-            if not allow_empty:
-                return Reason(Code.SBOM_INCOMPLETE, f"{_WHAT} has no components", expected=ALLOW_EMPTY)
-        unnamed = [str(component) for component in parts if not component.name]
-        if unnamed:
-            found = first_few(unnamed)
-            return Reason(Code.SBOM_INCOMPLETE, f"{_WHAT} has components without a name", found=found)
-        unreadable = [purl for component in listed for purl in component.purls if self.denied and not _is_readable(purl)]
-        if unreadable:
-            message, found = f"{_WHAT} has package URLs that cannot be read", first_few(unreadable)[:200]
-            return self._denied_packages(listed, bill) or Reason(Code.SBOM_INCOMPLETE, message, found=found)
+        def accepts_licences(licences: Sequence[License]) -> bool:
+            return not any(map(licence_problem, licences or _WITHOUT_LICENCE))
 
-        # Containers of packages, such as the operating system, need neither licence nor supplier. If the document lists
-        # nothing else, they do: otherwise it would pass without any licence.
-        licensed = tuple(component for component in parts if not component.is_frame)
-        if not licensed and not component_filter.has_parts:
-            licensed = parts
-        return (
-            self._denied_packages(listed, bill)
-            or self._licences(licensed, licences)
-            or self._licences_of_others(listed, bill)
-            or self._missing_suppliers(licensed)
-        )
-
-    def component_filter(self, licences: LicenseEvaluation | None = None) -> ComponentFilter:
-        """Return the filter for the components of a document that must be read."""
-        problem = (licences or LicenseEvaluation(self.licences)).problem
         return ComponentFilter(
             denied=DeniedPackages(self.denied) if self.denied else None,
-            # A component without a licence is evaluated as the licence "", which an `allow` list refuses.
-            is_accepted=lambda stated: not any(problem(licence) for licence in stated or ("",)),
-            has_supplier=_is_supplier if self.supplier else None,
-            most=self.most,
+            accepts_licences=accepts_licences,
+            is_supplier=_is_supplier if self.requires_supplier else None,
+            max_components=self.max_components,
         )
 
-    def _denied_packages(self, listed: Iterable[Component], bill: Mapping[str, Any]) -> Reason | None:
+    def _lists_only_permitted_images(self, sbom: Mapping[str, Any]) -> bool:
+        """Whether the document lists images instead of software, and the policy denies none of these images."""
+        no_filter = ComponentFilter.skipping_nothing()
+        if not lists_only_images(components(sbom, self.max_components, no_filter)):
+            return False
+        return self._denied_package_problem(components(sbom, self.max_components, no_filter), sbom) is None
+
+    def _first_violation(
+        self, sbom: Mapping[str, Any], evaluation: LicenseEvaluation, *, allow_empty: bool
+    ) -> Reason | None:
+        """Return the first violation: an incomplete document, a denied package, a licence, a missing supplier."""
+        component_filter = self.component_filter(evaluation)
+        candidates = tuple(components(sbom, self.max_components, component_filter))  # without the skipped components
+        packages = [component for component in candidates if component.is_package]
+        has_skipped_package = component_filter.has_skipped_package
+
+        problem = _incompleteness(sbom, packages, has_skipped_package=has_skipped_package, allow_empty=allow_empty)
+        if problem:
+            return problem
+
+        # The operating system and layers need neither licence nor supplier. If the document lists nothing else, they do:
+        # otherwise it would pass without any licence.
+        packages_needing_licence = [package for package in packages if not package.is_system_or_layer]
+        if not packages_needing_licence and not has_skipped_package:
+            packages_needing_licence = packages
+        return (
+            self._denied_package_problem(candidates, sbom)
+            or self._unreadable_purl_problem(candidates)
+            or self._licence_problem(packages_needing_licence, evaluation)
+            or self._non_package_licence_problem(candidates, sbom)
+            or self._supplier_problem(packages_needing_licence)
+        )
+
+    def _denied_package_problem(self, candidates: Iterable[Component], sbom: Mapping[str, Any]) -> Reason | None:
         """Find denied packages among all components, also among files, and in the package URL of the image."""
         if not self.denied:
             return None
-        denied_packages = DeniedPackages(self.denied, knows_groups=generators.knows_groups(bill))
-        hits = [hit for component in listed for hit in denied_packages.hits(component)]
+        denied_packages = DeniedPackages(self.denied, knows_groups=generators.knows_groups(sbom))
+        hits = [hit for component in candidates for hit in denied_packages.hits(component)]
         if not hits:
             return None
         expected = "none of " + first_few([denied.text for denied in self.denied])
         return Reason(Code.PACKAGE_DENIED, "a denied package is in the image", expected, first_few(hits))
 
-    def _licences(self, listed: Iterable[Component], licences: LicenseEvaluation) -> Reason | None:
-        """Return the reason against the components whose licences are not accepted, or None."""
-        refused: list[tuple[str, Component]] = []
-        for component in listed:
-            for licence in component.licences or ("",):  # "" stands for no licence, which an `allow` list refuses
-                if why := licences.problem(licence):
-                    refused.append((why, component))
-                    break
-        if not refused:
+    def _unreadable_purl_problem(self, candidates: Iterable[Component]) -> Reason | None:
+        """Find invalid package URLs, if the policy denies packages: such a URL could hide a denied package."""
+        if not self.denied:
             return None
-        hits = first_few([f"{why} ({component})" for why, component in refused])
-        # Evaluate again without `onUnrecognized`, to tell whether that setting is the only cause.
-        lists_only = LicenseEvaluation(replace(self.licences, unrecognized=None))
-        if any(lists_only.problem(licence) for _, component in refused for licence in component.licences or ("",)):
-            return Reason(Code.LICENSE_DENIED, "a licence in the image is not accepted", str(self.licences), hits)
-        return Reason(Code.LICENSE_DENIED, "a licence in the image is not recognised", ONLY_RECOGNIZED, hits)
+        unreadable = [purl for component in candidates for purl in component.purls if not _is_readable(purl)]
+        if not unreadable:
+            return None
+        message = f"{_LABEL} has package URLs that cannot be read"
+        return Reason(Code.SBOM_INCOMPLETE, message, found=first_few(unreadable)[:200])
 
-    def _licences_of_others(self, listed: Iterable[Component], bill: Mapping[str, Any]) -> Reason | None:
+    def _licence_problem(self, candidates: Iterable[Component], evaluation: LicenseEvaluation) -> Reason | None:
+        """Find components with a licence that `evaluation` does not accept."""
+        descriptions: list[str] = []
+        licences_of_refused_components: list[License] = []
+        for component in candidates:
+            licences = component.licences or _WITHOUT_LICENCE
+            for licence in licences:
+                if problem := evaluation.problem(licence):
+                    descriptions.append(f"{problem} ({component})")
+                    licences_of_refused_components += licences
+                    break
+        if not descriptions:
+            return None
+        found = first_few(descriptions)
+        # The message differs if the policy's `onUnrecognized` is the only cause. So evaluate again without that setting.
+        lists_only = LicenseEvaluation(replace(self.licences, unrecognized=None))
+        if any(lists_only.problem(licence) for licence in licences_of_refused_components):
+            return Reason(Code.LICENSE_DENIED, "a licence in the image is not accepted", str(self.licences), found)
+        return Reason(Code.LICENSE_DENIED, "a licence in the image is not recognised", ONLY_RECOGNIZED, found)
+
+    def _non_package_licence_problem(self, candidates: Iterable[Component], sbom: Mapping[str, Any]) -> Reason | None:
         """Find a denied licence of a file, or of the program that the document describes.
 
         Only `deny` applies, and neither `allow` nor `onUnrecognized`: files need no licence, and a company's own program
-        rarely has one that a list would allow (npm writes `UNLICENSED`).
+        rarely has a licence that a list would allow (npm writes `UNLICENSED`).
         """
         if not self.licences.deny:
             return None
-        files = () if "bomFormat" in bill else spdx.files(bill, _WHAT)
-        others = [component for component in (*listed, *files) if not component.is_part and component.licences]
-        if len(others) > self.most:
-            raise _over_limit(self.most)
-        return self._licences(others, LicenseEvaluation(LicenseLists(deny=self.licences.deny)))
+        files = () if "bomFormat" in sbom else spdx.files(sbom, _LABEL)  # SPDX lists files apart from the packages
+        non_packages = [component for component in (*candidates, *files) if not component.is_package and component.licences]
+        if len(non_packages) > self.max_components:
+            raise _over_limit(self.max_components)
+        return self._licence_problem(non_packages, LicenseEvaluation(LicenseLists(deny=self.licences.deny)))
 
-    def _missing_suppliers(self, listed: Iterable[Component]) -> Reason | None:
-        missing = [str(component) for component in listed if not _is_supplier(component.supplier)] if self.supplier else []
-        if not missing:
+    def _supplier_problem(self, packages: Iterable[Component]) -> Reason | None:
+        if not self.requires_supplier:
             return None
-        return Reason(Code.SUPPLIER_MISSING, "a component has no supplier", "a supplier for each", first_few(missing))
+        without_supplier = [str(package) for package in packages if not _is_supplier(package.supplier)]
+        if not without_supplier:
+            return None
+        return Reason(
+            Code.SUPPLIER_MISSING, "a component has no supplier", "a supplier for each", first_few(without_supplier)
+        )
 
 
-def read_bill(predicate: Any) -> Mapping[str, Any]:
+def read_sbom(predicate: Any) -> Mapping[str, Any]:
     """Return the document in a predicate.
 
     Raises:
@@ -212,48 +220,81 @@ def read_bill(predicate: Any) -> Mapping[str, Any]:
             not read.
     """
     content = unwrapped(predicate)
-    if isinstance(content, str) and content.lstrip("\ufeff \t\r\n").startswith("<"):
-        found = "XML"
-    elif isinstance(content, str) and _TAG_VALUE.search(content):
-        found = "SPDX tag-value"
-    else:
-        bill = read_document(predicate, _WHAT, ("bomFormat", "spdxVersion", "@context"))
-        if spdx3.is_spdx3(bill):
-            return spdx3.as_spdx2(bill, _WHAT)
-        # Syft's own format has `artifacts`, and the members of neither standard. `components` checks all other documents.
-        if "artifacts" not in bill or "bomFormat" in bill or "spdxVersion" in bill:
-            return bill
-        found = "Syft's own JSON"
-    raise Refused(Code.MALFORMED, f"{_WHAT} has a format that Sigward does not read", expected=IN_JSON, found=found)
+    if isinstance(content, str):
+        if content.lstrip("\ufeff \t\r\n").startswith("<"):
+            raise _unsupported_format("XML")
+        if _SPDX_TAG_VALUE.search(content):
+            raise _unsupported_format("SPDX tag-value")
+    sbom = read_document(predicate, _LABEL, members=("bomFormat", "spdxVersion", "@context"))
+    if spdx3.is_spdx3(sbom):
+        return spdx3.as_spdx2(sbom, _LABEL)
+    if "artifacts" in sbom and "bomFormat" not in sbom and "spdxVersion" not in sbom:
+        raise _unsupported_format("Syft's own JSON")
+    return sbom
 
 
-def components(bill: Mapping[str, Any], most: int, component_filter: ComponentFilter) -> Iterator[Component]:
-    """Return the components of a document that must be read.
+def components(sbom: Mapping[str, Any], max_components: int, component_filter: ComponentFilter) -> Iterator[Component]:
+    """Yield the components of a document, unless the filter skips them.
 
     Raises:
-        Refused: `Malformed` for another format or version, `Ambiguous`, `LimitExceeded` for more than `most` components.
+        Refused: `Malformed` for another format or version, `Ambiguous`, `LimitExceeded` for too many components.
     """
-    if "bomFormat" in bill and "spdxVersion" in bill:
-        raise Refused(Code.AMBIGUOUS, f"{_WHAT} has the members of two formats", expected="CycloneDX or SPDX")
-    if "bomFormat" in bill:
-        cyclonedx.check(bill, _WHAT)
-        listed = cyclonedx.components(bill, _WHAT, component_filter.choose)
+    if "bomFormat" in sbom and "spdxVersion" in sbom:
+        raise Refused(Code.AMBIGUOUS, f"{_LABEL} has the members of two formats", expected="CycloneDX or SPDX")
+    if "bomFormat" in sbom:
+        cyclonedx.check(sbom, _LABEL)
+        candidates = cyclonedx.components(sbom, _LABEL, component_filter.choose)
     else:
-        spdx.check(bill, _WHAT)
-        listed = spdx.components(bill, _WHAT, component_filter.choose)
-    for number, component in enumerate(listed):
-        if number + component_filter.skipped >= most:
-            raise _over_limit(most)
+        spdx.check(sbom, _LABEL)
+        candidates = spdx.components(sbom, _LABEL, component_filter.choose)
+    for read_count, component in enumerate(candidates, start=1):
+        if read_count + component_filter.skipped > max_components:
+            raise _over_limit(max_components)
         yield component
 
 
-def _over_limit(most: int) -> Refused:
-    return Refused(Code.LIMIT_EXCEEDED, f"{_WHAT} is over limits.sbomComponents", expected=f"at most {most}")
+def _check_format(sbom: Mapping[str, Any], predicate_type: str) -> None:
+    """Refuse an SPDX document in a statement of the type CycloneDX, and the reverse."""
+    foreign_member = "spdxVersion" if predicate_type == CYCLONEDX else "bomFormat"
+    if foreign_member in sbom:
+        message = f"{_LABEL} does not have the type of its statement"
+        raise Refused(Code.MALFORMED, message, expected=predicate_type, found=f"a document with {foreign_member}")
+
+
+def _incompleteness(
+    sbom: Mapping[str, Any], packages: Sequence[Component], *, has_skipped_package: bool, allow_empty: bool
+) -> Reason | None:
+    """Return why a document is incomplete, or None. `packages` lacks the packages that the filter has skipped."""
+    missing_members = [] if "bomFormat" in sbom else spdx.missing_members(sbom)
+    if missing_members:
+        expected = f"all of {', '.join(missing_members)}"
+        return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} lacks required members", expected, "none of them")
+
+    lists_software = has_skipped_package or any(package.is_software for package in packages)
+    if not lists_software:
+        if other_content := cyclonedx.other_content(sbom):
+            expected, found = "components that are software", f"only {other_content}"
+            return Reason(Code.WRONG_PREDICATE_TYPE, "it does not list the software in the image", expected, found)
+        if not allow_empty:
+            return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} has no components", expected=ALLOW_EMPTY)
+
+    unnamed = [str(package) for package in packages if not package.name]
+    if unnamed:
+        return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} has components without a name", found=first_few(unnamed))
+    return None
+
+
+def _unsupported_format(name: str) -> Refused:
+    return Refused(Code.MALFORMED, f"{_LABEL} has a format that Sigward does not read", expected=IN_JSON, found=name)
+
+
+def _over_limit(max_components: int) -> Refused:
+    return Refused(Code.LIMIT_EXCEEDED, f"{_LABEL} is over limits.sbomComponents", expected=f"at most {max_components}")
 
 
 def _is_supplier(name: str) -> bool:
-    return name.upper() not in spdx.NOTHING
+    return name.upper() not in spdx.EMPTY_VALUES
 
 
 def _is_readable(purl: str) -> bool:
-    return packages.read(purl) is not None or packages.is_folder(purl)
+    return package_urls.parse_purl(purl) is not None or package_urls.is_local_go_module(purl)

@@ -2,11 +2,13 @@
 
 A document has thousands of components, and almost all of them meet the policy. This module checks a whole column, such as
 all names, at once. That takes a tenth of the time of reading the components. A component is skipped only if reading it would
-find no problem. `check.py` reads all others, so the result does not depend on this module, only the time.
+find no problem. So this module changes only the time of a check, and never its result.
 
-The reader of a format passes its list of components to `ComponentFilter.choose`. That cuts the list into tables
-(`ComponentRows`), and has the reader turn each table into `Columns`. A *position* is the index of a component in its table.
-A component is *odd* if the columns cannot prove that it meets the policy. The others are skipped.
+1. The reader of a format (CycloneDX or SPDX) passes its list of components to `ComponentFilter.choose`.
+2. `choose` cuts the list into tables (`ComponentRows`), and calls back the reader to turn a table into `Columns`.
+3. `choose` searches the columns for components that may violate a rule, and yields only these components.
+
+A *position* is the index of a component in its table.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -21,50 +23,53 @@ from controller.policy.predicates.fields import text
 from controller.policy.predicates.licenses.stated import License
 from controller.policy.predicates.sbom.packages import DeniedPackages
 
-_BATCH: Final = 4096
+_MAX_ROWS: Final = 4096
 """Components in a table. For a long document, larger columns would need much memory."""
-_MEMBERS: Final = 64
+_MAX_AVERAGE_MEMBERS: Final = 64
 """A list whose objects have more members than this on average is not made into a table."""
-_LINES: Final = msgspec.json.Encoder()
+_JSON_ENCODER: Final = msgspec.json.Encoder()
 
 
 class ComponentRows:
-    """A list of JSON objects as the rows of a table. `names` are its columns: the member names that occur in any row."""
+    """A list of JSON objects as the rows of a table. `column_names` are the member names that occur in any row."""
 
-    __slots__ = ("names", "rows")
+    __slots__ = ("column_names", "rows")
 
     def __init__(self, rows: Sequence[Mapping[str, Any]]) -> None:
         self.rows = rows
-        self.names: frozenset[str] = frozenset().union(*rows)
+        self.column_names: frozenset[str] = frozenset().union(*rows)
 
     @classmethod
-    def of(cls, values: Sequence[Any]) -> "ComponentRows | None":
-        """Return a table, or None if a value is not an object or if two names in the table differ only in letter case.
-
-        Also return None for objects with many members: components have few, and the table copies the names.
-        """
-        if set(map(type, values)) - {dict} or sum(map(len, values)) > _MEMBERS * len(values):
+    def from_json(cls, values: Sequence[Any]) -> "ComponentRows | None":
+        """Return a table, or None if the values must be read individually."""
+        has_only_objects = set(map(type, values)) <= {dict}
+        if not has_only_objects:
+            return None
+        if sum(map(len, values)) > _MAX_AVERAGE_MEMBERS * len(values):  # `column_names` would need too much memory
             return None
         table = cls(values)
-        return table if len({name.casefold() for name in table.names}) == len(table.names) else None
+        folded_names = {name.casefold() for name in table.column_names}
+        if len(folded_names) < len(table.column_names):  # an object with both `name` and `Name` must be read and refused
+            return None
+        return table
 
     def column(self, name: str) -> list[Any]:
         """Return the member `name` of every row, with None for a missing member."""
-        if name not in self.names:
+        if name not in self.column_names:
             return [None] * len(self.rows)
         try:
             return list(map(itemgetter(name), self.rows))
-        except KeyError:
+        except KeyError:  # a row lacks the member: take the slower way
             return [row.get(name) for row in self.rows]
 
     def texts(self, name: str) -> list[str]:
-        """Return the member `name` of every row as `fields.text` returns it."""
-        if name not in self.names:
+        """Return the member `name` of every row without spaces around it; "" for a value that is not a text."""
+        if name not in self.column_names:
             return [""] * len(self.rows)
         values = self.column(name)
         try:
             return list(map(str.strip, values))
-        except TypeError:
+        except TypeError:  # a value is not a text: take the slower way
             return [text(value) for value in values]
 
 
@@ -75,31 +80,32 @@ class Columns(Struct, frozen=True):
         names: The names.
         versions: The versions.
         purls: The package URL, or an empty text.
-        licences: JSON values for `licences_in`.
-        licences_in: Returns the licences that apply together, or raises `Refused`.
-        suppliers: Returns the suppliers.
-        files: The positions of files and other components that are not packages.
-        odd: The positions of components that have more than these columns show.
-        sources: Returns texts with the names of source packages. It fails if a component has another form.
+        licences: The licences as JSON values, in the form of the document's format.
+        read_licences: Turns a value of `licences` into the licences that apply together, or raises `Refused`.
+        read_suppliers: Returns the column of suppliers. Few policies need it, so it is built on demand.
+        read_source_packages: Returns a column of texts that contain the name of the source package, also on demand. It
+            raises `LookupError` or `TypeError` if a component states its source package in an unexpected form.
+        non_packages: The positions of the components that are not packages, such as files.
+        must_read: The positions of the components that the columns do not show completely.
     """
 
     names: Sequence[str]
     versions: Sequence[str]
     purls: Sequence[str]
     licences: Sequence[Any]
-    licences_in: Callable[[Any], Sequence[License]]
-    suppliers: Callable[[], Sequence[str]]
-    files: frozenset[int]
-    odd: set[int]
-    sources: Callable[[], Sequence[str]]
+    read_licences: Callable[[Any], Sequence[License]]
+    read_suppliers: Callable[[], Sequence[str]]
+    read_source_packages: Callable[[], Sequence[str]]
+    non_packages: frozenset[int]
+    must_read: set[int]
 
 
-ColumnsOf = Callable[[ComponentRows], Columns]
-Choose = Callable[[Sequence[Any], ColumnsOf], Iterable[Any]]
+BuildColumns = Callable[[ComponentRows], Columns]
+ChooseComponents = Callable[[Sequence[Any], BuildColumns], Iterable[Any]]
 """The type of `ComponentFilter.choose`."""
 
 
-def choose_all(entries: Sequence[Any], columns_of: ColumnsOf) -> Iterable[Any]:  # noqa: ARG001 - the type is `Choose`
+def choose_all(entries: Sequence[Any], build_columns: BuildColumns) -> Iterable[Any]:  # noqa: ARG001 - `ChooseComponents`
     """Return all components."""
     return entries
 
@@ -109,77 +115,91 @@ class ComponentFilter:
 
     Args:
         denied: Denied packages, or None.
-        is_accepted: Whether the policy accepts licences that apply together.
-        has_supplier: Whether a text names a supplier, or None if the policy does not require one.
-        most: The maximum number of components. From this number on, all components are read, so that they can be counted.
+        accepts_licences: Whether the policy accepts licences that apply together.
+        is_supplier: Whether a text names a supplier, or None if the policy does not require a supplier.
+        max_components: The limit for the document. Once it is reached, nothing more is skipped: the caller counts the
+            components that it gets, and refuses the document.
 
     Attributes:
-        has_parts: Whether a skipped component is a package of the image, and not only a file.
+        has_skipped_package: Whether a skipped component is a package of the image, and not only a file.
         skipped: The number of skipped components.
     """
 
     def __init__(
         self,
         denied: DeniedPackages | None,
-        is_accepted: Callable[[Sequence[License]], bool],
-        has_supplier: Callable[[str], bool] | None,
-        most: int,
+        accepts_licences: Callable[[Sequence[License]], bool],
+        is_supplier: Callable[[str], bool] | None,
+        max_components: int,
     ) -> None:
         self._denied = denied
-        self._is_accepted = is_accepted
-        self._has_supplier = has_supplier
-        self._left = most
-        self.has_parts = False
+        self._accepts_licences = accepts_licences
+        self._is_supplier = is_supplier
+        self._max_components = max_components
+        self._seen_count = 0
+        self.has_skipped_package = False
         self.skipped = 0
 
-    def choose(self, entries: Sequence[Any], columns_of: ColumnsOf) -> Iterator[Any]:
-        """Return the components (any JSON values) that must be read, in their order."""
-        for start in range(0, len(entries), _BATCH):
-            batch = entries[start : start + _BATCH]
-            self._left -= len(batch)
-            table = ComponentRows.of(batch) if self._left > 0 else None
+    @classmethod
+    def skipping_nothing(cls) -> "ComponentFilter":
+        """Return a filter that chooses every component, because its limit is reached from the start."""
+        return cls(denied=None, accepts_licences=lambda _licences: False, is_supplier=None, max_components=0)
+
+    def choose(self, entries: Sequence[Any], build_columns: BuildColumns) -> Iterator[Any]:
+        """Yield the components (any JSON values) that must be read, in their order."""
+        for start in range(0, len(entries), _MAX_ROWS):
+            batch = entries[start : start + _MAX_ROWS]
+            self._seen_count += len(batch)
+            table = ComponentRows.from_json(batch) if self._seen_count < self._max_components else None
             if table is None:
                 yield from batch
                 continue
-            columns = columns_of(table)
-            odd = self._odd(columns)
-            self.skipped += len(batch) - len(odd)
-            if len(columns.files | odd) < len(batch):  # a skipped component is not a file
-                self.has_parts = True
-            yield from (batch[position] for position in sorted(odd))
+            columns = build_columns(table)
+            positions_to_read = self._positions_to_read(columns)
+            self.skipped += len(batch) - len(positions_to_read)
+            skipped_package_count = len(batch) - len(positions_to_read | columns.non_packages)
+            if skipped_package_count > 0:
+                self.has_skipped_package = True
+            for position in sorted(positions_to_read):
+                yield batch[position]
 
-    def _odd(self, columns: Columns) -> set[int]:
+    def _positions_to_read(self, columns: Columns) -> set[int]:
         """Return the positions of the components that may violate a rule."""
-        odd = set(columns.odd)
-        for column in (columns.names, columns.versions):
-            # A package without a name is an error. One without a version may be a mere container of packages, such as the
-            # operating system, which must not count for `has_parts`. Only reading it can tell.
-            if "" in column:
-                odd |= {position for position, value in enumerate(column) if not value and position not in columns.files}
+        positions = set(columns.must_read)
+        # A package without a name is an error.
+        if "" in columns.names:
+            positions |= _positions_of(columns.names, {""}) - columns.non_packages
+        # An entry without a version may be the operating system, which must not set `has_skipped_package`.
+        if "" in columns.versions:
+            positions |= _positions_of(columns.versions, {""}) - columns.non_packages
         if self._denied:
-            odd |= self._denied.suspects(columns.names, columns.purls)
+            positions |= self._denied.candidates_by_name(columns.names, columns.purls)
             try:
-                odd |= self._denied.built_suspects(columns.purls, columns.sources)
+                positions |= self._denied.candidates_by_source(columns.purls, columns.read_source_packages)
             except (LookupError, TypeError):  # a source package is stated in an unexpected form: read all components
                 return set(range(len(columns.names)))
-        if self._has_supplier:
-            suppliers = columns.suppliers()
-            odd |= _positions(suppliers, {name for name in set(suppliers) if not self._has_supplier(name)})
+        if self._is_supplier:
+            suppliers = columns.read_suppliers()
+            refused_suppliers = {name for name in set(suppliers) if not self._is_supplier(name)}
+            positions |= _positions_of(suppliers, refused_suppliers)
+        return positions | self._positions_with_refused_licences(columns)
 
-        # Check each distinct value of the licences only once. The values are lists and objects, which cannot be hashed, so
-        # their JSON is the key. The split leaves an empty last line, hence `strict=False`.
-        encoded = _LINES.encode_lines(columns.licences).split(b"\n")
-        by_encoding = dict(zip(encoded, columns.licences, strict=False))
-        refused = {line for line, licences in by_encoding.items() if not self._accepts(columns, licences)}
-        return odd | _positions(encoded, refused)
+    def _positions_with_refused_licences(self, columns: Columns) -> set[int]:
+        # Check each distinct value only once. The values are lists and objects, which cannot be hashed, so their JSON is
+        # the key. The split leaves an empty last line, hence `strict=False`.
+        json_lines = _JSON_ENCODER.encode_lines(columns.licences).split(b"\n")
+        licences_by_json = dict(zip(json_lines, columns.licences, strict=False))
+        refused_lines = set()
+        for line, licences in licences_by_json.items():
+            try:
+                is_accepted = self._accepts_licences(columns.read_licences(licences))
+            except Refused:
+                is_accepted = False
+            if not is_accepted:
+                refused_lines.add(line)
+        return _positions_of(json_lines, refused_lines)
 
-    def _accepts(self, columns: Columns, licences: Any) -> bool:
-        try:
-            return self._is_accepted(columns.licences_in(licences))
-        except Refused:
-            return False
 
-
-def _positions(column: Sequence[Any], values: set[Any]) -> set[int]:
-    """Return the positions at which the column has one of the values."""
+def _positions_of(column: Sequence[Any], values: set[Any]) -> set[int]:
+    """Return the positions at which the column has any of the values."""
     return {position for position, value in enumerate(column) if value in values} if values else set()

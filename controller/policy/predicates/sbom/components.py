@@ -4,11 +4,11 @@ from typing import Final, NamedTuple
 
 from controller.policy.predicates.licenses.stated import License
 
-_SHOWN: Final = 120
+_MAX_DESCRIPTION_LENGTH: Final = 120
 
 
 class Component(NamedTuple):
-    """A package, a file or an image. It is a tuple, because a document has thousands of components.
+    """A package, a file or an image. It is a `NamedTuple` for speed: a document has thousands of components.
 
     Attributes:
         name: The name.
@@ -17,15 +17,14 @@ class Component(NamedTuple):
         licences: The licences. All of them apply.
         supplier: The supplier.
         reference: The identifier of the component in the document.
-        is_part: Whether the component needs a name and a supplier. A file does not need them, nor does the subject of the
-            document: an image, or a program in it.
-        is_frame: Whether the component only contains packages and has no licence: the operating system, or a layer.
+        is_package: Whether it is a package inside the image. It is False for a file, and for the subject of the document:
+            the image, or the described program. Only a package needs a name and a supplier.
+        is_system_or_layer: Whether it is the operating system or a layer, and has no licence. It only groups packages.
         is_software: Whether it is software, and not hardware, data, a model or cryptography.
-        source: The source package that the document names beside the package URL, as `NAME@VERSION`.
-        is_image: Whether it is the image that the document describes. Its name is the name of an image, and its version a
-            tag or digest.
-        is_container: Whether the document calls it a container image, whether it is the subject or a part.
-        is_source: Whether the document calls it source code.
+        source: The source package as `NAME@VERSION`, if the document states it outside of the package URL.
+        is_described_image: Whether it is the image that the document describes. Its version is then a tag or digest.
+        is_container: Whether its type in the document is a container image. It need not be the described image.
+        is_source_code: Whether its type in the document is source code.
     """
 
     name: str
@@ -34,13 +33,14 @@ class Component(NamedTuple):
     licences: tuple[License, ...] = ()
     supplier: str = ""
     reference: str = ""
-    is_part: bool = True
-    is_frame: bool = False
+    is_package: bool = True
+    is_system_or_layer: bool = False
     is_software: bool = True
     source: str = ""
-    is_image: bool = False
+    is_described_image: bool = False
     is_container: bool = False
-    is_source: bool = False
+    is_source_code: bool = False
 
     def __str__(self) -> str:
-        return next(iter(self.purls), f"{self.name} {self.version}".strip())[:_SHOWN]
+        description = self.purls[0] if self.purls else f"{self.name} {self.version}".strip()
+        return description[:_MAX_DESCRIPTION_LENGTH]

@@ -3,8 +3,8 @@
 An entry has an SPDX expression, an identifier or a name. An entry with a name may also state the licence by `url` or
 `text`.
 
-`licences` reads the entries, and repairs two habits of generators: an expression that is split into its words (`_rejoined`),
-and one licence that is listed under an exact and an inexact name (`_with_exact_names`).
+`read_licences` also repairs two habits of generators: they split an expression into its words, and they list the same
+licence under an exact and an inexact name.
 """
 
 import base64
@@ -19,18 +19,20 @@ from controller.policy.predicates.licenses.osgi import in_bundle
 from controller.policy.predicates.licenses.stated import NOTHING, License, Stated, explained, is_exact, is_referring, stated
 
 _OPERATORS: Final = frozenset({"and", "or", "with"})
-_ENTRIES: Final = 64
-"""Maximum number of licences of a component that are compared with each other."""
+_MAX_COMPARED_LICENCES: Final = 64
+"""Maximum number of licences of a component for which the two repairs are made."""
 
 
-def licences(value: Any) -> tuple[License, ...]:
-    """Return the licences in `licenses`. All of them apply.
+def read_licences(value: Any) -> tuple[License, ...]:
+    """Return the licences in the value of a member `licenses`. All of them apply.
 
     Raises:
         Refused: `Malformed`, `Ambiguous`.
     """
+    if not value:
+        return ()
     entries: list[Mapping[str, Any]] = []
-    for entry in listed(value, "licenses") if value else ():
+    for entry in listed(value, "licenses"):
         if isinstance(entry, dict):
             entries.append(entry)
         elif isinstance(entry, str):  # a text in place of an object is invalid, but it still states a licence
@@ -38,59 +40,73 @@ def licences(value: Any) -> tuple[License, ...]:
     if len(entries) == 1 and entries[0].keys() <= {"expression"}:  # most components have only an expression
         expression = text(entries[0].get("expression"))
         return (expression,) if expression else ()
-    stated_licences = [licence for entry in _concluded(entries) for licence in _stated(entry)]
-    if 1 < len(stated_licences) <= _ENTRIES:
-        return tuple(_with_exact_names(_rejoined(stated_licences)))
-    return tuple(stated_licences)
+    licences = [licence for entry in _prefer_concluded(entries) for licence in _entry_licences(entry)]
+    if 1 < len(licences) <= _MAX_COMPARED_LICENCES:
+        licences = _join_split_expression(licences)
+        return tuple(_link_inexact_names(licences))
+    return tuple(licences)
 
 
-def is_stated(found: Iterable[License]) -> bool:
-    """Whether there is a licence among the entries, and not only `NOASSERTION` or a similar value."""
-    return any(_name(licence).lower() not in NOTHING for licence in found)
+def is_stated(licences: Iterable[License]) -> bool:
+    """Whether there is a real licence, and not only `NOASSERTION` or a similar value."""
+    return any(_name(licence).lower() not in NOTHING for licence in licences)
 
 
-def _concluded(entries: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
+def _prefer_concluded(entries: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
     """Return the entries that an analysis concluded (`acknowledgement`, 1.6), like the concluded licence in SPDX.
 
     If these entries state no licence, return all entries.
     """
-    concluded = []
+    concluded_entries = []
     for entry in entries:
-        stages = (entry.get("acknowledgement"), member(entry, "license").get("acknowledgement"))
-        if "concluded" in stages:
-            concluded.append(entry)
-    return concluded if is_stated(licence for entry in concluded for licence in _stated(entry)) else entries
+        acknowledgements = (entry.get("acknowledgement"), member(entry, "license").get("acknowledgement"))
+        if "concluded" in acknowledgements:
+            concluded_entries.append(entry)
+    for entry in concluded_entries:
+        if is_stated(_entry_licences(entry)):
+            return concluded_entries
+    return entries
 
 
-def _stated(entry: Mapping[str, Any]) -> Iterator[License]:
+def _entry_licences(entry: Mapping[str, Any]) -> Iterator[License]:
     """Yield the licences of an entry: its `expression`, and the `id` and `name` of its `license`."""
     if expression := text(entry.get("expression")):
-        described = []  # `expressionDetails` may give the address or text of a `LicenseRef-…` in the expression
-        for detail in listed(entry.get("expressionDetails"), "expressionDetails"):
-            if isinstance(detail, dict):
-                reference = text(detail.get("licenseIdentifier"))
-                licence = _detailed(reference, detail)
-                if isinstance(licence, Stated):
-                    described.append((reference, licence))
-        references = explained(described)
-        yield Stated(expression, references=tuple(references.items())) if references else expression
-    inner = member(entry, "license")
-    identifier, name = text(inner.get("id")), text(inner.get("name"))
+        yield _expression_with_details(expression, entry.get("expressionDetails"))
+    licence_object = member(entry, "license")
+    identifier = text(licence_object.get("id"))
+    name = text(licence_object.get("name"))
     if identifier:
         yield identifier
-    if name or (inner and not identifier):
-        # Beside an identifier, the name is yielded as it is. Without one, `url` and `text` must help to identify the
-        # licence.
-        yield name if identifier else _detailed(name, inner)
+        if name:
+            yield name
+    elif licence_object:  # without an identifier, `url` and `text` help to identify the licence
+        yield _licence_with_details(name, licence_object)
 
 
-def _detailed(name: str, one: Mapping[str, Any]) -> License:
-    """Return the licence `name` with the `url` and `text` in the object `one`. The name may be an OSGi `Bundle-License`."""
-    address, content = text(one.get("url")), _text(member(one, "text"))
-    return in_bundle(stated(name, address, content) if address or content else name)
+def _expression_with_details(expression: str, expression_details: Any) -> License:
+    """Attach to an expression the address or text that `expressionDetails` gives for a `LicenseRef-…` in it."""
+    references_and_licences = []
+    for detail in listed(expression_details, "expressionDetails"):
+        if isinstance(detail, dict):
+            reference = text(detail.get("licenseIdentifier"))
+            licence = _licence_with_details(reference, detail)
+            if isinstance(licence, Stated):  # a plain `str` has neither address nor text
+                references_and_licences.append((reference, licence))
+    licences_by_reference = explained(references_and_licences)
+    if not licences_by_reference:
+        return expression
+    return Stated(expression, references=tuple(licences_by_reference.items()))
 
 
-def _text(attachment: Mapping[str, Any]) -> str:
+def _licence_with_details(name: str, details: Mapping[str, Any]) -> License:
+    """Return the licence `name` with the `url` and `text` in `details`."""
+    address = text(details.get("url"))
+    licence_text = _attachment_text(member(details, "text"))
+    licence = stated(name, address, licence_text) if address or licence_text else name
+    return in_bundle(licence)  # parses the name if it is an OSGi header `Bundle-License`
+
+
+def _attachment_text(attachment: Mapping[str, Any]) -> str:
     """Return the text of an attachment. It is empty if the attachment is encoded and cannot be decoded."""
     content = text(attachment.get("content"))
     if attachment.get("encoding") != "base64":
@@ -105,46 +121,49 @@ def _name(licence: License) -> str:
     return licence if isinstance(licence, str) else licence.name
 
 
-def _rejoined(found: Sequence[License]) -> Sequence[License]:
+def _join_split_expression(licences: list[License]) -> list[License]:
     """Join an expression that was split into its words: Syft splits the expressions of Alpine packages (anchore/syft#1817).
 
     The order of the words is lost. If `OR` is the only operator, any of the licences is enough; else all of them apply.
     """
-    names = [_name(licence).lower() for licence in found]
+    names = [_name(licence).lower() for licence in licences]
     operators = _OPERATORS.intersection(names)
     if not operators:
-        return found
-    operands = [_bare(licence) for licence, name in zip(found, names, strict=True) if name not in _OPERATORS]
+        return licences
+    operands = [_strip_brackets(licence) for licence, name in zip(licences, names, strict=True) if name not in _OPERATORS]
     if "with" in operators:  # an exception is no licence, and it is unknown to which licence it belonged
         operands = [licence for licence in operands if not is_exception(_name(licence))]
-    may_choose = operators == {"or"} and all(isinstance(licence, str) and len(licence.split()) == 1 for licence in operands)
-    return [" OR ".join(map(_name, operands))] if may_choose else operands
+    are_single_words = all(isinstance(licence, str) and len(licence.split()) == 1 for licence in operands)
+    if operators == {"or"} and are_single_words:
+        return [" OR ".join(map(_name, operands))]
+    return operands
 
 
-def _bare(licence: License) -> License:
+def _strip_brackets(licence: License) -> License:
     return licence.strip("()") if isinstance(licence, str) else licence
 
 
-def _with_exact_names(found: Iterable[License]) -> Iterator[License]:
-    """Add the exact names of a component's licences to its inexact names, which may mean the same licences.
+def _link_inexact_names(licences: Iterable[License]) -> Iterator[License]:
+    """Yield the distinct licences of a component. An inexact name gets the identifiers of the exact names in `also`.
 
-    cyclonedx-py writes a package's classifier (`Apache Software License`) and the texts of its licence files beside the
-    identifier. The text of an entry is dropped if the entry's name only refers to a licence: the exact name states it.
-
-    For `Apache-2.0` beside `Apache Software License`, the second licence gets `also=("Apache-2.0",)`.
+    cyclonedx-py writes both the identifier `Apache-2.0` and the classifier `Apache Software License`, which has no version.
+    With `also=("Apache-2.0",)`, the evaluation can tell that the classifier means the same licence.
     """
-    distinct = tuple(dict.fromkeys(found))
-    exact_names = [name for licence in distinct if is_exact(name := _name(licence))]
-    identifiers = tuple(meant(name) or name for name in exact_names)
-    for licence in distinct:
+    distinct_licences = tuple(dict.fromkeys(licences))
+    exact_names = [name for name in map(_name, distinct_licences) if is_exact(name)]
+    if not exact_names:
+        yield from distinct_licences
+        return
+    identifiers = tuple(meant(name) or name for name in exact_names)  # `meant` turns a name into its SPDX identifier
+    for licence in distinct_licences:
         name = _name(licence)
-        # The cases: an exact name, or nothing to add; an inexact name; an expression with its own explanations; an inexact
-        # name with an address or a text.
-        if name in exact_names or not exact_names:
+        if name in exact_names:
             yield licence
         elif isinstance(licence, str):
             yield Stated(name, also=identifiers)
-        elif licence.references:
+        elif licence.references:  # an expression whose `LicenseRef-…` are already described
             yield licence
+        elif is_referring(name):  # such as `See LICENSE`: the exact names state the licence, so the text is not needed
+            yield licence._replace(text="", also=identifiers)
         else:
-            yield licence._replace(text="" if is_referring(name) else licence.text, also=identifiers)
+            yield licence._replace(also=identifiers)

@@ -1,7 +1,7 @@
 """Versions of Go modules without a tag: `v0.0.0-TIME-COMMIT` (go.dev/ref/mod#pseudo-versions).
 
-Syft and cyclonedx-gomod also write this form for a program built from its own source, even if it has a tag. So such a
-version cannot be compared with a release. Its time is always that of the commit.
+Such a version cannot be compared with a release: Syft and cyclonedx-gomod also write it for the main module of a program,
+even if that commit has a tag. Two such versions can be compared, by the times of their commits.
 
 `Bounds` are the comparisons in a policy, such as `<v0.0.0-20240101000000-0123456789ab`.
 """
@@ -9,31 +9,36 @@ version cannot be compared with a release. Its time is always that of the commit
 import re
 from typing import Final
 
-from controller.policy.predicates.sbom.packaged_versions import Bounds, holds
+from controller.policy.predicates.sbom.packaged_versions import Bounds, satisfies
 
 _UNTAGGED: Final = re.compile(r"v?0\.0\.0-(\d{14})-([0-9a-f]{12})(?:\+dirty)?", re.ASCII)
-_NO_TIME: Final = "00010101000000"
+_PLACEHOLDER_TIME: Final = "00010101000000"
 """The time in the placeholder for a module that `go.mod` replaces."""
-_LONG_UNTAGGED: Final = "golang.org/x/"
-"""These repositories had no tags for years, so their versions of this form are older than all releases."""
+_LATE_TAGGED_MODULES: Final = "golang.org/x/"
+"""These modules had no tags for years. Their `v0.0.0-…` is really older than all releases, and is compared as usual."""
 
 
 def is_untagged(name: str, version: str) -> bool:
-    """Whether a version of the module `name` has the form `v0.0.0-TIME-COMMIT`, and so may belong to any release.
-
-    For a module below `_LONG_UNTAGGED` it is False, so that the version is compared as usual, unless it is a placeholder.
-    """
-    untagged = _UNTAGGED.fullmatch(version)
-    return untagged is not None and (untagged[1] == _NO_TIME or not name.startswith(_LONG_UNTAGGED))
+    """Whether a version of the module `name` has the form `v0.0.0-TIME-COMMIT`, and may belong to any release."""
+    match = _UNTAGGED.fullmatch(version)
+    if match is None:
+        return False
+    time, _commit = match.groups()
+    if time == _PLACEHOLDER_TIME:
+        return True
+    return not name.startswith(_LATE_TAGGED_MODULES)
 
 
 def within(version: str, bounds: Bounds) -> bool | None:
     """Whether an untagged version meets all bounds, by the times of the commits; None if that is unknown."""
-    orders = [(operator, _order(version, limit)) for operator, limit in bounds]
-    # One bound that is certainly not met decides, even if the order is unknown for another bound.
-    if any(order is not None and not holds(operator, order) for operator, order in orders):
-        return False
-    return None if any(order is None for _, order in orders) else True
+    has_unknown_order = False
+    for operator, limit in bounds:
+        order = _order(version, limit)
+        if order is None:
+            has_unknown_order = True
+        elif not satisfies(operator, order):
+            return False
+    return None if has_unknown_order else True
 
 
 def _order(version: str, limit: str) -> int | None:
@@ -41,8 +46,9 @@ def _order(version: str, limit: str) -> int | None:
     version_match, limit_match = _UNTAGGED.fullmatch(version), _UNTAGGED.fullmatch(limit)
     if version_match is None or limit_match is None:
         return None
-    (time, commit), (limit_time, limit_commit) = version_match.groups(), limit_match.groups()
-    if _NO_TIME in {time, limit_time}:
+    time, commit = version_match.groups()
+    limit_time, limit_commit = limit_match.groups()
+    if _PLACEHOLDER_TIME in {time, limit_time}:
         return None
     if time == limit_time:
         return 0 if commit == limit_commit else None  # two commits of the same second have no order

@@ -6,28 +6,34 @@ from typing import Final
 from controller.policy.predicates.digests import of_text
 from controller.policy.predicates.sbom.components import Component
 
-_IMAGES: Final = ("pkg:oci/", "pkg:docker/")
-_REPOSITORY: Final = "pkg:github/"
-"""apko adds the repository of the image's configuration, in older releases without the purpose `SOURCE`."""
+_IMAGE_PURL_PREFIXES: Final = ("pkg:oci/", "pkg:docker/")
 
 
 def lists_only_images(components: Iterable[Component]) -> bool:
     """Whether the document lists an image besides its subject, and no package. Stops at the first package."""
-    images = listed_images = 0
+    has_image_besides_subject = False
+    image_count = 0
     for component in components:
-        if component.is_frame or component.is_source or not component.is_software:
+        if component.is_system_or_layer or component.is_source_code or not component.is_software:
             continue
+        is_listed_as_content = component.is_package  # False for files, and for the subject of the document
         if _is_image(component):
-            images += 1
-            if component.is_part:  # it is not the subject of the document
-                listed_images += 1
-        elif component.is_part and not any(purl.lower().startswith(_REPOSITORY) for purl in component.purls):
+            image_count += 1
+            if is_listed_as_content:
+                has_image_besides_subject = True
+        elif is_listed_as_content and not _is_repository(component):
             return False
-    # If a document describes several images, all of them are subjects and none is a part. It lists images all the same.
-    return listed_images > 0 or images > 1
+    # A document may also name all its images as subjects. With more than one image, it is a list of images, too.
+    return has_image_besides_subject or image_count > 1
 
 
 def _is_image(component: Component) -> bool:
     if component.purls:
-        return all(purl.lower().startswith(_IMAGES) for purl in component.purls)
-    return component.is_container or bool(of_text(component.version) or of_text(component.name))
+        return all(purl.lower().startswith(_IMAGE_PURL_PREFIXES) for purl in component.purls)
+    has_digest = bool(of_text(component.version) or of_text(component.name))  # `of_text` finds a SHA-256 digest
+    return component.is_container or has_digest
+
+
+def _is_repository(component: Component) -> bool:
+    """Whether it is a Git repository. apko lists the repository of the image's configuration, which is no software in it."""
+    return any(purl.lower().startswith("pkg:github/") for purl in component.purls)

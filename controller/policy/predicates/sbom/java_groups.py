@@ -9,8 +9,8 @@ the manifest, which names vendors, modules and classes (syft, java/package_url.g
 
 The name of the archive is certain, because it comes from the file name.
 
-A denied package must not pass because its group was guessed wrongly. `packages.py` therefore asks `may_be` if a policy
-denies one archive, and the stricter `is_same` if the archive's name in the policy has a `*`.
+A denied package must not pass because its group was guessed wrongly. If a policy denies a single archive, the wide test
+`may_be_guess_for` applies. If the archive's name in the policy has a `*`, the stricter `is_spelling_of` applies.
 """
 
 import re
@@ -18,69 +18,72 @@ from typing import Final
 
 from controller.policy.predicates.sbom.package_urls import PackageUrl
 
-_NO_GROUP: Final = frozenset({"", "_", "org.apache"})
+_PLACEHOLDER_GROUPS: Final = frozenset({"", "_", "org.apache"})
 """Values that are not a group: cdxgen writes `_` for none, and `org.apache` is only the vendor of all old archives of the
 Apache Software Foundation."""
-_ACCOUNTS: Final = ("com.github.", "io.github.")
+_ACCOUNT_PREFIXES: Final = ("com.github.", "io.github.")
 """Prefixes before the name of an account, which may have capital letters (JitPack)."""
-_SHORT: Final = 2
-"""Maximum length of a word that is part of a Java package rather than of a group, in letters."""
-_COMMON: Final = frozenset({"api", "client", "common", "commons", "core", "java", "server", "util", "utils", "web"})
+_MAX_PACKAGE_SUFFIX_LENGTH: Final = 2
+"""A suffix of a group with at most this many letters is taken for a Java package: `cj` in `com.mysql.cj`."""
+_COMMON_WORDS: Final = frozenset({"api", "client", "common", "commons", "core", "java", "server", "util", "utils", "web"})
 """Words that two groups may share by chance."""
 
 
-def is_unknown(package: PackageUrl) -> bool:
+def lacks_group(package: PackageUrl) -> bool:
     """Whether the package URL of a Java archive does not state its group.
 
     In place of the group it has nothing, the archive's name, or a class.
     """
     group, _, archive = package.name.rpartition("/")
+    if group in _PLACEHOLDER_GROUPS or group == archive:
+        return True
     # A group such as `org.acme.web-core` for the archive `web-core` was made up from the name of the archive.
-    if group in _NO_GROUP or group == archive or ("-" in archive and group.endswith(f".{archive}")):
+    if "-" in archive and group.endswith(f".{archive}"):
         return True
-    return _ends_in_class(package)
+    return _group_ends_in_class(package)
 
 
-def may_be(denied: str, package: PackageUrl) -> bool:
-    """Whether the group of `package` can be a wrong guess for the group `denied`. Both archives have the same name.
+def may_be_guess_for(denied_group: str, package: PackageUrl) -> bool:
+    """Whether the group of `package` can be a wrong guess for `denied_group`. Both archives have the same name."""
+    if "." not in denied_group:  # an old group such as `mysql` is never in a manifest, so any group can be the guess
+        return True
+    group, _, archive = package.name.rpartition("/")
+    denied_words = _words(_without_top_level_domain(denied_group))
+    guessed_words = _words(_without_top_level_domain(group))
+    if denied_words <= guessed_words or guessed_words <= denied_words:
+        return True
+    # `org.ow2.asm` and `org.objectweb.asm` share the word that the archive `asm` is named after.
+    shared_words = denied_words & guessed_words & _words(archive)
+    return bool(shared_words - _COMMON_WORDS)
 
-    Old groups with a single word (`mysql`, `xalan`) are never in a manifest, so any group can be the guess. For other
-    groups, the guess has all words of the group, or is a part of the group, or shares the word that the archive is named
-    after.
+
+def is_spelling_of(denied_group: str, package: PackageUrl) -> bool:
+    """Whether the group of `package` is `denied_group`, or a generator's spelling of it.
+
+    A generator may append the short name of a Java package, a class, or the archive's name. Any further suffix makes a
+    separate group: `org.springframework.boot` is not `org.springframework`.
     """
     group, _, archive = package.name.rpartition("/")
-    if "." not in denied:
-        return True
-    denied_words, guessed_words = _words(_site(denied)), _words(_site(group))
-    shared_with_archive = (denied_words & guessed_words & _words(archive)) - _COMMON
-    return denied_words <= guessed_words or guessed_words <= denied_words or bool(shared_with_archive)
+    if group.startswith(f"{denied_group}."):
+        suffix = group.removeprefix(f"{denied_group}.")
+        # `cj` in `com.mysql.cj` is a Java package. But `ws` in `org.springframework.ws` names a separate group, as its
+        # archive `spring-ws-core` shows.
+        is_java_package = suffix.isalpha() and len(suffix) <= _MAX_PACKAGE_SUFFIX_LENGTH and suffix not in archive
+        if is_java_package or _group_ends_in_class(package):
+            return True
+    group_without_archive = group.removesuffix(f".{archive}")
+    return _words(_without_top_level_domain(denied_group)) == _words(_without_top_level_domain(group_without_archive))
 
 
-def is_same(denied: str, package: PackageUrl) -> bool:
-    """Whether the group of `package` is the group `denied`, or a generator's spelling of it.
-
-    It must have the same words as `denied`. Only one of three things may follow them: the short name of a Java package
-    (`com.mysql.cj` for `com.mysql`), a class, or the archive's name. Anything else makes a separate group:
-    `org.springframework.boot` is not `org.springframework`. So does a short name that is also in the archive's name, as in
-    `org.springframework.ws` with the archive `spring-ws-core`.
-    """
-    group, _, archive = package.name.rpartition("/")
-    suffix = group.removeprefix(f"{denied}.") if group.startswith(f"{denied}.") else ""
-    if suffix.isalpha() and len(suffix) <= _SHORT and suffix not in archive:
-        return True
-    if group.startswith(f"{denied}.") and _ends_in_class(package):
-        return True
-    return _words(_site(denied)) == _words(_site(group.removesuffix(f".{archive}")))
-
-
-def _ends_in_class(package: PackageUrl) -> bool:
+def _group_ends_in_class(package: PackageUrl) -> bool:
     """Whether the group ends in a class: `org.apache.derby.osgi.EmbeddedActivator`."""
-    group = package.written.rpartition("/")[0]
-    return group.rpartition(".")[2][:1].isupper() and not group.lower().startswith(_ACCOUNTS)
+    group, _, _archive = package.original_name.rpartition("/")
+    last_word = group.rpartition(".")[2]
+    return last_word[:1].isupper() and not group.lower().startswith(_ACCOUNT_PREFIXES)
 
 
-def _site(group: str) -> str:
-    """A group without its first word, a top-level domain."""
+def _without_top_level_domain(group: str) -> str:
+    """Return `apache.derby` for `org.apache.derby`."""
     return group.partition(".")[2] or group
 
 

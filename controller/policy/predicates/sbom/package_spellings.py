@@ -1,13 +1,13 @@
 """Spellings of package URLs that differ from the specification: unregistered types, and variants of a package's vendor.
 
-For example, `respelt("deb", "debian:buster:widget")` is the type `deb` with the name `debian/widget`.
+For example, `standard_spelling("deb", "debian:buster:widget")` is the type `deb` with the name `debian/widget`.
 """
 
 import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-OTHER_TYPES: Final[Mapping[str, str]] = {
+TYPE_ALIASES: Final[Mapping[str, str]] = {
     "alpine": "apk",  # Syft until 2023 (https://github.com/anchore/syft/pull/1431), Tern, ScanCode
     "gradle": "maven",  # GitLab (https://github.com/aquasecurity/trivy/issues/2886)
     "gav": "maven",  # this and the next two are the names in Xray's identifiers of components
@@ -17,13 +17,13 @@ OTHER_TYPES: Final[Mapping[str, str]] = {
     "rubygems": "gem",
 }
 """Unregistered types, with the registered type of the same ecosystem."""
-_OF_DISTRIBUTIONS: Final = frozenset({"alpm", "apk", "deb", "rpm"})
-_GROUPED: Final = frozenset({"composer", "maven", "npm"})
+_DISTRIBUTION_TYPES: Final = frozenset({"alpm", "apk", "deb", "rpm"})
+_TYPES_WITH_GROUPS: Final = frozenset({"composer", "maven", "npm"})
 """Types whose names have no colon, unless it stands between group and name."""
-_NO_VENDOR: Final = "unknown"
-"""The vendor that apko and melange write if they are not told one."""
+_UNKNOWN_VENDOR: Final = "unknown"
+"""The vendor that apko and melange write if none is configured."""
 _CERTAIN_VENDORS: Final = frozenset({"alpine", "debian", "ubuntu"})
-"""Vendors that are recognised beside a release. Other words there may be a release: `8`, `el6`, `lucid`."""
+"""The only first parts of `debian:buster:widget` that are taken for a vendor. A release may be there, too: `el6:widget`."""
 _ARCHITECTURES: Final = frozenset({"all", "amd64", "arm64", "armel", "armhf", "i386", "ppc64el", "riscv64", "s390x"})
 _SEPARATOR: Final = re.compile("[:/]")
 
@@ -36,33 +36,39 @@ class Spelling(NamedTuple):
     epoch: str = ""
 
 
-def respelt(kind: str, name: str) -> Spelling:
-    """Return type and name as the specification writes them. An uncertain vendor is left out, so it may be any vendor."""
-    kind = OTHER_TYPES.get(kind, kind)
-    if kind in _GROUPED:
-        return Spelling(kind, name.replace(":", "/").strip("/") or name)
-    if kind not in _OF_DISTRIBUTIONS:
+def standard_spelling(kind: str, name: str) -> Spelling:
+    """Return type and name as the specification writes them. An uncertain vendor is left out of the name."""
+    kind = TYPE_ALIASES.get(kind, kind)
+    if kind in _TYPES_WITH_GROUPS:
+        name_with_slashes = name.replace(":", "/").strip("/")
+        return Spelling(kind, name_with_slashes or name)
+    if kind not in _DISTRIBUTION_TYPES:
         return Spelling(kind, name)
     parts = [part for part in _SEPARATOR.split(name) if part]
     if not parts:
         return Spelling(kind, name)
     # The specification has only `vendor/name`. A colon or a third part means that a release or a suffix was added.
     if ":" in name or len(parts) > 2:  # noqa: PLR2004 - vendor and name
-        return _with_release(kind, parts, has_suffix=":" in name.rpartition("/")[2])
-    return Spelling(kind, parts[-1] if parts[0].lower() == _NO_VENDOR else name)
+        last_segment = name.rpartition("/")[2]
+        return _parse_xray_name(kind, parts, ends_after_colon=":" in last_segment)
+    if parts[0].lower() == _UNKNOWN_VENDOR:
+        return Spelling(kind, parts[-1])
+    return Spelling(kind, name)
 
 
-def _with_release(kind: str, parts: list[str], *, has_suffix: bool) -> Spelling:
+def _parse_xray_name(kind: str, parts: list[str], *, ends_after_colon: bool) -> Spelling:
     """Read a name as JFrog Xray writes it: `debian:buster:widget`, `3.15:widget`, or with an epoch `8:widget:1`.
 
-    dpkg adds the architecture in the same way: `widget:amd64`. `has_suffix` says that the last of `parts` follows a colon,
-    so that it may be an epoch or an architecture instead of the name.
+    dpkg adds the architecture in the same way: `widget:amd64`. So if the last part follows a colon (`ends_after_colon`), it
+    may be an epoch or an architecture instead of the name.
     """
     epoch = ""
-    if has_suffix and len(parts) > 1:
+    if ends_after_colon and len(parts) > 1:
         if kind == "rpm" and parts[-1].isascii() and parts[-1].isdigit():
             epoch = parts.pop()
         elif kind == "deb" and parts[-1] in _ARCHITECTURES:
             parts.pop()
-    has_vendor = len(parts) > 1 and parts[0].lower() in _CERTAIN_VENDORS
-    return Spelling(kind, f"{parts[0]}/{parts[-1]}" if has_vendor else parts[-1], epoch)
+    name = parts[-1]
+    if len(parts) > 1 and parts[0].lower() in _CERTAIN_VENDORS:
+        name = f"{parts[0]}/{name}"
+    return Spelling(kind, name, epoch)

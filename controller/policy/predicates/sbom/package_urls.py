@@ -1,6 +1,6 @@
 """Package URLs in canonical form (purl-spec, PURL-SPECIFICATION and the definition of each type).
 
-For example, `read("pkg:pypi/Zope.Interface@5.0").name` is `zope-interface`.
+For example, `parse_purl("pkg:pypi/Zope.Interface@5.0").name` is `zope-interface`.
 """
 
 import re
@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from typing import Final
 from urllib.parse import unquote
 
-from controller.policy.predicates.sbom.package_spellings import OTHER_TYPES, respelt
+from controller.policy.predicates.sbom.package_spellings import TYPE_ALIASES, standard_spelling
 
-_TYPES: Final = frozenset(
+_REGISTERED_TYPES: Final = frozenset(
     {
         *("alpm", "apk", "bitbucket", "bitnami", "cargo", "cocoapods", "composer", "conan", "conda", "cpan", "cran", "deb"),
         *("docker", "gem", "generic", "github", "golang", "hackage", "hex", "huggingface", "luarocks", "maven", "mlflow"),
@@ -19,29 +19,36 @@ _TYPES: Final = frozenset(
     }
 )
 """Types that the specification registers (purl-spec, types)."""
-REGISTERED: Final = frozenset(f"pkg:{kind}" for kind in _TYPES)
+REGISTERED_PREFIXES: Final = frozenset(f"pkg:{kind}" for kind in _REGISTERED_TYPES)
 """Beginnings of package URLs of these types, before the first slash."""
-_KIND: Final = re.compile(r"[a-z][a-z0-9.+-]*", re.ASCII)
-_ODD: Final = re.compile(r"(?<=.)@|^@[^/]*$|(^|/)\.{1,2}(/|$)|[?%]")
-"""Parts that no name has: a version that belongs behind it, `.` or `..` as a folder, characters that were escaped twice."""
+_VALID_TYPE: Final = re.compile(r"[a-z][a-z0-9.+-]*", re.ASCII)
+_INVALID_IN_NAME: Final = re.compile(
+    r"(?<=.)@"  # an `@` that does not begin an npm scope
+    r"|^@[^/]*$"  # an npm scope without a package
+    r"|(^|/)\.{1,2}(/|$)"  # `.` or `..` as a folder
+    r"|[?%]"  # the rest of a character that was escaped twice
+)
 _NAMED_AFTER_FILES: Final = frozenset({"generic", "maven", "nuget"})
 """Types whose names may contain `#`, because generators take them from files: Tomcat's `shop#admin.war`."""
-_PLAIN: Final = re.compile(
-    rf"^(?:pkg:(?!(?:{'|'.join(OTHER_TYPES)})/)"  # no other spelling of a type
-    # The type, unless `canonical` would change the name: Go's `std`, or a Python name with `_`, `.` or `--`.
-    r"(?:(?!pypi/|golang/std(?![^@?#\n]))[a-z]++|pypi(?!/@|/[^@?#\n]*(?:[_.]|--)))/"
-    # An npm scope, the namespace, and the last part as the group.
-    r"(?:(?:%40|@)[a-z0-9_-][a-z0-9._-]*+/)?(?:[a-z0-9_-][a-z0-9._-]*+/)*+([a-z0-9_-][a-z0-9._-]*+)"
-    # The version, qualifiers and subpath. Any other line matches without the group, so that each line has a result.
-    r"(?:@[^?#@/\n]*+)?(?:[?#].*+)?|.*)$",
+_CANONICAL_SEGMENT: Final = r"[a-z0-9_-][a-z0-9._-]*+"
+_SHORT_NAME_IN_LINE: Final = re.compile(
+    r"^(?:pkg:"
+    rf"(?!(?:{'|'.join(TYPE_ALIASES)})/)"  # no alias of a type
+    r"(?:(?!pypi/|golang/std(?![^@?#\n]))[a-z]++"  # any type but pypi, and not Go's `std`, which becomes `stdlib`
+    r"|pypi(?!/@|/[^@?#\n]*(?:[_.]|--)))/"  # or pypi, unless the name has `_`, `.` or `--`, which become `-`
+    rf"(?:(?:%40|@){_CANONICAL_SEGMENT}/)?"  # an npm scope
+    rf"(?:{_CANONICAL_SEGMENT}/)*+"  # the namespace
+    rf"({_CANONICAL_SEGMENT})"  # group 1: the short name
+    r"(?:@[^?#@/\n]*+)?"  # the version
+    r"(?:[?#].*+)?"  # qualifiers and subpath
+    r"|.*)$",  # any other line matches without group 1, so that `findall` has a result for every line
     re.ASCII | re.MULTILINE,
 )
-"""Matches lines in lower case. The group is the last part of a package URL's name, if that part is in canonical form."""
-_LONGEST: Final = 8192
+"""Matches a line in lower case. Group 1 is the short name, if the line is a package URL that needs no canonicalisation."""
+_MAX_LENGTH: Final = 8192
 """Maximum length of a package URL, in characters. A longer text is not a package URL."""
-_GO: Final = "golang"
-_FOLDER: Final = re.compile(r"pkg:golang/\.{1,2}(?:/|$)", re.IGNORECASE)
-_VENDORS: Final = {
+_LOCAL_GO_MODULE: Final = re.compile(r"pkg:golang/\.{1,2}(?:/|$)", re.IGNORECASE)
+_VENDOR_ALIASES: Final = {
     "almalinux": "alma",
     "amzn": "amazon",
     "chainguard": "wolfi",
@@ -57,93 +64,118 @@ _VENDORS: Final = {
 """Different names of the same vendors of RPM and apk packages. Syft writes the ID of os-release (syft, redhat/package.go),
 Trivy writes its own names (OSType), and apko the vendor that built the package."""
 _WEB_ADDRESS: Final = re.compile(r"https?://\S+", re.IGNORECASE)
-_SWIFT: Final = re.compile(r"(.*/([^/]+?))(?:\.git)?/\2")
+_REPEATED_SWIFT_NAME: Final = re.compile(r"(?P<repository>.*/(?P<name>[^/]+?))(?:\.git)?/(?P=name)")
 """Syft repeats the name behind the repository's address: `github.com/apple/swift-nio.git/swift-nio`."""
 
 
 @dataclass(frozen=True, slots=True)
 class PackageUrl:
-    """Type, namespace with name, and version (empty if absent).
+    """A parsed package URL. Two URLs are equal if type, name and version are equal.
 
-    `written` is the name before it was changed to canonical form. `details` are qualifiers and subpath. Neither is
-    compared, because a package with other qualifiers or another subpath is not another package.
+    Attributes:
+        kind: The type, such as `npm`.
+        name: The namespace and the name in canonical form, such as `@babel/core`.
+        version: The version; empty if absent.
+        original_name: The name before it was changed to canonical form.
+        details: The qualifiers (`arch=amd64`), and the subpath with its `#` (`#cmd/tool`).
     """
 
     kind: str
     name: str
     version: str
-    written: str = field(default="", compare=False)
+    original_name: str = field(default="", compare=False)
     details: frozenset[str] = field(default=frozenset(), compare=False)
 
-    def means(self, name: str) -> bool:
-        """Whether `name`, the name of a component, is this package's whole name or its last part.
+    def has_name(self, component_name: str) -> bool:
+        """Whether the name of a component is this package's whole name or short name.
 
         It is False for a type that the specification does not register, because the form of its names is unknown.
         """
-        return self.is_registered and canonical(self.kind, grouped(name)) in {self.name, self.last}
+        return self.is_registered and canonical_name(self.kind, with_slashes(component_name)) in {self.name, self.short_name}
 
     @property
     def is_registered(self) -> bool:
         """Whether the specification registers the type."""
-        return self.kind in _TYPES
+        return self.kind in _REGISTERED_TYPES
 
     @property
-    def last(self) -> str:
-        """The last part of the name."""
+    def short_name(self) -> str:
+        """The name without its namespace: `core` for `@babel/core`."""
         return self.name.rpartition("/")[2]
 
     @property
     def subpath(self) -> str:
         """The subpath, empty if there is none."""
-        return next((detail[1:].strip("/") for detail in self.details if detail.startswith("#")), "")
+        for detail in self.details:
+            if detail.startswith("#"):
+                return detail[1:].strip("/")
+        return ""
 
     @property
-    def ordered(self) -> str:
-        """The version for comparisons. It includes the epoch, which RPM package URLs have among the qualifiers."""
-        epoch = next((detail[len("epoch=") :] for detail in self.details if detail.lower().startswith("epoch=")), "")
-        return f"{epoch}:{self.version}" if epoch and ":" not in self.version else self.version
+    def version_with_epoch(self) -> str:
+        """The version for comparisons: `1:5.6` for `@5.6?epoch=1`, as RPM package URLs write it."""
+        if ":" in self.version:
+            return self.version
+        for detail in self.details:
+            if detail.lower().startswith("epoch="):
+                epoch = detail[len("epoch=") :]
+                return f"{epoch}:{self.version}" if epoch else self.version
+        return self.version
 
     def __str__(self) -> str:
         return f"pkg:{self.kind}/{self.name}" + (f"@{self.version}" if self.version else "")
 
 
-def last_parts(purls: Sequence[str]) -> Sequence[str]:
-    """Return the last part of the name of every package URL, in canonical form: `core` for `pkg:npm/%40babel/core@7.0.0`.
-
-    One search over all URLs is much faster than `read`. The part is empty for a URL in an unusual form, which needs `read`.
-    """
-    # Search all URLs as one text, unless one of them has a line break, is too long or is not ASCII. Then go one by one.
-    lines = "\n".join(purls)
-    if lines.isascii() and lines.count("\n") == len(purls) - 1 and max(map(len, purls)) <= _LONGEST:
-        return _PLAIN.findall(lines.lower())
-    parts = []
-    for purl in purls:
-        match = _PLAIN.fullmatch(purl.lower()) if purl.isascii() and len(purl) <= _LONGEST else None
-        parts.append(match[1] if match and match[1] else "")
-    return parts
-
-
-def read(text: str) -> PackageUrl | None:
+def parse_purl(text: str) -> PackageUrl | None:
     """Return a package URL in canonical form; None for a text that is not a package URL."""
     text = text.strip()
-    if len(text) > _LONGEST or not text.lower().startswith("pkg:"):
+    if len(text) > _MAX_LENGTH or not text.lower().startswith("pkg:"):
         return None
-    rest, _, subpath = text[4:].lstrip("/").partition("#")
+    rest, _, subpath = text[len("pkg:") :].lstrip("/").partition("#")
     rest, _, qualifiers = rest.partition("?")
-    kind, _, path = rest.partition("/")
-    path, _, version = _at(path)
-    name = "/".join(part for segment in path.split("/") if (part := unquote(segment).strip().strip("/")))
+    kind, _, rest = rest.partition("/")
+    path, version = _split_version(rest)
     kind = kind.lower()
-    if not _KIND.fullmatch(kind) or not name or _ODD.search(name) or ("#" in name and kind not in _NAMED_AFTER_FILES):
+    segments = [unquote(segment).strip().strip("/") for segment in path.split("/")]
+    name = "/".join(filter(None, segments))
+    if not _VALID_TYPE.fullmatch(kind) or not name or _INVALID_IN_NAME.search(name):
         return None
-    kind, name, epoch = respelt(kind, name)
-    # `details` gets the qualifiers (`arch=amd64`), the subpath (`#cmd/tool`), and an epoch that stood in the name. The
-    # values "" and "#" stand for absent parts, and are removed below.
-    details = {unquote(qualifier) for qualifier in qualifiers.split("&")} | {
-        f"#{unquote(subpath)}",
-        f"epoch={epoch}" if epoch else "",
-    }
-    return PackageUrl(kind, canonical(kind, name), unquote(version).strip(), name, frozenset(details - {"", "#"}))
+    if "#" in name and kind not in _NAMED_AFTER_FILES:
+        return None
+
+    kind, name, epoch = standard_spelling(kind, name)
+    details = {unquote(qualifier) for qualifier in qualifiers.split("&")}
+    details.add(f"#{unquote(subpath)}")
+    if epoch:
+        details.add(f"epoch={epoch}")
+    return PackageUrl(
+        kind=kind,
+        name=canonical_name(kind, name),
+        version=unquote(version).strip(),
+        original_name=name,
+        details=frozenset(details - {"", "#"}),  # without an empty qualifier and an empty subpath
+    )
+
+
+def short_names(purls: Sequence[str]) -> Sequence[str]:
+    """Return the short name of every package URL, in canonical form: `core` for `pkg:npm/%40babel/core@7.0.0`.
+
+    It is much faster than `parse_purl`. The result is empty for a URL in an unusual form, which needs `parse_purl`.
+    """
+    lines = "\n".join(purls)
+    has_one_line_per_purl = lines.count("\n") == len(purls) - 1
+    if has_one_line_per_purl and lines.isascii() and max(map(len, purls)) <= _MAX_LENGTH:
+        return _SHORT_NAME_IN_LINE.findall(lines.lower())  # the usual case: a single search over all URLs
+    return [_short_name(purl) for purl in purls]
+
+
+def _short_name(purl: str) -> str:
+    if not purl.isascii() or len(purl) > _MAX_LENGTH:
+        return ""
+    match = _SHORT_NAME_IN_LINE.fullmatch(purl.lower())
+    if match is None:
+        return ""
+    return match[1] or ""
 
 
 def is_web_address(text: str) -> bool:
@@ -151,36 +183,40 @@ def is_web_address(text: str) -> bool:
     return _WEB_ADDRESS.fullmatch(text) is not None
 
 
-def is_folder(text: str) -> bool:
+def is_local_go_module(text: str) -> bool:
     """Whether a text is the URL that Syft writes for a Go module in a local folder: `pkg:golang/./api@(devel)`.
 
     `replace example.com/api => ./api` in `go.mod` names a folder and no version (go.dev/ref/mod#go-mod-file-replace). Such
     a module is not a published package.
     """
-    name, _, version = _at(text.strip().partition("#")[0].partition("?")[0])
-    return unquote(version).strip().lower() in {"", "(devel)"} and _FOLDER.match(unquote(name)) is not None
+    without_details = text.strip().partition("#")[0].partition("?")[0]
+    name, version = _split_version(without_details)
+    return unquote(version).strip().lower() in {"", "(devel)"} and _LOCAL_GO_MODULE.match(unquote(name)) is not None
 
 
-def _at(path: str) -> tuple[str, str, str]:
-    """Divide name and version at the last `@`, unless it begins an npm scope."""
-    name, at, version = path.rpartition("@")
-    return (path, "", "") if not at or not name or name.endswith("/") else (name, at, version)
+def _split_version(path: str) -> tuple[str, str]:
+    """Return the name and the version, which is empty if absent. The last `@` divides them."""
+    name, _, version = path.rpartition("@")
+    if not name or name.endswith("/"):  # there is no `@`, or it begins an npm scope
+        return path, ""
+    return name, version
 
 
-def canonical(kind: str, name: str) -> str:
+def canonical_name(kind: str, name: str) -> str:
     """Return the name by which packages of a type are compared."""
-    name = name.lower()  # for all types, so that capital letters hide no package; the specification asks it of some
+    name = name.lower()  # also for types with case-sensitive names, so that capital letters cannot hide a denied package
     if kind == "pypi":
         return re.sub(r"[-_.]+", "-", name)  # PEP 503
-    if kind == _GO and name == "std":  # cyclonedx-gomod, `go list`; Syft, Trivy and Go's advisories write `stdlib`
+    if kind == "golang" and name == "std":  # cyclonedx-gomod writes `std`; Syft, Trivy and Go's advisories write `stdlib`
         return "stdlib"
     if kind in {"apk", "rpm"} and "/" in name:
         vendor, _, rest = name.partition("/")
-        return f"{_VENDORS.get(vendor, vendor)}/{rest}"
-    match = _SWIFT.fullmatch(name) if kind == "swift" else None
-    return match[1] if match else name
+        return f"{_VENDOR_ALIASES.get(vendor, vendor)}/{rest}"
+    if kind == "swift" and (match := _REPEATED_SWIFT_NAME.fullmatch(name)):
+        return match["repository"]
+    return name
 
 
-def grouped(name: str) -> str:
+def with_slashes(name: str) -> str:
     """Return a component's name in the form of package URLs: Maven's tools write `group:artifact`."""
     return name.replace(":", "/")

@@ -4,20 +4,20 @@ For example, `within("deb", "xz-utils", "5.6.1-1", (("=", "5.6.1"),))` is True.
 
 A *limit* is a version in the policy. *Additions* are the parts that a distribution adds to the upstream version: in
 `1:5.6.1+dfsg-2`, the epoch `1:`, the mark of a repacked source `+dfsg`, and the release `-2`. An addition is compared only
-if the limit has one of the same kind.
+if the limit has an addition of the same kind.
 """
 
 import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from controller.policy.predicates.sbom.versions import order
+from controller.policy.predicates.sbom import versions
 
 _EPOCH: Final = re.compile(r"^\s*\d+:")
 _RELEASE: Final = re.compile(r"-[^-]*$")
-_RUNTIME: Final = re.compile(r"[.-](?:jre|jdk)\d*$")
+_JAVA_RUNTIME: Final = re.compile(r"[.-](?:jre|jdk)\d*$")
 """The Java release that an archive is for. Manifests leave it out, and so does Syft (`12.4.2` for `12.4.2.jre11`)."""
-_ADDED: Final[Mapping[str, tuple[re.Pattern[str], ...]]] = {
+_ADDITIONS: Final[Mapping[str, tuple[re.Pattern[str], ...]]] = {
     "deb": (_EPOCH, re.compile(r"\+b\d+$"), _RELEASE),  # `+b1`: built again from the same source
     "rpm": (_EPOCH, _RELEASE),
     "alpm": (_EPOCH, _RELEASE),
@@ -26,20 +26,23 @@ _ADDED: Final[Mapping[str, tuple[re.Pattern[str], ...]]] = {
     "pypi": (re.compile(r"\+.*$"),),  # PEP 440, "Version matching"
     "bitnami": (re.compile(r"\+.*$"), re.compile(r"-.*$")),  # the revision: github.com/bitnami/go-version
     "luarocks": (_RELEASE,),
-    "maven": (_RUNTIME,),
+    "maven": (_JAVA_RUNTIME,),
 }
 """Additions of packagers to the version of the packaged software, by purl type."""
-_DEBIAN: Final = re.compile(r"(\s*\d+:|)(.*?)(-[^-]*|)", re.DOTALL)
+_DEBIAN_VERSION: Final = re.compile(r"(\s*\d+:|)(.*?)(-[^-]*|)", re.DOTALL)
 """Epoch, upstream version and revision."""
-_ADDED_TO_UPSTREAM: Final = (
+_DEBIAN_UPSTREAM_ADDITIONS: Final = (
     re.compile(r"\+~.*$"),  # versions of other software in the same source: 4.17.20+dfsg+~cs8.31.189
     re.compile(r"^.*\+really"),  # 5.6.1+really5.4.5 is 5.4.5: a downgrade without an epoch
     # Upstream's source without the files that Debian may not ship.
     re.compile(r"(?:[.+~]?(?:dfsg|ds|repack)[\d.]*+)++(?=(?:\+b\d+)?$)"),
 )
 """Debian's additions in front of the revision."""
-_EXPECTED: Final = {**dict.fromkeys(("rpm", "alpm", "apk", "bitnami", "luarocks"), _RELEASE), "maven": _RUNTIME}
-"""Additions that a complete version has. If the limit has one and the version lacks it, `against` may find no order.
+_REQUIRED_ADDITIONS: Final = {
+    **dict.fromkeys(("rpm", "alpm", "apk", "bitnami", "luarocks"), _RELEASE),
+    "maven": _JAVA_RUNTIME,
+}
+"""Additions that a complete version has. If only the limit has it, `1.2` may be older or newer than `1.2-3`.
 
 Debian is not listed, because a package of Debian may have no release at all.
 """
@@ -52,22 +55,19 @@ _SNAPSHOTS: Final[Mapping[str, re.Pattern[str]]] = {
 
 Alpine: apk-package(5). Fedora: docs.fedoraproject.org/en-US/packaging-guidelines/Versioning, "Snapshots".
 """
-_JAVA: Final = re.compile(r"openjdk|corretto")
-_JAVA_BUILDS: Final[Mapping[str, re.Pattern[str]]] = {
-    "apk": re.compile(r"()_p\d+"),
-    "deb": re.compile(r"()\+\d+[^-]*"),
-    "generic": re.compile(r"()\+\d+.*"),  # Syft, for a Java runtime that no package installed: 21.0.4+7-LTS
-    # The first alternative matches five numbers, and group 1 keeps the version: `17.0.12` of `17.0.12.0.7`, and `11.0.20.1`
-    # of `11.0.20.1.1`. The second one matches a build number such as `+7`.
+_JDK_NAME: Final = re.compile(r"openjdk|corretto")
+_JDK_BUILD_NUMBERS: Final[Mapping[str, re.Pattern[str]]] = {
+    "apk": re.compile(r"_p\d+"),
+    "deb": re.compile(r"\+\d+[^-]*"),
+    "generic": re.compile(r"\+\d+.*"),  # Syft, for a Java runtime that no package installed: 21.0.4+7-LTS
     "rpm": re.compile(
-        r"^(?=(?:\d+:)?\d+(?:\.\d+){3}\.b?\d+(?:-|$))((?:\d+:)?\d+\.\d+\.\d+(?:\.(?!0\.)\d+)?)(?:\.0)?\.b?\d+"
-        r"|\+\d+(?=-|$)"
+        r"^(?=(?:\d+:)?\d+(?:\.\d+){3}\.b?\d+(?:-|$))"  # a version with exactly five numbers:
+        r"(?P<version>(?:\d+:)?\d+\.\d+\.\d+(?:\.(?!0\.)\d+)?)"  # `17.0.12` of `17.0.12.0.7`, `11.0.20.1` of `11.0.20.1.1`,
+        r"(?:\.0)?\.b?\d+"  # and the build number behind it;
+        r"|\+\d+(?=-|$)"  # or a build number such as `+7`
     ),
 }
-"""The build number behind a version of Java: `17.0.12.0.7` is build 7 of 17.0.12 (openjdk.org/jeps/322).
-
-`within` replaces a match by its group 1. The empty group `()` therefore removes the whole match.
-"""
+"""The build number behind a version of Java: `17.0.12.0.7` is build 7 of 17.0.12 (openjdk.org/jeps/322)."""
 Bounds = Sequence[tuple[str, str]]
 """Operators, each with a version: `<`, `<=`, `>`, `>=`, `!=` or `=`."""
 
@@ -78,52 +78,76 @@ def within(kind: str, name: str, version: str, bounds: Bounds) -> bool | None:
     A snapshot that follows a release also counts as that release.
     """
     limits = [limit for _, limit in bounds]
-    build = _JAVA_BUILDS.get(kind) if _JAVA.search(name) else None
-    if build and not any(map(build.search, limits)):
-        version = build.sub(lambda match: match[1] or "", version)  # group 1 is the part of the match that stays
+    build_number = _JDK_BUILD_NUMBERS.get(kind) if _JDK_NAME.search(name) else None
+    if build_number and not _occurs_in_any(build_number, limits):
+        version = build_number.sub(_version_before_build_number, version)
+
+    is_within = _meets_bounds(kind, version, bounds)
     snapshot = _SNAPSHOTS.get(kind)
-    versions = [version]
-    if snapshot and snapshot.search(version) and not any(map(snapshot.search, limits)):
-        versions.append(snapshot.sub("", version))
-    results = [_meets(kind, candidate, bounds) for candidate in versions]
-    # It is enough that either spelling meets the bounds. Otherwise the answer is that of the version itself: False or None.
-    return True if True in results else results[0]
+    if snapshot and snapshot.search(version) and not _occurs_in_any(snapshot, limits):
+        release = snapshot.sub("", version)
+        if _meets_bounds(kind, release, bounds):
+            return True
+    return is_within
 
 
-def _meets(kind: str, version: str, bounds: Bounds) -> bool | None:
-    orders = [(operator, against(kind, version, limit)) for operator, limit in bounds]
-    if any(result is None for _, result in orders):
-        return None
-    return all(holds(operator, result or 0) for operator, result in orders)  # no result is None; `or 0` is for mypy
+def _occurs_in_any(addition: re.Pattern[str], limits: Sequence[str]) -> bool:
+    return any(addition.search(limit) for limit in limits)
 
 
-def against(kind: str, version: str, limit: str) -> int | None:
+def _version_before_build_number(match: re.Match[str]) -> str:
+    """Return the replacement for a match of `_JDK_BUILD_NUMBERS`. Only the pattern for RPM also matches the version."""
+    return match.groupdict().get("version") or ""
+
+
+def _meets_bounds(kind: str, version: str, bounds: Bounds) -> bool | None:
+    """Whether a version meets all bounds; None if it cannot be compared with some bound."""
+    meets_all = True
+    for operator, limit in bounds:
+        order = compare_versions(kind, version, limit)
+        if order is None:
+            return None
+        if not satisfies(operator, order):
+            meets_all = False
+    return meets_all
+
+
+def compare_versions(kind: str, version: str, limit: str) -> int | None:
     """Return -1, 0 or 1 if a package's version is older than, equal to or newer than a policy's version; None if unknown.
 
     Additions that `limit` does not have (epoch, release, repacked source, local label) are removed from `version`. If only
     `limit` has a release, and the versions are otherwise equal, the result is None: their order is unknown.
     """
-    if kind == "deb" and (version_parts := _DEBIAN.fullmatch(version)) and (limit_parts := _DEBIAN.fullmatch(limit)):
-        epoch, upstream, revision = version_parts.groups()
-        _, limit_upstream, _ = limit_parts.groups()
-        version = epoch + _without(_ADDED_TO_UPSTREAM, upstream, limit_upstream) + revision
-    version = _without(_ADDED.get(kind, ()), version, limit)
-    expected = _EXPECTED.get(kind)
-    if expected and expected.search(limit) and not expected.search(version):
-        # Compare without the addition. If that gives 0, the missing addition would decide, so `or None` makes it unknown.
-        return order(kind, version, expected.sub("", limit)) or None
-    return order(kind, version, limit)
+    if kind == "deb":
+        version = _remove_debian_upstream_additions(version, limit)
+    version = _remove_additions(_ADDITIONS.get(kind, ()), version, limit)
+    required_addition = _REQUIRED_ADDITIONS.get(kind)
+    if required_addition and required_addition.search(limit) and not required_addition.search(version):
+        order = versions.order(kind, version, required_addition.sub("", limit))
+        return None if order == 0 else order
+    return versions.order(kind, version, limit)
 
 
-def _without(additions: Sequence[re.Pattern[str]], version: str, limit: str) -> str:
+def _remove_debian_upstream_additions(version: str, limit: str) -> str:
+    """Remove additions such as `+dfsg` from the middle of a Debian version, unless `limit` has them."""
+    version_match = _DEBIAN_VERSION.fullmatch(version)
+    limit_match = _DEBIAN_VERSION.fullmatch(limit)
+    if version_match is None or limit_match is None:
+        return version
+    epoch, upstream, revision = version_match.groups()
+    _, limit_upstream, _ = limit_match.groups()
+    return epoch + _remove_additions(_DEBIAN_UPSTREAM_ADDITIONS, upstream, limit_upstream) + revision
+
+
+def _remove_additions(additions: Sequence[re.Pattern[str]], version: str, limit: str) -> str:
     """Remove the additions that `limit` does not have from `version`."""
-    for part in additions:
-        if not part.search(limit):
-            version = part.sub("", version)
+    for addition in additions:
+        if not addition.search(limit):
+            version = addition.sub("", version)
     return version
 
 
-def holds(operator: str, order: int) -> bool:
+def satisfies(operator: str, order: int) -> bool:
     """Whether the order of a version and a bound (-1, 0 or 1) meets the operator."""
     match operator:
         case "<":

@@ -2,10 +2,9 @@
 
 A `DeniedPackage` is one entry of the policy, such as `pkg:npm/lodash@<4.17.21`. `DeniedPackages.hits` compares a component
 with all entries: by its package URL, by the source package that it is built from, and by its plain name. In doubt, a
-component is denied. `suspects` is a fast search over many components at once, which finds those that need `hits`.
+component is denied. The methods `candidates_by_…` search many components at once, to find the few that need `hits`.
 
-The *last part* of a name follows its namespace: `log4j-core` in `org.apache.logging.log4j/log4j-core`. The methods `why` and
-`why_version` have three results: None for "not denied", "" for a plain match, and a text for a denial out of doubt.
+The *short name* of a package lacks the namespace: `log4j-core` for `org.apache.logging.log4j/log4j-core`.
 """
 
 import re
@@ -20,30 +19,24 @@ from controller.policy.predicates.patterns import stands_for
 from controller.policy.predicates.sbom import go_versions, java_groups, source_packages, versions
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import (
-    REGISTERED,
+    REGISTERED_PREFIXES,
     PackageUrl,
-    canonical,
-    grouped,
-    is_folder,
-    last_parts,
-    read,
+    canonical_name,
+    parse_purl,
+    short_names,
+    with_slashes,
 )
 from controller.policy.predicates.sbom.packaged_versions import within
 
-__all__ = ["DeniedPackage", "DeniedPackages", "PackageUrl", "is_folder", "last_parts", "read"]
-
-_SIGNS: Final = str.maketrans("", "", "-_.")
-_RUNS: Final = re.compile(r"[-_.]+")
+_REMOVE_SEPARATORS: Final = str.maketrans("", "", "-_.")
+_SEPARATORS: Final = re.compile(r"[-_.]+")
 _OPERATORS: Final = ("<=", ">=", "<", ">", "!=")
-_PATHS: Final = ("/", "./", "../")
-"""Beginnings of file names."""
-_PATH: Final = re.compile(r"(^|/)\.{0,2}/")
-"""A part that only a path has. The component's group may stand before it."""
-_VENDORED: Final = frozenset({"alpm", "apk", "conan", "deb", "rpm"})
+_FILE_PATH_PREFIXES: Final = ("/", "./", "../")
+_FILE_PATH: Final = re.compile(r"(^|/)\.{0,2}/")
+"""Finds the same prefixes, also after the component's group: `acme/./core`."""
+_TYPES_WITH_VENDOR: Final = frozenset({"alpm", "apk", "conan", "deb", "rpm"})
 """Types whose namespace is a vendor. Generators leave out a vendor that they do not know."""
-_NOT_STATED: Final = "its version is not stated"
-_NOT_COMPARED: Final = "its version cannot be compared"
-_UNKNOWN: Final = re.compile(r"v?0(\.0)*|unknown|unspecified|undefined|noassertion|none|null|\(devel\)")
+_UNKNOWN_VERSION: Final = re.compile(r"v?0(\.0)*|unknown|unspecified|undefined|noassertion|none|null|\(devel\)")
 """Values that generators and build tools write for an unknown version.
 
 Syft `UNKNOWN` (its setting `compliance.missing-version`), Gradle `unspecified`, Go `(devel)`, SPDX `NOASSERTION`,
@@ -51,8 +44,19 @@ setuptools `0.0.0`.
 """
 
 
+class DenialMatch(Struct, frozen=True):
+    """A package matches an entry of the policy. If the match is not certain, `doubt` says why the package is denied."""
+
+    doubt: str = ""
+
+
+_CERTAIN_MATCH: Final = DenialMatch()
+_VERSION_NOT_STATED: Final = DenialMatch(doubt="its version is not stated")
+_VERSION_NOT_COMPARABLE: Final = DenialMatch(doubt="its version cannot be compared")
+
+
 class DeniedPackage(Struct, frozen=True):
-    """A denied package: all its versions, a single version, or the versions that meet all `bounds` (`<2.0`, `>=1.4`)."""
+    """An entry of the policy. It denies a single `version`, the versions within `bounds`, or without either all versions."""
 
     text: str
     kind: str
@@ -69,261 +73,104 @@ class DeniedPackage(Struct, frozen=True):
         Raises:
             Invalid: `InvalidPolicy`.
         """
-        package = read(text)
+        package = parse_purl(text)
         if package is None:
             expected = "pkg:type/namespace/name@version, or @<2.0 or @>=1.0,<2.0"
             raise Invalid(Code.INVALID_POLICY, "not a package URL", field=field, expected=expected, found=repr(text[:80]))
-        name = _module(package)
+        name = _name_with_go_subpath(package)
         if not package.version.startswith(("<", ">", "!")):
-            return cls(text, package.kind, name, package.version, ())
-        bounds = tuple(_bound(part.strip(), package.kind, field) for part in package.version.split(","))
-        return cls(text, package.kind, name, "", bounds)
+            return cls(text, package.kind, name, version=package.version, bounds=())
+        bounds = tuple(_parse_bound(part.strip(), package.kind, field) for part in package.version.split(","))
+        return cls(text, package.kind, name, version="", bounds=bounds)
 
-    def why(self, package: PackageUrl, version: str = "", *, is_exact: bool = False) -> str | None:
-        """Return None for a package that is not denied, else the reason. It is empty if name and version simply match.
+    def match(
+        self, package: PackageUrl, component_version: str = "", *, is_group_certain: bool = False
+    ) -> DenialMatch | None:
+        """Return the match if this entry denies the package, else None.
 
-        A package without a version, or with a version that cannot be compared, is denied. `version` is the version beside
-        the package URL: if the two versions differ, both must be permitted. `is_exact` says that the group of a Java
-        archive is not a guess.
+        If the component states a different version than its package URL, both versions must be permitted.
+        `is_group_certain` says that the group of a Java archive is not a generator's guess.
         """
-        if package.kind != self.kind or not self._is_about(package, is_exact=is_exact):
+        if package.kind != self.kind or not self._matches_name(package, is_group_certain=is_group_certain):
             return None
-        why = self.why_version(package.version, package.ordered, package.name)
-        if why is not None or version in {"", package.version, package.ordered}:
-            return why
-        is_other = self.why_version(version, name=package.name) is not None
-        return f"its version is also given as {version[:40]}" if is_other else None
+        match = self.match_version(package.version, with_epoch=package.version_with_epoch, package_name=package.name)
+        if match:
+            return match
+        has_second_version = component_version not in {"", package.version, package.version_with_epoch}
+        if has_second_version and self.match_version(component_version, package_name=package.name):
+            return DenialMatch(doubt=f"its version is also given as {component_version[:40]}")
+        return None
 
-    def _is_about(self, package: PackageUrl, *, is_exact: bool) -> bool:
+    def _matches_name(self, package: PackageUrl, *, is_group_certain: bool) -> bool:
         """Whether the names are equal, or differ only by a namespace that a generator left out or guessed."""
-        if stands_for(self.name, package.name) or ("*" in self.name and stands_for(self.name, package.written.lower())):
+        if stands_for(self.name, package.name):  # compares a pattern, which may have `*`, with a name
             return True
-        namespace, _, last = self.name.rpartition("/")
-        if not stands_for(last, package.last):
+        if "*" in self.name and stands_for(self.name, package.original_name.lower()):
+            return True
+        namespace, _, short_name = self.name.rpartition("/")
+        if not stands_for(short_name, package.short_name):
             return False
-        if self.kind in _VENDORED:
-            return not namespace or package.name == package.last  # the policy or the package names no vendor
-        return self.kind == "maven" and self._is_archive(package, is_exact=is_exact)
+        if self.kind in _TYPES_WITH_VENDOR:
+            return not namespace or package.name == package.short_name  # the policy or the package names no vendor
+        return self.kind == "maven" and self._may_match_group(package, is_group_certain=is_group_certain)
 
-    def _is_archive(self, package: PackageUrl, *, is_exact: bool) -> bool:
-        """Whether the package is a Java archive with the same last part of the name, which may be the denied one."""
-        group, _, last = self.name.rpartition("/")
-        # The policy names no group. That matches `widget/widget`, which Syft writes if it does not know the group.
-        if not group:
-            return package.name == f"{package.last}/{package.last}"
-        if last.strip("*") and java_groups.is_unknown(package):  # the name decides alone, unless it is only `*`
+    def _may_match_group(self, package: PackageUrl, *, is_group_certain: bool) -> bool:
+        """Whether a Java archive with a matching short name may belong to the denied group, although it states another."""
+        group, _, short_name = self.name.rpartition("/")
+        if not group:  # the entry `widget` matches `widget/widget`, which Syft writes if it does not know the group
+            return package.name == f"{package.short_name}/{package.short_name}"
+        is_only_wildcard = not short_name.strip("*")  # `org.acme/*` must not deny every archive without a group
+        if not is_only_wildcard and java_groups.lacks_group(package):
             return True
-        # The package states another group than the policy. It is still denied if that group can be a generator's wrong
-        # guess.
-        fits_group = java_groups.is_same if "*" in last else java_groups.may_be
-        return not is_exact and "*" not in group and fits_group(group, package)
+        if is_group_certain or "*" in group:
+            return False
+        if "*" in short_name:
+            return java_groups.is_spelling_of(group, package)
+        return java_groups.may_be_guess_for(group, package)
 
-    def why_version(self, version: str, ordered: str = "", name: str = "") -> str | None:
-        """Return why a version of the package `name` is denied, or None.
+    def match_version(self, version: str, *, with_epoch: str = "", package_name: str = "") -> DenialMatch | None:
+        """Return the match if this entry denies the version, else None. An unknown version is denied.
 
-        `ordered` is the version for comparisons, if it differs (`PackageUrl.ordered`).
+        `with_epoch` is the version with its epoch in front, and `package_name` the name, if a package URL states them.
         """
         if not self.version and not self.bounds:  # all versions are denied
-            return ""
+            return _CERTAIN_MATCH
         if self.version and version == self.version:
-            return ""
-        if not version or _UNKNOWN.fullmatch(version.lower()):
-            return _NOT_STATED
+            return _CERTAIN_MATCH
+        if not version or _UNKNOWN_VERSION.fullmatch(version.lower()):
+            return _VERSION_NOT_STATED
         bounds = self.bounds or (("=", self.version),)
         if self.kind == "golang" and go_versions.is_untagged(self.name, version):
-            is_denied, doubt = go_versions.within(version, bounds), _NOT_STATED
+            is_denied = go_versions.within(version, bounds)
+            if is_denied is None:
+                return _VERSION_NOT_STATED
         else:
-            is_denied, doubt = within(self.kind, name or self.name, ordered or version, bounds), _NOT_COMPARED
-        if is_denied is None:
-            return doubt
-        return "" if is_denied else None
+            is_denied = within(self.kind, package_name or self.name, with_epoch or version, bounds)
+            if is_denied is None:
+                return _VERSION_NOT_COMPARABLE
+        return _CERTAIN_MATCH if is_denied else None
 
-    @property
-    def needle(self) -> str:
-        """A text to search for: the package URL of every package that matches this pattern contains it.
-
-        It is the longest part of the name between wildcards, without `-`, `_` and `.`: `logjs` for `log-js*`.
-        """
-        is_loose = self.kind in _VENDORED or self.kind == "maven"  # their namespace may differ
-        name = _last(self.name) if is_loose else self.name
-        return max(_without_signs(name.replace("@", "*")).split("*"), key=len)
-
-    def is_named(self, name: str) -> bool:
-        """Whether the name of a component without a package URL matches this pattern.
-
-        The whole name may match, or its last part.
-        """
-        if _PATH.search(name):
+    def matches_component_name(self, name: str) -> bool:
+        """Whether a component's plain name matches the whole name or the short name of this entry."""
+        if _FILE_PATH.search(name):
             return False
         # A pattern of only `*` would match every component.
-        patterns = (pattern for pattern in {self.name, _last(self.name)} if pattern.strip("*"))
-        return any(stands_for(_RUNS.sub("-", pattern), _RUNS.sub("-", name)) for pattern in patterns)
+        patterns = [pattern for pattern in (self.name, _short_name(self.name)) if pattern.strip("*")]
+        return any(stands_for(_SEPARATORS.sub("-", pattern), _SEPARATORS.sub("-", name)) for pattern in patterns)
 
+    @property
+    def search_text(self) -> str:
+        """The longest part of the name between wildcards, without separators: `logjs` for `log-js*`.
 
-class DeniedPackages:
-    """All packages that a policy denies.
-
-    Args:
-        denied: The packages.
-        knows_groups: Whether the document's generator never guesses groups of Java archives.
-    """
-
-    __slots__ = ("_by_last", "_knows_groups", "_patterns", "_sourced")
-
-    def __init__(self, denied: Iterable[DeniedPackage], *, knows_groups: bool = False) -> None:
-        self._knows_groups = knows_groups
-        self._by_last: dict[str, list[DeniedPackage]] = {}  # entries without `*`, by last part and by whole name
-        self._patterns: list[DeniedPackage] = []  # entries with `*`
-        self._sourced: set[tuple[str, str]] = set()  # type and last part of the entries that may name a source package
-        for denial in denied:
-            if denial.kind in source_packages.KINDS:
-                self._sourced.add((denial.kind, _last(denial.name)))
-            if "*" in denial.name:
-                self._patterns.append(denial)
-                continue
-            for name in {grouped(denial.name), _last(denial.name)}:
-                self._by_last.setdefault(_without_signs(name), []).append(denial)
-
-    def hits(self, component: Component) -> Iterator[str]:
-        """Return descriptions of the denied packages that a component matches."""
-        packages = [_named(package, component.name) for text in component.purls if (package := read(text))]
-        # A `#` in a name must not hide the package. So two more spellings are checked: without the rest of the segment
-        # (`shop##2/web` is `shop/web`), and without everything behind the `#` (`shop`).
-        packages += [
-            replace(package, name=re.sub("#[^/]*", "", package.name)) for package in packages if "#" in package.name
-        ]
-        packages += [replace(package, name=package.name.partition("#")[0]) for package in packages if "#" in package.name]
-        for package in packages:
-            is_exact = self._knows_groups and package.name == canonical(package.kind, grouped(component.name))
-            reasons = [denial.why(package, component.version, is_exact=is_exact) for denial in self._about(package)]
-            descriptions = [f"{package} ({why})" if why else str(package) for why in reasons if why is not None]
-            yield from descriptions or self._source_hits(package, component.source)
-        if component.is_image:  # `nginx:latest` is no package `nginx` of an unknown version
-            return
-        # Check the plain name, too, unless a package URL already stands for it.
-        is_name_covered = any(
-            package.means(component.name) or _is_alias(package, component.reference) for package in packages
-        )
-        if not is_name_covered:
-            yield from self._named_hits(component, packages)
-
-    def _about(self, package: PackageUrl) -> Iterator[DeniedPackage]:
-        """Return the denied packages that may match a package."""
-        yield from self._by_last.get(_without_signs(package.last), ())
-        yield from self._patterns
-
-    def _source_hits(self, package: PackageUrl, beside: str) -> Iterator[str]:
-        """Describe the denials that match the source package from which a distribution builds this package."""
-        source = source_packages.source_of(package, beside)
-        if source is None:
-            return
-        without_vendor = replace(source, name=source.last)  # a pattern without a vendor is about the name only
-        for denial in self._about(source):
-            why = denial.why(source if "/" in denial.name else without_vendor)
-            if why is not None:
-                yield f"{package} (built from {source}{f'; {why}' if why else ''})"
-
-    def _named_hits(self, component: Component, known: Sequence[PackageUrl]) -> Iterator[str]:
-        """Describe the denials that match the component's name: its package URL may be missing, or name another package."""
-        name = grouped(component.name.lower())
-        denials = list(self._by_last.get(_without_signs(name), ()))
-        is_named_by_purl = any(
-            package.is_registered and _without_signs(package.last) == _without_signs(_last(name)) for package in known
-        )
-        if not is_named_by_purl:  # otherwise `hits` has compared the patterns with that package URL
-            denials += [pattern for pattern in self._patterns if pattern.is_named(name)]
-        if any(denial.why_version(component.version) is not None for denial in denials):
-            yield f"{component} (named {component.name[:80]})"
-
-    def built_suspects(self, purls: Sequence[str], beside: Callable[[], Sequence[str]]) -> set[int]:
-        """Return the positions of the components that may be built from a denied source package."""
-        return source_packages.suspects(self._sourced, purls, beside()) if self._sourced else set()
-
-    def suspects(self, names: Sequence[str], purls: Sequence[str]) -> set[int]:
-        """Return the positions of components to read because of their names or package URLs ("" for none).
-
-        No other component matches a denied package or has an invalid package URL. A component's group does not matter: a
-        package that is denied by its whole name has the same last part.
+        The package URL of every matching package contains this text, once its separators are removed.
         """
-        all_names = "".join(names)
-        has_namespaces = "/" in all_names or ":" in all_names
-        name_keys = _all_without_signs([_last(name) for name in names] if has_namespaces else names)
-        purl_last_parts = last_parts(purls)
-        purl_keys = _all_without_signs(purl_last_parts)
-        positions: set[int] = set()
-        # Each `if` before a loop is a fast test that spares most documents the loop.
-        for keys in (name_keys, purl_keys):
-            if not self._by_last.keys().isdisjoint(keys):
-                positions |= {index for index, key in enumerate(keys) if key in self._by_last}
-        if "" in purl_last_parts:  # a package URL that the fast search cannot read
-            positions |= {index for index, last in enumerate(purl_last_parts) if not last and purls[index]}
-        if self._patterns:
-            plain_purls = _all_without_signs(purls)
-            for start, needle in {(f"pkg:{pattern.kind}/", pattern.needle) for pattern in self._patterns}:
-                positions |= {index for index, purl in enumerate(plain_purls) if purl.startswith(start) and needle in purl}
-            # If name and package URL differ, or the URL's type is unknown, the name may match a pattern by itself.
-            for index, (name_key, purl_key) in enumerate(zip(name_keys, purl_keys, strict=True)):
-                if name_key != purl_key and not names[index].startswith(_PATHS):
-                    positions.add(index)
-            if not {purl.partition("/")[0] for purl in plain_purls} <= REGISTERED:
-                positions |= {index for index, purl in enumerate(plain_purls) if purl.partition("/")[0] not in REGISTERED}
-        return positions
+        namespace_may_differ = self.kind in _TYPES_WITH_VENDOR or self.kind == "maven"
+        name = _short_name(self.name) if namespace_may_differ else self.name
+        literal_parts = _without_separators(name.replace("@", "*")).split("*")  # a URL may write `@` as `%40`
+        return max(literal_parts, key=len)
 
 
-def _module(package: PackageUrl) -> str:
-    """Return the name of a package.
-
-    For a Go module in a folder of a repository, the folder may be the subpath (Syft until 2025).
-    """
-    return f"{package.name}/{package.subpath.lower()}" if package.kind == "golang" and package.subpath else package.name
-
-
-def _named(package: PackageUrl, name: str) -> PackageUrl:
-    """Add details to a package that its URL lacks and the component's name has.
-
-    A subpath in a Go package URL means a module of that name, or a folder in the module (cyclonedx-gomod, the main
-    package). The name of a Java archive may have the group that its URL lacks: `org.acme:web`.
-    """
-    stated = canonical(package.kind, grouped(name))
-    if package.kind == "golang" and package.subpath and stated == _module(package):
-        return replace(package, name=stated, written=grouped(name))
-    if package.kind == "maven" and "/" in stated and _last(stated) == package.last and java_groups.is_unknown(package):
-        return replace(package, name=stated, written=grouped(name))
-    return package
-
-
-def _is_alias(package: PackageUrl, reference: str) -> bool:
-    """Whether the component is an npm package that was installed under another name (an alias).
-
-    `npm sbom` then writes the alias as the name, and the real package as both package URL and `bom-ref` (`reference`).
-    """
-    if package.kind != "npm":
-        return False
-    same = read(reference)
-    return same == package or reference.lower() == f"{package.name}@{package.version}".lower()
-
-
-def _last(name: str) -> str:
-    """The last part of a component's name."""
-    return grouped(name).rpartition("/")[2]
-
-
-def _without_signs(name: str) -> str:
-    """Return a name without `-`, `_` and `.`.
-
-    Without a package URL, `typing_extensions` and `typing-extensions` may be the same package.
-    """
-    return name.translate(_SIGNS)
-
-
-def _all_without_signs(names: Sequence[str]) -> Sequence[str]:
-    """Return many names at once in lower case, and without their signs."""
-    # One long text is converted much faster than many short ones. If a name contains the separator, the count differs.
-    words = "\0".join(names).lower().translate(_SIGNS).split("\0")
-    return words if len(words) == len(names) else [_without_signs(name.lower()) for name in names]
-
-
-def _bound(text: str, kind: str, field: str) -> tuple[str, str]:
+def _parse_bound(text: str, kind: str, field: str) -> tuple[str, str]:
     """Read a bound such as `<2.0`, and return its operator and its version."""
     operator = next((candidate for candidate in _OPERATORS if text.startswith(candidate)), "")
     limit = text[len(operator) :].strip()
@@ -331,3 +178,188 @@ def _bound(text: str, kind: str, field: str) -> tuple[str, str]:
         expected = f"one of {' '.join(_OPERATORS)} before a version of {kind}"
         raise Invalid(Code.INVALID_POLICY, "not a version range", field=field, expected=expected, found=repr(text[:40]))
     return operator, limit
+
+
+class DeniedPackages:
+    """All packages that a policy denies.
+
+    Args:
+        denied: The entries of the policy.
+        knows_groups: Whether the document's generator never guesses groups of Java archives.
+    """
+
+    __slots__ = ("_entries_by_name", "_knows_groups", "_source_package_names", "_wildcard_entries")
+
+    def __init__(self, denied: Iterable[DeniedPackage], *, knows_groups: bool = False) -> None:
+        self._knows_groups = knows_groups
+        self._entries_by_name: dict[str, list[DeniedPackage]] = {}  # by whole name and by short name, without separators
+        self._wildcard_entries: list[DeniedPackage] = []
+        self._source_package_names: set[tuple[str, str]] = set()  # type and short name of the entries for distributions
+        for entry in denied:
+            if entry.kind in source_packages.KINDS:
+                self._source_package_names.add((entry.kind, _short_name(entry.name)))
+            if "*" in entry.name:
+                self._wildcard_entries.append(entry)
+                continue
+            for name in {with_slashes(entry.name), _short_name(entry.name)}:
+                self._entries_by_name.setdefault(_without_separators(name), []).append(entry)
+
+    def hits(self, component: Component) -> Iterator[str]:
+        """Yield descriptions of the denied packages that a component matches."""
+        packages = _packages_of(component)
+        for package in packages:
+            yield from self._purl_hits(package, component) or self._source_hits(package, component.source)
+        if component.is_described_image:  # the image `nginx:latest` is not a package `nginx` of an unknown version
+            return
+        # Check the plain name, too, unless it only repeats a package URL.
+        for package in packages:
+            if package.has_name(component.name) or _is_npm_alias(package, component.reference):
+                return
+        if self._denies_plain_name(component, packages):
+            yield f"{component} (named {component.name[:80]})"
+
+    def _purl_hits(self, package: PackageUrl, component: Component) -> list[str]:
+        """Describe the matches of a package URL of the component."""
+        is_group_certain = self._knows_groups and package.name == canonical_name(package.kind, with_slashes(component.name))
+        descriptions = []
+        for entry in self._entries_for(package):
+            match = entry.match(package, component.version, is_group_certain=is_group_certain)
+            if match:
+                descriptions.append(f"{package} ({match.doubt})" if match.doubt else str(package))
+        return descriptions
+
+    def _source_hits(self, package: PackageUrl, component_source: str) -> Iterator[str]:
+        """Describe the matches of the source package from which a distribution builds this package."""
+        source = source_packages.source_of(package, component_source)
+        if source is None:
+            return
+        source_without_vendor = replace(source, name=source.short_name)
+        for entry in self._entries_for(source):
+            has_vendor = "/" in entry.name
+            if match := entry.match(source if has_vendor else source_without_vendor):
+                doubt = f"; {match.doubt}" if match.doubt else ""
+                yield f"{package} (built from {source}{doubt})"
+
+    def _entries_for(self, package: PackageUrl) -> Iterator[DeniedPackage]:
+        """Yield the entries that may match a package."""
+        yield from self._entries_by_name.get(_without_separators(package.short_name), ())
+        yield from self._wildcard_entries
+
+    def _denies_plain_name(self, component: Component, packages: Sequence[PackageUrl]) -> bool:
+        """Whether an entry matches the component's name. Its package URL may be missing, or name a different package."""
+        name = with_slashes(component.name.lower())
+        entries = list(self._entries_by_name.get(_without_separators(name), ()))
+        short_name = _without_separators(_short_name(name))
+        purl_has_same_name = any(
+            package.is_registered and _without_separators(package.short_name) == short_name for package in packages
+        )
+        if not purl_has_same_name:  # otherwise `_purl_hits` has already compared the wildcard entries with this name
+            entries += [entry for entry in self._wildcard_entries if entry.matches_component_name(name)]
+        return any(entry.match_version(component.version) for entry in entries)
+
+    def candidates_by_source(self, purls: Sequence[str], read_sources: Callable[[], Sequence[str]]) -> set[int]:
+        """Return the positions of the components that may be built from a denied source package."""
+        if not self._source_package_names:
+            return set()
+        return source_packages.find_candidates(self._source_package_names, purls, read_sources())
+
+    def candidates_by_name(self, names: Sequence[str], purls: Sequence[str]) -> set[int]:
+        """Return the positions of the components that may match by name or package URL, or have an invalid package URL.
+
+        `names` and `purls` have a text for every component, "" for none. Only short names are compared: if the whole name
+        of a component matches, its short name does, too.
+        """
+        all_names = "".join(names)
+        has_namespaces = "/" in all_names or ":" in all_names
+        name_keys = _search_keys([_short_name(name) for name in names] if has_namespaces else names)
+        purl_short_names = short_names(purls)
+        purl_keys = _search_keys(purl_short_names)
+        positions: set[int] = set()
+        # Each `if` before a loop is a fast test that spares most documents the loop.
+        for keys in (name_keys, purl_keys):
+            if not self._entries_by_name.keys().isdisjoint(keys):
+                positions |= {position for position, key in enumerate(keys) if key in self._entries_by_name}
+        if "" in purl_short_names:  # a package URL that the fast search cannot read
+            positions |= {position for position, name in enumerate(purl_short_names) if not name and purls[position]}
+        if self._wildcard_entries:
+            positions |= self._wildcard_candidates_by_purl(purls)
+            # A name that differs from the package URL may match a wildcard entry by itself.
+            for position, (name_key, purl_key) in enumerate(zip(name_keys, purl_keys, strict=True)):
+                if name_key != purl_key and not names[position].startswith(_FILE_PATH_PREFIXES):
+                    positions.add(position)
+        return positions
+
+    def _wildcard_candidates_by_purl(self, purls: Sequence[str]) -> set[int]:
+        """Return the positions of the package URLs that may match a wildcard entry, or have an unregistered type."""
+        keys = _search_keys(purls)
+        positions: set[int] = set()
+        searches = {(f"pkg:{entry.kind}/", entry.search_text) for entry in self._wildcard_entries}
+        for prefix, search_text in searches:
+            positions |= {position for position, key in enumerate(keys) if key.startswith(prefix) and search_text in key}
+        unregistered_prefixes = {key.partition("/")[0] for key in keys} - REGISTERED_PREFIXES
+        if unregistered_prefixes:  # `hits` compares the plain name of such a component with all wildcard entries
+            positions |= {position for position, key in enumerate(keys) if key.partition("/")[0] in unregistered_prefixes}
+        return positions
+
+
+def _packages_of(component: Component) -> list[PackageUrl]:
+    """Return the valid package URLs of a component, and further spellings of a name with `#`, which could hide a package."""
+    packages = []
+    for purl in component.purls:
+        package = parse_purl(purl)
+        if package:
+            packages.append(_complete_name(package, component.name))
+    with_hash = [package for package in packages if "#" in package.name]
+    if with_hash:  # `shop##2/web` is also checked as `shop/web`, and as `shop`
+        packages += [replace(package, name=re.sub("#[^/]*", "", package.name)) for package in with_hash]
+        packages += [replace(package, name=package.name.partition("#")[0]) for package in with_hash]
+    return packages
+
+
+def _complete_name(package: PackageUrl, component_name: str) -> PackageUrl:
+    """Return the package with the name of its component, if that name is more complete than the name in the URL."""
+    original_name = with_slashes(component_name)
+    name = canonical_name(package.kind, original_name)
+    # The subpath in `pkg:golang/acme/repo#api` is a module or only a folder. The name `acme/repo/api` shows a module.
+    if package.kind == "golang" and package.subpath and name == _name_with_go_subpath(package):
+        return replace(package, name=name, original_name=original_name)
+    # The name of a Java archive may have the group that its URL lacks: `org.acme:web`.
+    if (
+        package.kind == "maven"
+        and "/" in name
+        and _short_name(name) == package.short_name
+        and java_groups.lacks_group(package)
+    ):
+        return replace(package, name=name, original_name=original_name)
+    return package
+
+
+def _name_with_go_subpath(package: PackageUrl) -> str:
+    """Return the name. A Go module gets its subpath appended: Syft until 2025 writes `repo#api` for `repo/api`."""
+    return f"{package.name}/{package.subpath.lower()}" if package.kind == "golang" and package.subpath else package.name
+
+
+def _is_npm_alias(package: PackageUrl, reference: str) -> bool:
+    """Whether the component is an npm package that was installed under a different name (an alias).
+
+    `npm sbom` then writes the alias as the name, and the real package as both package URL and `bom-ref` (`reference`).
+    """
+    if package.kind != "npm":
+        return False
+    return parse_purl(reference) == package or reference.lower() == f"{package.name}@{package.version}".lower()
+
+
+def _short_name(name: str) -> str:
+    return with_slashes(name).rpartition("/")[2]
+
+
+def _without_separators(name: str) -> str:
+    """Return a name without `-`, `_` and `.`: `typing_extensions` and `typing-extensions` may be the same package."""
+    return name.translate(_REMOVE_SEPARATORS)
+
+
+def _search_keys(names: Sequence[str]) -> Sequence[str]:
+    """Return many names at once in lower case, and without separators."""
+    # One long text is converted much faster than many short ones. If a name contains a null character, the count differs.
+    keys = "\0".join(names).lower().translate(_REMOVE_SEPARATORS).split("\0")
+    return keys if len(keys) == len(names) else [_without_separators(name.lower()) for name in names]

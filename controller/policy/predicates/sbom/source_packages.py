@@ -2,12 +2,12 @@
 
 Security trackers name the source package. Syft writes the source package into the package URL: `upstream=NAME`,
 `upstream=NAME@VERSION`, or the file name of a source RPM (github.com/anchore/syft, syft/pkg/cataloger/*/package.go). Trivy
-writes it beside the package URL: in CycloneDX as properties (github.com/aquasecurity/trivy, pkg/sbom/io/encode.go), in SPDX
-as `sourceInfo` (pkg/sbom/spdx/marshal.go).
+writes it outside of the package URL: in CycloneDX as properties (github.com/aquasecurity/trivy, pkg/sbom/io/encode.go), in
+SPDX as `sourceInfo` (pkg/sbom/spdx/marshal.go).
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any, Final
 from urllib.parse import unquote_to_bytes
 
@@ -18,123 +18,144 @@ from controller.policy.predicates.sbom.package_urls import PackageUrl
 
 KINDS: Final = frozenset({"alpm", "apk", "deb", "rpm"})
 """Types of package URLs for packages that are built from source packages with their own names."""
-_QUALIFIERS: Final = ("upstream=", "origin=")
+_SOURCE_QUALIFIERS: Final = ("upstream=", "origin=")
 """Qualifiers with the source package: Syft's, and Wolfi's (https://github.com/wolfi-dev/wolfictl/pull/333)."""
-_PROPERTY: Final = "aquasecurity:trivy:Src"
-_PROPERTY_NAME: Final = f"{_PROPERTY}Name"
+_TRIVY_PREFIX: Final = "aquasecurity:trivy:Src"
+_TRIVY_NAME_PROPERTY: Final = f"{_TRIVY_PREFIX}Name"
 _BUILT_FROM: Final = re.compile(r"built package from: (\S+)(?: (\S+))?")
 _SOURCE_RPM: Final = re.compile(r"(.+)-([^-]+-[^-]+)\.(?:no)?src\.rpm")
-_REBUILT: Final = re.compile(r"\+b\d+")
+_REBUILD_SUFFIX: Final = re.compile(r"\+b\d+")
 """The addition to the version of a Debian package that is built again from the same source."""
-_ESCAPED: Final = re.compile(rb"%(?:3[0-9]|[46][1-9a-f]|[57][0-9a]|2[de]|5f|[89a-f])")
+_HIDING_ESCAPE: Final = re.compile(rb"%(?:3[0-9]|[46][1-9a-f]|[57][0-9a]|2[de]|5f|[89a-f])")
 """Matches a percent escape, in lower case, that could hide a name from a search: `%78z` is `xz`.
 
 These are the escapes of digits, letters, `-`, `.`, `_` and bytes outside ASCII. Generators rarely write them. The common
-`%2b` for `+` is not matched, because `_needle` allows for it.
+`%2b` for `+` is not matched, because `_search_bytes` treats `+` as a wildcard.
 """
-_LINES: Final = msgspec.json.Encoder()
+_JSON_ENCODER: Final = msgspec.json.Encoder()
 
 
-def in_properties(properties: Any) -> str:
+def source_in_properties(properties: Any) -> str:
     """Return the source package in the properties of a CycloneDX component, as `NAME@VERSION`; empty if there is none."""
-    stated = {"Name": "", "Version": "", "Release": "", "Epoch": ""}
-    for entry in properties if isinstance(properties, list) else ():
-        name, value = (entry.get("name"), entry.get("value")) if isinstance(entry, dict) else (None, None)
-        if isinstance(name, str) and isinstance(value, str) and name.startswith(_PROPERTY):
-            stated[name.removeprefix(_PROPERTY)] = value
-    epoch, release = stated["Epoch"], stated["Release"]
-    version = f"{epoch}:{stated['Version']}" if epoch else stated["Version"]
-    if release:
-        version += f"-{release}"
-    return f"{stated['Name']}@{version}" if stated["Version"] else stated["Name"]
+    if not isinstance(properties, list):
+        return ""
+    fields = {"Name": "", "Version": "", "Release": "", "Epoch": ""}  # from the properties `…:SrcName`, `…:SrcVersion`, …
+    for entry in properties:
+        if not isinstance(entry, dict):
+            continue
+        name, value = entry.get("name"), entry.get("value")
+        if isinstance(name, str) and isinstance(value, str) and name.startswith(_TRIVY_PREFIX):
+            fields[name.removeprefix(_TRIVY_PREFIX)] = value
+    version = fields["Version"]
+    if not version:
+        return fields["Name"]
+    if fields["Epoch"]:
+        version = f"{fields['Epoch']}:{version}"
+    if fields["Release"]:
+        version = f"{version}-{fields['Release']}"
+    return f"{fields['Name']}@{version}"
 
 
-def in_source_info(info: str) -> str:
-    """Return the source package in the member `sourceInfo` of an SPDX package, as `in_properties` does."""
-    built_from = _BUILT_FROM.fullmatch(info)
-    return "@".join(filter(None, built_from.groups())) if built_from else ""
+def source_in_source_info(info: str) -> str:
+    """Return the source package in the member `sourceInfo` of an SPDX package, as `NAME@VERSION`; empty if there is none."""
+    match = _BUILT_FROM.fullmatch(info)
+    if match is None:
+        return ""
+    name, version = match.groups()
+    return f"{name}@{version}" if version else name
 
 
-def source_of(package: PackageUrl, beside: str = "") -> PackageUrl | None:
-    """Return the source package of a distribution's package; None if it is unknown, or the same.
+def source_of(package: PackageUrl, component_source: str = "") -> PackageUrl | None:
+    """Return the source package of a distribution's package; None if it is unknown, or equal to the package.
 
-    `beside` is the source package that the document states outside of the package URL, as `NAME@VERSION`. It is used if the
-    URL names none. If the source package has no version, it gets the version of the package.
+    `component_source` is the source package that the document states outside of the package URL, as `NAME@VERSION`. It is
+    used if the URL names none. If the source package has no version, it gets the version of the package.
     """
     if package.kind not in KINDS:
         return None
-    in_qualifiers = (detail.partition("=")[2] for detail in package.details if detail.startswith(_QUALIFIERS))
-    stated = min(in_qualifiers, default=beside)  # `details` has no order, and the choice must always be the same
-    if rpm := _SOURCE_RPM.fullmatch(stated):
-        name, version = rpm.groups()
+    sources_in_url = [detail.partition("=")[2] for detail in package.details if detail.startswith(_SOURCE_QUALIFIERS)]
+    # `details` is a set. If it has several sources, `min` makes sure that the same source is chosen every time.
+    source_text = min(sources_in_url) if sources_in_url else component_source
+    source_rpm = _SOURCE_RPM.fullmatch(source_text)
+    if source_rpm:
+        name, version = source_rpm.groups()
     else:
-        name, _, version = stated.partition("@")
+        name, _, version = source_text.partition("@")
     if not name or not name.isascii():
         return None
-    # Debian appends `+b1` to the version of a rebuilt package: `1.2-3+b1` has the source `1.2-3`. The source then gets the
-    # longer version, too, so that it is equal to the package if the names are.
-    if not version or _REBUILT.fullmatch(package.ordered.removeprefix(version)):
+
+    # Debian builds the package `1.2-3+b1` from the source `1.2-3`. Both are treated as the version of the package.
+    version_suffix = package.version_with_epoch.removeprefix(version)
+    if not version or _REBUILD_SUFFIX.fullmatch(version_suffix):
         version = package.version
+
+    # The epoch is a qualifier: `xz-libs@5.6.1-1?epoch=1&upstream=xz-5.6.1-1.src.rpm` must become `xz@5.6.1-1?epoch=1`.
+    # A file name never has an epoch, whereas a source version that is stated separately is already complete.
+    needs_epoch_of_package = source_rpm is not None or version == package.version
+    details = package.details if needs_epoch_of_package else frozenset[str]()
+
     vendor, slash, _ = package.name.rpartition("/")
-    # The qualifiers may hold the package's epoch: `xz-libs@5.6.1-1?epoch=1&upstream=xz-5.6.1-1.src.rpm` must become
-    # `xz@5.6.1-1?epoch=1`. So they are kept if the version comes from a file name, which has no epoch, or from the package.
-    # Any other version of a source is complete, and the package's epoch must not be added to it.
-    qualifiers = package.details if rpm or version == package.version else frozenset[str]()
-    source = replace(package, name=f"{vendor}{slash}{name.lower()}", version=version, written=name, details=qualifiers)
+    source = replace(package, name=f"{vendor}{slash}{name.lower()}", version=version, original_name=name, details=details)
     return None if source == package else source
 
 
-def names_in_properties(listings: Iterable[Any]) -> list[str]:
-    """Return the name of the source package for the `properties` of every component, as the column `beside` of `suspects`.
+def source_names_in_properties(properties_column: Iterable[Any]) -> list[str]:
+    """Return the name of the source package for the `properties` of every CycloneDX component; "" for none.
 
     Raises:
-        LookupError, TypeError: A property has another form than the specification says.
+        LookupError, TypeError: A property does not have the form of the specification.
     """
-    texts = []
-    for properties in listings:
-        names = [entry["value"] for entry in properties or () if entry["name"] == _PROPERTY_NAME]
-        texts.append(" ".join(names))
-    return texts
+    source_names = []
+    for properties in properties_column:
+        names = [entry["value"] for entry in properties or () if entry["name"] == _TRIVY_NAME_PROPERTY]
+        source_names.append(" ".join(names))
+    return source_names
 
 
-def suspects(denied: Iterable[tuple[str, str]], purls: Sequence[str], beside: Sequence[str]) -> set[int]:
-    """Return the positions of packages that may be built from a denied source package. All others certainly are not.
+def find_candidates(denied: Collection[tuple[str, str]], purls: Sequence[str], component_sources: Sequence[str]) -> set[int]:
+    """Return the positions of all packages that may be built from a denied source package.
 
-    For speed, each column is encoded as one text with a line per package, and searched for a *needle*: a part of the denied
-    name. Single lines are looked at only if the needle occurs at all.
+    For speed, a column is encoded as a single text with a line per package, and searched as a whole.
 
     Args:
         denied: Types and names, without their vendor; `*` stands for any part.
         purls: The package URLs, "" for none.
-        beside: For every package, a text that contains the source package that the document states beside the package URL.
+        component_sources: For every package, a text with the source package that is stated outside of the package URL.
     """
+    purl_lines = _JSON_ENCODER.encode_lines(purls).lower()
+    if _HIDING_ESCAPE.search(purl_lines):
+        # Decode escapes, so that `upstream=%78z` is found as `upstream=xz`. An escaped line break (`%0a`) is removed first:
+        # decoded, it would add a line, and the lines would not match the positions of the packages.
+        purl_lines = unquote_to_bytes(purl_lines.replace(b"%0a", b"")).lower()
+    source_lines = _JSON_ENCODER.encode_lines(component_sources).lower()
+
     positions = set[int]()
-    # There are two searches. In a package URL, the name follows a qualifier such as `upstream=`. In `beside` it may stand
-    # anywhere, so the only prefix is the empty text.
-    for prefixes, column in ((_QUALIFIERS, purls), (("",), beside)):
-        lines = _LINES.encode_lines(column).lower()
-        if column is purls and _ESCAPED.search(lines):
-            # Decode escapes, so that `upstream=%78z` is found as `upstream=xz`. An escaped line break (`%0a`) is removed
-            # first: decoded, it would add a line, and the lines would not match the positions of the packages.
-            lines = unquote_to_bytes(lines.replace(b"%0a", b"")).lower()
-        needles = {(f"pkg:{kind}/", _needle(before, name)) for kind, name in denied for before in prefixes}
-        occurring = [(start, needle) for start, needle in needles if needle in lines]
-        rows = lines.split(b"\n") if occurring else []
-        for start, needle in occurring:
-            positions |= {
-                position
-                for position, purl in enumerate(purls)
-                if needle in rows[position] and purl.lower().startswith(start)
-            }
+    for kind, name in denied:
+        for qualifier in _SOURCE_QUALIFIERS:
+            positions |= _search_lines(purl_lines, _search_bytes(name, prefix=qualifier), purls, kind)
+        positions |= _search_lines(source_lines, _search_bytes(name), purls, kind)
     return positions
 
 
-def _needle(before: str, name: str) -> bytes:
-    """Return bytes that occur in every text in which the pattern `name` follows the prefix `before`.
+def _search_lines(lines: bytes, search_bytes: bytes, purls: Sequence[str], kind: str) -> set[int]:
+    """Return the positions of the packages of the type `kind` that have `search_bytes` in their line."""
+    if search_bytes not in lines:
+        return set()
+    rows = lines.split(b"\n")
+    type_prefix = f"pkg:{kind}/"
+    return {
+        position
+        for position, purl in enumerate(purls)
+        if search_bytes in rows[position] and purl.lower().startswith(type_prefix)
+    }
 
-    For `upstream=` and `xz-*` they are `upstream=xz-`. A `+` is treated as a wildcard, because the text may escape it.
+
+def _search_bytes(pattern: str, prefix: str = "") -> bytes:
+    """Return bytes that occur in every text in which a name that matches `pattern` follows `prefix`.
+
+    For `xz-*` and `upstream=` they are `upstream=xz-`. A `+` is treated as a wildcard, because the text may escape it.
     """
-    first, *others = name.replace("+", "*").split("*")
-    if first or not any(others):
-        return (before + first).encode()
-    return max(others, key=len).encode()  # the name begins with a wildcard: take its longest literal part
+    first_part, *later_parts = pattern.replace("+", "*").split("*")
+    if not first_part and any(later_parts):  # the pattern begins with a wildcard: take its longest literal part
+        return max(later_parts, key=len).encode()
+    return (prefix + first_part).encode()

@@ -5,12 +5,12 @@ relationships and references connect.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.fields import text
-from controller.policy.predicates.sbom.spdx3_graph import Graph, Node, kind, values, word
+from controller.policy.predicates.sbom.spdx3_graph import Graph, Node, kind, values, vocabulary_term
 from controller.policy.predicates.sbom.spdx3_licenses import Licences
 
 _COLLECTIONS: Final = ("SpdxDocument", "software_Sbom", "Bom", "Bundle")
@@ -18,51 +18,74 @@ _AI_AND_DATASET_KINDS: Final = frozenset({"ai_AIPackage", "dataset_DatasetPackag
 _PACKAGES: Final = _AI_AND_DATASET_KINDS | {"software_Package"}
 _FILE: Final = "software_File"
 _OTHER_PROFILES: Final = ("security_", "build_")
+_CONCLUDED: Final = "hasconcludedlicense"
+_DECLARED: Final = "hasdeclaredlicense"
+"""The types of relationships between a package and its licences, in the spelling of `vocabulary_term`."""
 _PURPOSES: Final[Mapping[str, str]] = {"operatingsystem": "OPERATING-SYSTEM"}
 """Purposes that SPDX 2.3 does not simply write in upper case."""
 
 
 def is_spdx3(document: Node) -> bool:
     """Whether a document is JSON-LD, and does not claim another format."""
-    return ("@context" in document or "@graph" in document) and not {"bomFormat", "spdxVersion"} & document.keys()
+    is_json_ld = "@context" in document or "@graph" in document
+    return is_json_ld and "bomFormat" not in document and "spdxVersion" not in document
 
 
-def as_spdx2(document: Node, what: str) -> dict[str, Any]:
-    """Return the document in the form of SPDX 2.3.
+def as_spdx2(document: Node, label: str) -> dict[str, Any]:
+    """Return the document in the form of SPDX 2.3. `label` is its name in error messages.
 
     Raises:
         Refused: `Malformed`, `Ambiguous`; `SbomIncomplete` for a document of another kind.
     """
-    graph = Graph(document, what)
+    graph = Graph(document, label)
     reader = _Reader(graph)
     packages = [node for node in graph.nodes if reader.is_package(node)]
-    _check_kind(graph, packages)
+    _check_is_sbom(graph, packages)
     files = [node for node in graph.of_kind(_FILE) if not reader.is_package(node)]
     return {
         "spdxVersion": "SPDX-2.3",
         # SPDX 2.3 requires these members, and SPDX 3 does not. A placeholder keeps the document from counting as incomplete.
         **dict.fromkeys(("SPDXID", "name", "documentNamespace"), "SPDXRef-DOCUMENT"),
         "creationInfo": {"creators": [f"Tool: {name}" for name in reader.tools()]},
-        "documentDescribes": reader.described(),
-        "packages": [reader.package(node) for node in packages],
-        "files": [{"fileName": node.get("name"), "licenseConcluded": reader.licence(node, "concluded")} for node in files],
-        "hasExtractedLicensingInfos": reader.licences.described,
+        "documentDescribes": reader.described_ids(),
+        "packages": [reader.package_entry(node) for node in packages],
+        "files": [{"fileName": node.get("name"), "licenseConcluded": reader.licence(node, _CONCLUDED)} for node in files],
+        "hasExtractedLicensingInfos": reader.licences.extracted_licences,
     }
 
 
-def _check_kind(graph: Graph, packages: list[Node]) -> None:
-    """Check that the document lists software. Statements about vulnerabilities or builds name packages, too."""
+def _check_is_sbom(graph: Graph, packages: list[Node]) -> None:
+    """Check that the document is an SBOM. SPDX 3 documents about vulnerabilities, builds or AI models have packages, too."""
     if not graph.of_kind(*_COLLECTIONS):
-        raise Refused(Code.SBOM_INCOMPLETE, f"{graph.what} lacks required members", expected="an SpdxDocument", found="none")
-    other = next((kind(node) for node in graph.nodes if kind(node).startswith(_OTHER_PROFILES)), "")
-    if other and not graph.of_kind("software_Sbom"):
-        message = f"{graph.what} may be a document of another kind"
-        raise Refused(Code.SBOM_INCOMPLETE, message, expected="an object software_Sbom", found=other[:80])
-    # A container is the image itself, and not its content. A document without other packages is refused later, as empty.
-    kinds = {kind(node) for node in packages if word(node.get("software_primaryPurpose")) != "container"}
+        raise Refused(
+            Code.SBOM_INCOMPLETE, f"{graph.label} lacks required members", expected="an SpdxDocument", found="none"
+        )
+    if not graph.of_kind("software_Sbom"):
+        for node in graph.nodes:
+            if kind(node).startswith(_OTHER_PROFILES):
+                message = f"{graph.label} may be a document of another kind"
+                raise Refused(Code.SBOM_INCOMPLETE, message, expected="an object software_Sbom", found=kind(node)[:80])
+    # A package with the purpose `container` is the image itself, so only the remaining packages tell the content.
+    kinds = {kind(node) for node in packages if vocabulary_term(node.get("software_primaryPurpose")) != "container"}
     if kinds and kinds <= _AI_AND_DATASET_KINDS:
         found = f"only {', '.join(sorted(kinds))}"
-        raise Refused(Code.SBOM_INCOMPLETE, f"{graph.what} does not list software", expected="software_Package", found=found)
+        raise Refused(
+            Code.SBOM_INCOMPLETE, f"{graph.label} does not list software", expected="software_Package", found=found
+        )
+
+
+def _index_relationships(graph: Graph) -> Mapping[tuple[str, str], list[Any]]:
+    """Return the targets of all relationships, by the identifier of the origin and the type of the relationship."""
+    targets = defaultdict[tuple[str, str], list[Any]](list)
+    for node in graph.nodes:
+        if "relationshipType" not in node:
+            continue
+        origins = values(node, "from")
+        if len(origins) > 1:
+            raise Refused(Code.MALFORMED, f"{graph.label}: a relationship has several origins", expected="one in from")
+        origin_id = graph.identifier(origins[0]) if origins else ""
+        targets[origin_id, vocabulary_term(node["relationshipType"])] += values(node, "to")
+    return targets
 
 
 class _Reader:
@@ -71,73 +94,68 @@ class _Reader:
     def __init__(self, graph: Graph) -> None:
         self.licences = Licences(graph)
         self._graph = graph
-        self._related = defaultdict[tuple[str, str], list[Any]](list)  # by the origin and the type of the relationship
-        for node in graph.nodes:
-            if "relationshipType" in node:
-                origins = values(node, "from")
-                if len(origins) > 1:
-                    raise Refused(
-                        Code.MALFORMED, f"{graph.what}: a relationship has several origins", expected="one in from"
-                    )
-                origin = graph.identifier(next(iter(origins), None))
-                self._related[origin, word(node["relationshipType"])] += values(node, "to")
+        self._targets_by_origin_and_type = _index_relationships(graph)
 
     def is_package(self, node: Node) -> bool:
-        """Whether an object is a package, or has a package URL or a package version."""
+        """Whether an object is checked as a package: it has such a type, a package version or a package URL."""
         return kind(node) in _PACKAGES or "software_packageVersion" in node or any(self._purls(node))
 
-    def package(self, node: Node) -> dict[str, Any]:
+    def package_entry(self, node: Node) -> dict[str, Any]:
         """Return an object as an entry of `packages` in SPDX 2.3."""
-        purpose = "file" if kind(node) == _FILE else word(node.get("software_primaryPurpose"))
-        hashes = map(self._graph.node, values(node, "verifiedUsing"))
+        purpose = "file" if kind(node) == _FILE else vocabulary_term(node.get("software_primaryPurpose"))
+        hashes = map(self._graph.resolve, values(node, "verifiedUsing"))
         return {
             "SPDXID": self._graph.identifier(node),
-            "name": self._text(node, "name"),
-            "versionInfo": self._text(node, "software_packageVersion"),
+            "name": self._strict_text(node, "name"),
+            "versionInfo": self._strict_text(node, "software_packageVersion"),
             "primaryPackagePurpose": _PURPOSES.get(purpose, purpose.upper()),
             "externalRefs": [
                 {"referenceType": "purl", "referenceLocator": purl} for purl in dict.fromkeys(self._purls(node))
             ],
             "checksums": [
-                {"algorithm": word(checksum.get("algorithm")), "checksumValue": checksum.get("hashValue")}
+                {"algorithm": vocabulary_term(checksum.get("algorithm")), "checksumValue": checksum.get("hashValue")}
                 for checksum in hashes
                 if kind(checksum) != "PackageVerificationCode"  # a hash of the files' hashes
             ],
-            "licenseConcluded": self.licence(node, "concluded"),
-            "licenseDeclared": self.licence(node, "declared"),
-            "supplier": text(self._graph.node(node.get("suppliedBy")).get("name")),
+            "licenseConcluded": self.licence(node, _CONCLUDED),
+            "licenseDeclared": self.licence(node, _DECLARED),
+            "supplier": text(self._graph.resolve(node.get("suppliedBy")).get("name")),
             "sourceInfo": text(node.get("software_sourceInfo")),
         }
 
-    def licence(self, node: Node, stage: str) -> str:
-        """Return the `concluded` or `declared` licences of an object as an expression."""
-        # The types of relationships, such as `hasConcludedLicense`, are stored in lower case.
-        return self.licences.expression(self._related.get((self._graph.identifier(node), f"has{stage}license"), ()))
+    def licence(self, node: Node, relationship_type: str) -> str:
+        """Return the concluded or the declared licences of an object as an expression."""
+        return self.licences.expression(self._targets(node, relationship_type))
 
-    def described(self) -> list[str]:
-        """Return the identifiers of the objects that the document, or a bill of materials in it, is about."""
+    def described_ids(self) -> list[str]:
+        """Return the identifiers of the objects that the document, or an SBOM in it, describes."""
         graph = self._graph
         collections = graph.of_kind(*_COLLECTIONS)
         roots = [root for collection in collections for root in values(collection, "rootElement")]
-        roots += [
-            root for collection in collections for root in self._related.get((graph.identifier(collection), "describes"), ())
-        ]
-        return [graph.identifier(root) for root in roots if kind(graph.node(root)) not in _COLLECTIONS]
+        for collection in collections:
+            roots += self._targets(collection, "describes")
+        return [graph.identifier(root) for root in roots if kind(graph.resolve(root)) not in _COLLECTIONS]
 
     def tools(self) -> list[str]:
-        """Return the names of the programs that created the document."""
-        used = (tool for creation in self._graph.of_kind("CreationInfo") for tool in values(creation, "createdUsing"))
-        return list(dict.fromkeys(text(self._graph.node(tool).get("name")) for tool in used))
+        """Return the distinct names of the programs that created the document."""
+        names = []
+        for creation_info in self._graph.of_kind("CreationInfo"):
+            tools = map(self._graph.resolve, values(creation_info, "createdUsing"))
+            names += [text(tool.get("name")) for tool in tools]
+        return list(dict.fromkeys(names))
+
+    def _targets(self, origin: Node, relationship_type: str) -> Sequence[Any]:
+        return self._targets_by_origin_and_type.get((self._graph.identifier(origin), relationship_type), ())
 
     def _purls(self, node: Node) -> Iterator[str]:
-        if purl := self._text(node, "software_packageUrl"):
+        if purl := self._strict_text(node, "software_packageUrl"):
             yield purl
         if kind(node).startswith(("software_", *_AI_AND_DATASET_KINDS)):
-            for external in map(self._graph.node, values(node, "externalIdentifier")):
-                if word(external.get("externalIdentifierType")) in {"packageurl", "purl"}:
-                    yield self._text(external, "identifier")
+            for external in map(self._graph.resolve, values(node, "externalIdentifier")):
+                if vocabulary_term(external.get("externalIdentifierType")) in {"packageurl", "purl"}:
+                    yield self._strict_text(external, "identifier")
 
-    def _text(self, node: Node, name: str) -> str:
+    def _strict_text(self, node: Node, name: str) -> str:
         """Return a member that identifies a package, and refuse a value that is not a plain text.
 
         JSON-LD can also write a text as `{"@value": …}`. If that were read as empty, a denied package would go unnoticed.
@@ -145,6 +163,6 @@ class _Reader:
         value = node.get(name)
         if value is not None and not isinstance(value, str):
             raise Refused(
-                Code.MALFORMED, f"{self._graph.what}: {name} is not a text", found=self._graph.identifier(node)[:80]
+                Code.MALFORMED, f"{self._graph.label}: {name} is not a text", found=self._graph.identifier(node)[:80]
             )
         return text(value)

@@ -1,7 +1,7 @@
 """The objects of an SPDX 3.0 document in JSON-LD (https://github.com/spdx/spdx-spec/blob/develop/docs/serializations.md).
 
 The document is read as plain JSON, as the specification permits. Its context is never fetched. A context that could give
-names another meaning is rejected, as is every document that two programs could read differently (rule 7).
+names another meaning is rejected, as is every document that two programs could read differently.
 """
 
 import re
@@ -12,55 +12,70 @@ from controller.base.errors import Code, Refused
 from controller.policy.predicates.fields import listed, mapping, text
 
 Node = Mapping[str, Any]
-_CONTEXT: Final = re.compile(r"https://spdx\.org/rdf/3\.0(?:\.\d{1,3})?/spdx-context\.json(?:ld)?", re.ASCII)
+_SPDX_CONTEXT: Final = re.compile(r"https://spdx\.org/rdf/3\.0(?:\.\d{1,3})?/spdx-context\.json(?:ld)?", re.ASCII)
 _PREFIX: Final = re.compile(r"[A-Za-z][\w.-]*", re.ASCII)
 _NAMESPACE: Final = re.compile(r"[a-z]+:\S*[/#:-]")
-_OF_SPDX: Final = "spdx.org/rdf/"
-_TERMS: Final = re.compile(r"[a-z]+_[A-Za-z]+|type|spdxId|name|from|to|relationshipType|identifier|external[A-Z]\w*")
-"""Names that SPDX's context defines, such as `software_Package`. A document must not redefine one as a prefix."""
-_REPEATED: Final = frozenset({"Hash", "PackageVerificationCode", "Relationship"})
-"""Types whose objects all count, even if a generator gives them the same identifier."""
-_SHOWN: Final = 80
+_SPDX_NAMESPACE: Final = "spdx.org/rdf/"
+_SPDX_TERMS: Final = re.compile(r"[a-z]+_[A-Za-z]+|type|spdxId|name|from|to|relationshipType|identifier|external[A-Z]\w*")
+"""Names that SPDX's context defines, such as `software_Package`. A document must not redefine such a name as a prefix."""
+_REPEATABLE_KINDS: Final = frozenset({"Hash", "PackageVerificationCode", "Relationship"})
+"""Types whose objects are all kept, even if a generator gives them the same identifier."""
+_MAX_FOUND_LENGTH: Final = 80
 
 
 class Graph:
-    """All objects with a type, whether they stand in `@graph` or inside another object.
+    """All objects with a type, whether they are entries of `@graph` or nested in an object.
+
+    `label` is the name of the document in error messages.
 
     Raises:
         Refused: `Malformed`, `Ambiguous`.
     """
 
-    def __init__(self, document: Node, what: str) -> None:
-        self.what = what
+    def __init__(self, document: Node, label: str) -> None:
+        self.label = label
         self.nodes: list[Node] = []
-        self._prefixes = _prefixes(document.get("@context"), what)
+        self._prefixes = _read_prefixes(document.get("@context"), label)
         self._by_id: dict[str, Node] = {}
-        top = [
-            mapping(entry, f"{what}: an object") for entry in listed(document.get("@graph", [document]), f"{what}: @graph")
-        ]
-        if not all(map(kind, top)):
-            raise Refused(Code.MALFORMED, f"{what}: an object of @graph has no type", expected="a text in type")
-        for node in filter(kind, _objects(top, what)):
-            name = self.identifier(node)
-            # Keep the first object of each identifier. An equal repetition is skipped, and a different one is ambiguous.
-            first_with_name = self._by_id.setdefault(name, node) if name else node
-            if first_with_name is node or kind(node) in _REPEATED:
-                self.nodes.append(node)
-            elif first_with_name != node:
-                raise Refused(Code.AMBIGUOUS, f"{what} has two objects with one identifier", found=name[:_SHOWN])
+        entries = listed(document.get("@graph", [document]), f"{label}: @graph")  # the document may be a single object
+        top_nodes = [mapping(entry, f"{label}: an object") for entry in entries]
+        if not all(map(kind, top_nodes)):
+            raise Refused(Code.MALFORMED, f"{label}: an object of @graph has no type", expected="a text in type")
+        for node in _walk_objects(top_nodes, label):
+            if kind(node):
+                self._add_node(node)
+
+    def _add_node(self, node: Node) -> None:
+        """Add an object. An equal repetition of an object is skipped, and a different object with its identifier refused."""
+        identifier = self.identifier(node)
+        if not identifier:
+            self.nodes.append(node)
+            return
+        first_node = self._by_id.setdefault(identifier, node)
+        if first_node is node or kind(node) in _REPEATABLE_KINDS:
+            self.nodes.append(node)
+        elif first_node != node:
+            raise Refused(
+                Code.AMBIGUOUS, f"{self.label} has two objects with one identifier", found=identifier[:_MAX_FOUND_LENGTH]
+            )
 
     def identifier(self, value: Any) -> str:
-        """Return the identifier of an object or a reference, with the namespace in place of its prefix."""
-        name = text(value.get("spdxId") or value.get("@id")) if isinstance(value, dict) else text(value)
-        prefix, colon, rest = name.partition(":")
-        is_abbreviated = colon and prefix in self._prefixes and not rest.startswith("//")  # `https://…` has no prefix
-        return self._prefixes[prefix] + rest if is_abbreviated else name
+        """Return the identifier of an object or a reference. A prefix such as `acme:` is replaced with its namespace."""
+        if isinstance(value, dict):
+            value = value.get("spdxId") or value.get("@id")
+        identifier = text(value)
+        prefix, colon, rest = identifier.partition(":")
+        if colon and prefix in self._prefixes and not rest.startswith("//"):  # `https://…` has no prefix
+            return self._prefixes[prefix] + rest
+        return identifier
 
-    def node(self, value: Any) -> Node:
+    def resolve(self, value: Any) -> Node:
         """Return the object that a value is, or refers to. It is empty if the document does not contain it."""
         if isinstance(value, dict) and kind(value):
             return value
-        return self._by_id.get(self.identifier(value)) or (value if isinstance(value, dict) else {})
+        if referenced_node := self._by_id.get(self.identifier(value)):
+            return referenced_node
+        return value if isinstance(value, dict) else {}
 
     def of_kind(self, *kinds: str) -> list[Node]:
         """Return the objects of these types."""
@@ -80,52 +95,60 @@ def values(node: Node, name: str) -> list[Any]:
     return value if isinstance(value, list) else [value]
 
 
-def word(value: Any) -> str:
+def vocabulary_term(value: Any) -> str:
     """Return a vocabulary entry in canonical spelling: `hasDeclaredLicense` and `HAS_DECLARED_LICENSE` are the same."""
     return text(value).rpartition("/")[2].replace("_", "").lower()
 
 
-def _objects(top: list[Node], what: str) -> Iterator[Node]:
-    """Yield the objects `top` and all objects inside them.
+def _walk_objects(top_nodes: list[Node], label: str) -> Iterator[Node]:
+    """Yield the objects `top_nodes` and all objects inside them.
 
     JSON-LD can also write a name as a full address, or redefine it in an inner `@context`. A JSON-LD processor would then
     see packages that this reader misses, so both forms are refused.
     """
-    waiting: list[Any] = top[::-1]  # a stack: lists are reversed, so that `pop` takes their entries in order
-    while waiting:
-        value = waiting.pop()
+    stack: list[Any] = top_nodes[::-1]  # lists are reversed, so that `pop` takes their entries in order
+    while stack:
+        value = stack.pop()
         if isinstance(value, list):
-            waiting += value[::-1]
+            stack += value[::-1]
         elif isinstance(value, dict):
-            full_addresses = [name for name in (*value, kind(value)) if ":" in name and _OF_SPDX in name]
-            is_whole_document = len(top) == 1 and value is top[0] and kind(value) == "SpdxDocument"
-            if full_addresses or ("@context" in value and not is_whole_document):
-                found = (full_addresses[0] if full_addresses else "@context")[:_SHOWN]
-                raise Refused(Code.MALFORMED, f"{what} has a form of JSON-LD that SPDX does not use", found=found)
-            yield mapping(value, f"{what}: an object")
-            waiting += (inner for inner in value.values() if isinstance(inner, dict | list))
+            for name in (*value, kind(value)):  # the names of the members, and the type
+                if ":" in name and _SPDX_NAMESPACE in name:
+                    raise _unsupported_form(name, label)
+            is_whole_document = len(top_nodes) == 1 and value is top_nodes[0] and kind(value) == "SpdxDocument"
+            if "@context" in value and not is_whole_document:
+                raise _unsupported_form("@context", label)
+            yield mapping(value, f"{label}: an object")
+            stack += (inner for inner in value.values() if isinstance(inner, dict | list))
 
 
-def _prefixes(context: Any, what: str) -> dict[str, str]:
+def _unsupported_form(name: str, label: str) -> Refused:
+    return Refused(Code.MALFORMED, f"{label} has a form of JSON-LD that SPDX does not use", found=name[:_MAX_FOUND_LENGTH])
+
+
+def _read_prefixes(context: Any, label: str) -> dict[str, str]:
     """Check `@context`, and return the namespaces that it abbreviates, by their prefixes.
 
     Its first entry must be SPDX's own context. Further entries may only define prefixes for identifiers, such as `{"acme":
     "https://acme.example/sbom/"}`, and must not redefine or abbreviate a name of SPDX.
     """
-    first, *others = context if isinstance(context, list) and context else [context]
-    if not _CONTEXT.fullmatch(text(first)):
+    entries = context if isinstance(context, list) and context else [context]
+    spdx_context = text(entries[0])
+    if not _SPDX_CONTEXT.fullmatch(spdx_context):
         expected = "SPDX 2.2, 2.3, or 3.0 with the context https://spdx.org/rdf/3.0.1/spdx-context.jsonld"
-        raise Refused(Code.MALFORMED, f"{what} has an unsupported version", expected=expected, found=text(first)[:_SHOWN])
-    prefixes = {
-        name: text(value) for further in others for name, value in mapping(further, f"{what}: a further context").items()
-    }
+        raise Refused(
+            Code.MALFORMED, f"{label} has an unsupported version", expected=expected, found=spdx_context[:_MAX_FOUND_LENGTH]
+        )
+    prefixes: dict[str, str] = {}
+    for entry in entries[1:]:
+        for name, namespace in mapping(entry, f"{label}: a further context").items():
+            prefixes[name] = text(namespace)
     for name, namespace in prefixes.items():
-        if (
-            not _PREFIX.fullmatch(name)
-            or _TERMS.fullmatch(name)
-            or not _NAMESPACE.fullmatch(namespace)
-            or _OF_SPDX in namespace
-        ):
+        is_prefix_definition = _PREFIX.fullmatch(name) and _NAMESPACE.fullmatch(namespace)
+        affects_spdx_names = _SPDX_TERMS.fullmatch(name) or _SPDX_NAMESPACE in namespace
+        if not is_prefix_definition or affects_spdx_names:
             expected = "only prefixes of identifiers"
-            raise Refused(Code.AMBIGUOUS, f"{what} changes the context of SPDX", expected=expected, found=name[:_SHOWN])
+            raise Refused(
+                Code.AMBIGUOUS, f"{label} changes the context of SPDX", expected=expected, found=name[:_MAX_FOUND_LENGTH]
+            )
     return prefixes

@@ -12,13 +12,16 @@ from typing import Any, Final
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.fields import text
 from controller.policy.predicates.licenses.expression import LONGEST, is_identifier
-from controller.policy.predicates.sbom.spdx3_graph import Graph, Node, kind, values, word
+from controller.policy.predicates.sbom.spdx3_graph import Graph, Node, kind, values, vocabulary_term
 
-_NOTHING: Final = "NOASSERTION"
+_NO_ASSERTION: Final = "NOASSERTION"
 _NO_LICENCE: Final = re.compile(r"(?:expandedlicensing)?(?:noassertion|none)(?:license|element)?")
-_LISTED: Final = re.compile(r"https?://spdx\.org/licenses/([A-Za-z0-9.+-]+)")
+_LISTED_LICENCE_URL: Final = re.compile(r"https?://spdx\.org/licenses/([A-Za-z0-9.+-]+)")
 _REFERENCE: Final = re.compile(r"LicenseRef-[A-Za-z0-9.-]+$")
-_SETS: Final = {"expandedlicensing_ConjunctiveLicenseSet": " AND ", "expandedlicensing_DisjunctiveLicenseSet": " OR "}
+_OPERATORS_BY_SET_KIND: Final = {
+    "expandedlicensing_ConjunctiveLicenseSet": " AND ",
+    "expandedlicensing_DisjunctiveLicenseSet": " OR ",
+}
 _MAX_DEPTH: Final = 16
 
 
@@ -26,13 +29,13 @@ class Licences:
     """Writes the licences of a graph as expressions.
 
     Attributes:
-        described: The licences behind each `LicenseRef-…`, as entries of `hasExtractedLicensingInfos` in SPDX 2.3.
+        extracted_licences: The licences behind each `LicenseRef-…`, as entries of `hasExtractedLicensingInfos` in SPDX 2.3.
     """
 
     def __init__(self, graph: Graph) -> None:
-        self.described: list[dict[str, Any]] = []
+        self.extracted_licences: list[dict[str, Any]] = []
         self._graph = graph
-        self._written: dict[str, str] = {}
+        self._expressions_by_id: dict[str, str] = {}
 
     def expression(self, licences: Sequence[Any]) -> str:
         """Return the expression for licences (objects or references) that all apply.
@@ -40,69 +43,77 @@ class Licences:
         Raises:
             Refused: `Malformed`.
         """
-        written = [self._write(licence, _MAX_DEPTH) for licence in licences]
-        return self._joined(" AND ", written) if any(part.upper() != _NOTHING for part in written) else _NOTHING
+        expressions = [self._write(licence, levels_left=_MAX_DEPTH) for licence in licences]
+        if all(expression.upper() == _NO_ASSERTION for expression in expressions):
+            return _NO_ASSERTION
+        return self._join(" AND ", expressions)
 
-    def _write(self, licence: Any, depth: int) -> str:
-        """Return the expression for a licence, with at most `depth` levels. It is cached by the licence's identifier."""
-        if not depth:
+    def _write(self, licence: Any, levels_left: int) -> str:
+        """Return the expression for a licence (an object or a reference). It is cached by the licence's identifier."""
+        if levels_left == 0:
             expected = f"at most {_MAX_DEPTH} levels"
-            raise Refused(Code.MALFORMED, f"{self._graph.what}: licences are nested too deeply", expected=expected)
-        name = self._graph.identifier(licence)
-        # All licences without an identifier share the key "", so that entry is written anew every time.
-        if not name or name not in self._written:
-            self._written[name] = self._by_kind(self._graph.node(licence), name, depth - 1)
-        return self._written[name]
+            raise Refused(Code.MALFORMED, f"{self._graph.label}: licences are nested too deeply", expected=expected)
+        identifier = self._graph.identifier(licence)
+        if identifier in self._expressions_by_id:
+            return self._expressions_by_id[identifier]
+        expression = self._write_node(self._graph.resolve(licence), identifier, levels_left - 1)
+        if identifier:
+            self._expressions_by_id[identifier] = expression
+        return expression
 
-    def _by_kind(self, node: Node, name: str, depth: int) -> str:
+    def _write_node(self, node: Node, identifier: str, levels_left: int) -> str:
         """Return the expression for a set, an operator, an expression as a text, or a single licence."""
-        if operator := _SETS.get(kind(node)):
-            return self._joined(
-                operator, [self._write(member, depth) for member in values(node, "expandedlicensing_member")]
-            )
+        if operator := _OPERATORS_BY_SET_KIND.get(kind(node)):
+            members = [self._write(member, levels_left) for member in values(node, "expandedlicensing_member")]
+            return self._join(operator, members)
         if kind(node) == "expandedlicensing_OrLaterOperator":
-            return self._write(node.get("expandedlicensing_subjectLicense"), depth) + "+"
+            return self._write(node.get("expandedlicensing_subjectLicense"), levels_left) + "+"
         if kind(node) == "expandedlicensing_WithAdditionOperator":
-            licence = self._write(node.get("expandedlicensing_subjectExtendableLicense"), depth)
-            return f"{licence} WITH {self._write(node.get('expandedlicensing_subjectAddition'), depth)}"
+            licence = self._write(node.get("expandedlicensing_subjectExtendableLicense"), levels_left)
+            exception = self._write(node.get("expandedlicensing_subjectAddition"), levels_left)
+            return f"{licence} WITH {exception}"
         if expression := text(node.get("simplelicensing_licenseExpression")):
-            for entry in map(self._graph.node, values(node, "simplelicensing_customIdToUri")):
-                self._describe(text(entry.get("key")), self._graph.node(entry.get("value")))
+            # These entries map the `LicenseRef-…` in the expression to the objects with the licences.
+            for entry in map(self._graph.resolve, values(node, "simplelicensing_customIdToUri")):
+                self._add_extracted_licence(text(entry.get("key")), self._graph.resolve(entry.get("value")))
             return expression
-        return self._single(node, name)
+        return self._write_single_licence(node, identifier)
 
-    def _single(self, node: Node, name: str) -> str:
-        """Return the identifier of a licence or an exception.
+    def _write_single_licence(self, node: Node, identifier: str) -> str:
+        """Return the SPDX identifier of a licence or an exception. `node` is empty if the document only refers to it.
 
-        If it is not on SPDX's list, it gets a `LicenseRef-…`, and an entry in `described`.
+        If it is not on SPDX's list, it gets a `LicenseRef-…`, and an entry in `extracted_licences`.
         """
-        if listed := _LISTED.fullmatch(name):
-            return listed[1]
-        title, has_text = text(node.get("name")), bool(node.get("simplelicensing_licenseText"))
-        # `NoAssertion` and `None` state no licence. They are the name of an object, or the end of a reference without an
-        # object.
-        if _NO_LICENCE.fullmatch(word(title if node else name)) and not has_text:
-            return _NOTHING
-        if kind(node).startswith("expandedlicensing_Listed") and is_identifier(title):
-            return title
-        stated_reference = _REFERENCE.search(name) or _REFERENCE.search(title)
-        reference = stated_reference[0] if stated_reference else f"LicenseRef-unnamed-{len(self.described)}"
-        self._describe(reference, node or {"name": name})
+        if listed_licence := _LISTED_LICENCE_URL.fullmatch(identifier):
+            return listed_licence[1]
+        name = text(node.get("name"))
+        # SPDX writes `NoAssertion` or `None` as the name of an object, or as a reference such as `…/NoAssertionLicense`.
+        term = vocabulary_term(name) if node else vocabulary_term(identifier)
+        if _NO_LICENCE.fullmatch(term) and not node.get("simplelicensing_licenseText"):
+            return _NO_ASSERTION
+        if kind(node).startswith("expandedlicensing_Listed") and is_identifier(name):
+            return name
+        reference_match = _REFERENCE.search(identifier) or _REFERENCE.search(name)
+        reference = reference_match[0] if reference_match else f"LicenseRef-unnamed-{len(self.extracted_licences)}"
+        self._add_extracted_licence(reference, node or {"name": identifier})
         return reference
 
-    def _describe(self, reference: str, node: Node) -> None:
-        """Add the name, text and addresses of the licence behind a reference to `described`."""
+    def _add_extracted_licence(self, reference: str, node: Node) -> None:
+        """Add the name, text and addresses of the licence behind a reference to `extracted_licences`."""
         body, addresses = node.get("simplelicensing_licenseText"), values(node, "expandedlicensing_seeAlso")
-        self.described.append(
+        self.extracted_licences.append(
             {"licenseId": reference, "name": node.get("name"), "extractedText": body, "seeAlsos": addresses}
         )
 
-    def _joined(self, operator: str, members: Sequence[str]) -> str:
+    def _join(self, operator: str, members: Sequence[str]) -> str:
         """Join the distinct expressions with an operator. Compound expressions are put in brackets."""
         distinct = list(dict.fromkeys(members))
         if len(distinct) <= 1:
-            return distinct[0] if distinct else _NOTHING
-        if sum(len(member) + len(f"(){operator}") for member in distinct) > LONGEST:
+            return distinct[0] if distinct else _NO_ASSERTION
+        added_per_member = len("()") + len(operator)
+        if sum(len(member) + added_per_member for member in distinct) > LONGEST:
             expected = f"at most {LONGEST} characters"
-            raise Refused(Code.MALFORMED, f"{self._graph.what}: the licences of a component are too long", expected=expected)
+            raise Refused(
+                Code.MALFORMED, f"{self._graph.label}: the licences of a component are too long", expected=expected
+            )
         return operator.join(f"({member})" if " " in member else member for member in distinct)

@@ -12,44 +12,64 @@ from controller.policy.predicates.licenses.names import meant
 from controller.policy.predicates.licenses.osgi import in_bundle
 from controller.policy.predicates.licenses.stated import NOTHING, License, Stated, explained, stated
 
-_REFERENCE: Final = "licenseref-"
-References = Mapping[str, Stated]
-"""The licences that a document describes, by their references in lower case."""
+_REFERENCE_PREFIX: Final = "licenseref-"
+LicencesByReference = Mapping[str, Stated]
+"""The licences that a document describes, by their `LicenseRef-…` in lower case."""
 
 
-def references(document: Mapping[str, Any], what: str) -> References:
-    """Return the licences that the document describes.
+def read_extracted_licences(document: Mapping[str, Any], label: str) -> LicencesByReference:
+    """Return the licences that the document describes. `label` is the name of the document in error messages.
 
     Raises:
         Refused: `Malformed`.
     """
-    entries = listed(document.get("hasExtractedLicensingInfos"), f"{what}: hasExtractedLicensingInfos")
-    by_reference = ((text(entry.get("licenseId")), _explained(entry)) for entry in entries if isinstance(entry, Mapping))
-    return explained((name, licence) for name, licence in by_reference if licence)
+    references_and_licences = []
+    for entry in listed(document.get("hasExtractedLicensingInfos"), f"{label}: hasExtractedLicensingInfos"):
+        if not isinstance(entry, Mapping):
+            continue
+        licence = _read_extracted_licence(entry)
+        if licence:
+            references_and_licences.append((text(entry.get("licenseId")), licence))
+    return explained(references_and_licences)  # builds the mapping, and combines licences with the same reference
 
 
-def licences_of(both: Sequence[Any], known: References) -> tuple[License, ...]:
-    """Return the concluded licence, or else the declared licence, or nothing without either of them.
-
-    `both` has the values of `licenseConcluded` and `licenseDeclared`. The descriptions in `known` are attached to an
-    expression that refers to them.
-    """
-    licence = next((value for value in map(text, both) if value.lower() not in NOTHING), "")
-    if not licence:
-        return ()
-    if not known or _REFERENCE not in licence.lower():
-        return (licence,)
-    words = licence.lower().replace("(", " ").replace(")", " ").split()
-    named = {word: known[word] for word in words if word in known}
-    return (Stated(licence, references=tuple(named.items())),) if named else (licence,)
-
-
-def _explained(one: Mapping[str, Any]) -> Stated | None:
-    """Return the licence in `one`, an entry of `hasExtractedLicensingInfos`; None if it has no name, text or address."""
-    name, body, addresses = text(one.get("name")), text(one.get("extractedText")), texts(one.get("seeAlsos"))
-    if NOTHING.issuperset((name.lower(), body.lower())) and not addresses:
+def _read_extracted_licence(entry: Mapping[str, Any]) -> Stated | None:
+    """Return the licence in an entry of `hasExtractedLicensingInfos`; None if it has no name, text or address."""
+    name = text(entry.get("name"))
+    licence_text = text(entry.get("extractedText"))
+    addresses = texts(entry.get("seeAlsos"))
+    if name.lower() in NOTHING and licence_text.lower() in NOTHING and not addresses:
         return None
-    first_address = addresses[0] if addresses else ""
-    address = next(filter(meant, addresses), first_address)  # prefer the address of a known licence
-    licence = in_bundle(stated(name, address, body))
-    return Stated(licence) if isinstance(licence, str) else licence
+    licence = stated(name, _best_address(addresses), licence_text)
+    parsed_licence = in_bundle(licence)  # parses the name if it is an OSGi header `Bundle-License`
+    return Stated(parsed_licence) if isinstance(parsed_licence, str) else parsed_licence
+
+
+def _best_address(addresses: Sequence[str]) -> str:
+    """Return the first address of a known licence, or else the first address; empty if there is none."""
+    for address in addresses:
+        if meant(address):  # the SPDX identifier for the address, or ""
+            return address
+    return addresses[0] if addresses else ""
+
+
+def read_licences(values: Sequence[Any], extracted_licences: LicencesByReference) -> tuple[License, ...]:
+    """Return the first value that states a licence, with the descriptions of its `LicenseRef-…`; empty if none does.
+
+    For a package, `values` are its `licenseConcluded` and then its `licenseDeclared`.
+    """
+    for value in values:
+        expression = text(value)
+        if expression.lower() not in NOTHING:
+            return (_attach_descriptions(expression, extracted_licences),)
+    return ()
+
+
+def _attach_descriptions(expression: str, extracted_licences: LicencesByReference) -> License:
+    if not extracted_licences or _REFERENCE_PREFIX not in expression.lower():
+        return expression
+    words = expression.lower().replace("(", " ").replace(")", " ").split()
+    referenced_licences = {word: extracted_licences[word] for word in words if word in extracted_licences}
+    if not referenced_licences:
+        return expression
+    return Stated(expression, references=tuple(referenced_licences.items()))

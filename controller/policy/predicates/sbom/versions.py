@@ -4,35 +4,45 @@ A version is read into a key. Keys are tuples that compare as the versions do: s
 Policy 5.6.12, rpm's rpmvercmp, apk-tools' version.c, Maven's "Version Order Specification", RubyGems' Gem::Version,
 Bitnami's go-version, R's `package_version`.
 
-Python cannot compare a number with a text. So a part of a version often becomes `(rank, number, text)`, and the rank decides
-between parts of different kinds. If a longer version can be the older one (`1.0~rc1` before `1.0`), the key ends with a
-marker that has a rank of its own.
+Python cannot compare a number with a text. So a part of a version often becomes a `_VersionPart`, whose rank decides between
+parts of different kinds. If a longer version can be the older version (`1.0~rc1` before `1.0`), the key ends with a part
+that marks the end, and has a separate rank.
 """
 
 import re
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-_LONGEST: Final = 256
+_MAX_LENGTH: Final = 256
 """Maximum length of a version, in characters."""
-_DIGITS: Final = 20
+_TOO_MANY_DIGITS: Final = 20
 """A number with this many digits is not a version, and is slow to read."""
 
 Key = tuple[Any, ...]
 
 
-def order(kind: str, one: str, other: str) -> int | None:
+class _VersionPart(NamedTuple):
+    """A number, a word or a marker in a key. It compares by rank first."""
+
+    rank: int
+    number: int = 0
+    text: str = ""
+
+
+def order(kind: str, first_version: str, second_version: str) -> int | None:
     """Return -1, 0 or 1 for the order of two versions of a purl type; None if they cannot be compared.
 
     They cannot be compared if a text is not a version of that ecosystem, or if the ecosystem has no rule for these
     versions.
     """
-    first, second = _key(kind, one), _key(kind, other)
+    first, second = _key(kind, first_version), _key(kind, second_version)
     if first is None or second is None:
         return None
-    if kind not in _ORDERS:  # the keys come from `_plain`
-        (numbers, letter), (other_numbers, other_letter) = first, second
-        if numbers == other_numbers and bool(letter) != bool(other_letter):
+    if kind not in _KEY_READERS:  # the keys come from `_plain_key`: numbers and an optional letter
+        first_numbers, first_letter = first
+        second_numbers, second_letter = second
+        has_only_one_letter = bool(first_letter) != bool(second_letter)
+        if first_numbers == second_numbers and has_only_one_letter:
             return None  # 1.1.1a is newer than 1.1.1 for OpenSSL, and an alpha version for other projects
     if first == second:
         return 0
@@ -46,113 +56,147 @@ def is_version(kind: str, version: str) -> bool:
 
 def _key(kind: str, version: str) -> Key | None:
     text = version.strip()
-    if not text or len(text) > _LONGEST or not text.isascii() or re.search(rf"\d{{{_DIGITS},}}", text):
+    if not text or len(text) > _MAX_LENGTH or not text.isascii() or re.search(rf"\d{{{_TOO_MANY_DIGITS},}}", text):
         return None
-    return _ORDERS.get(kind, _plain)(text)
+    read_key = _KEY_READERS.get(kind, _plain_key)
+    return read_key(text)
 
 
-def _plain(text: str) -> Key | None:
+def _plain_key(text: str) -> Key | None:
     """Read numbers with dots between them, and at most one letter behind them.
 
     This form is for ecosystems without a specified order.
     """
     match = re.fullmatch(r"[vV]?(\d+(?:\.\d+)*)([a-z]?)", text)
-    return (_without_zeros(tuple(map(int, match[1].split(".")))), match[2]) if match else None
+    if match is None:
+        return None
+    numbers, letter = match.groups()
+    return _release_numbers(numbers), letter
 
 
-def _without_zeros(numbers: tuple[int, ...]) -> tuple[int, ...]:
+def _release_numbers(text: str) -> tuple[int, ...]:
+    """Read numbers with dots between them. Zeros at the end are left out, so that `1.2.0` equals `1.2`."""
+    numbers = [int(number) for number in text.split(".")]
     while numbers and numbers[-1] == 0:
-        numbers = numbers[:-1]
-    return numbers
+        numbers.pop()
+    return tuple(numbers)
 
 
+def _number_before_word(part: str) -> _VersionPart:
+    """Read a part of a pre-release or a revision. Every number is older than every word."""
+    if part.isdigit():
+        return _VersionPart(rank=0, number=int(part))
+    return _VersionPart(rank=1, text=part.lower())
+
+
+_PRE_RELEASE_RANK, _RELEASE_RANK = range(2)
 _SEMANTIC: Final = re.compile(
-    r"(?:go|[vV=])?(?P<numbers>\d+(?:\.\d+){0,3})(?:-(?P<early>[0-9A-Za-z.-]+))?(?:\+[0-9A-Za-z.-]*)?"
+    r"(?:go|[vV=])?(?P<numbers>\d+(?:\.\d+){0,3})(?:-(?P<pre_release>[0-9A-Za-z.-]+))?(?:\+[0-9A-Za-z.-]*)?"
 )
 
 
-def _semantic(text: str) -> Key | None:
-    """Read a semantic version. A pre-release comes before its release.
-
-    Numeric parts of a pre-release are compared as numbers, and come before other parts.
-    """
+def _semver_key(text: str) -> Key | None:
+    """Read a semantic version. A pre-release comes before its release: `1.0.0-rc1` before `1.0.0`."""
     match = _SEMANTIC.fullmatch(text)
     if match is None:
         return None
-    numbers, early = _without_zeros(tuple(map(int, match["numbers"].split(".")))), match["early"]
-    # The middle of the key is 1 for a release and 0 for a pre-release, so that `1.0.0-rc1` comes before `1.0.0`.
-    if early is None:
-        return numbers, 1, ()
-    return numbers, 0, tuple((0, int(part), "") if part.isdigit() else (1, 0, part.lower()) for part in early.split("."))
+    numbers = _release_numbers(match["numbers"])
+    if match["pre_release"] is None:
+        return numbers, _RELEASE_RANK, ()
+    return numbers, _PRE_RELEASE_RANK, tuple(map(_number_before_word, match["pre_release"].split(".")))
 
 
-def _go(text: str) -> Key | None:
+def _go_key(text: str) -> Key | None:
     """Read a semantic version or a version of Go itself.
 
     Versions of Go are `go1.21rc2`, `1.21.9 (Red Hat 1.21.9-1.el9_4)` and `1.22.5 X:boringcrypto`.
     """
     match = re.fullmatch(r"((?:go)?\d+(?:\.\d+)*)((?:beta|rc)\d+)?(?: .*)?", text)
     if match is None:
-        return _semantic(text)
+        return _semver_key(text)
     release, pre_release = match.groups()
-    return _semantic(f"{release}-{pre_release}" if pre_release else release)
+    return _semver_key(f"{release}-{pre_release}" if pre_release else release)
 
 
-def _revised(text: str) -> Key | None:
+def _revision_key(text: str) -> Key | None:
     """Read numbers, then a revision: `7.2.4-3` is newer than `7.2.4` (Bitnami, LuaRocks)."""
     match = re.fullmatch(r"[vV]?(\d+(?:\.\d+)*)(?:-([0-9A-Za-z.-]+))?(?:\+[0-9A-Za-z.-]*)?", text)
     if match is None:
         return None
-    revision = re.split("[.-]", match[2]) if match[2] else []
-    parts = tuple((0, int(part), "") if part.isdigit() else (1, 0, part.lower()) for part in revision)
-    return _without_zeros(tuple(map(int, match[1].split(".")))), parts
+    numbers, revision = match.groups()
+    revision_parts = re.split("[.-]", revision) if revision else []
+    return _release_numbers(numbers), tuple(map(_number_before_word, revision_parts))
 
 
-def _r(text: str) -> Key | None:
+def _cran_key(text: str) -> Key | None:
     """Read numbers with dots or hyphens between them. Both separators mean the same."""
     return tuple(map(int, re.split("[.-]", text))) if re.fullmatch(r"\d+([.-]\d+)*", text) else None
 
 
 _PYTHON: Final = re.compile(
     r"v?(?:(?P<epoch>\d+)!)?(?P<release>\d+(?:\.\d+)*)"
-    r"(?:[-_.]?(?P<early>alpha|beta|preview|pre|rc|a|b|c)[-_.]?(?P<number>\d*))?"
-    r"(?P<post>-(?P<bare>\d+)|[-_.]?(?:post|rev|r)[-_.]?(?P<after>\d*))?"
-    r"(?P<dev>[-_.]?dev[-_.]?(?P<build>\d*))?"
+    r"(?:[-_.]?(?P<pre_release>alpha|beta|preview|pre|rc|a|b|c)[-_.]?(?P<pre_number>\d*))?"
+    r"(?P<post>-(?P<bare_post_number>\d+)|[-_.]?(?:post|rev|r)[-_.]?(?P<post_number>\d*))?"
+    r"(?P<dev>[-_.]?dev[-_.]?(?P<dev_number>\d*))?"
     r"(?:\+(?P<local>[a-z0-9]+(?:[-_.][a-z0-9]+)*))?"
 )
-_PYTHON_EARLY: Final = {"a": 0, "alpha": 0, "b": 1, "beta": 1, "c": 2, "rc": 2, "pre": 2, "preview": 2}
+_PYTHON_PRE_RELEASE_RANKS: Final = {"a": 0, "alpha": 0, "b": 1, "beta": 1, "c": 2, "rc": 2, "pre": 2, "preview": 2}
+_BEFORE_ALL: Final = _VersionPart(rank=-1)
+_AFTER_ALL: Final = _VersionPart(rank=3)
+"""Values for absent parts of a Python version. A part that is present has a rank from 0 to 2."""
 
 
-def _python(text: str) -> Key | None:
+def _python_key(text: str) -> Key | None:
     """Read a version of PEP 440. Order: `1.0.dev1`, `1.0a1`, `1.0rc1`, `1.0`, `1.0+local`, `1.0.post1`."""
     match = _PYTHON.fullmatch(text.lower())
     if match is None:
         return None
-    # An absent part gets a value that sorts correctly: after every `.devN` (1), before every `.postN` (-1), and after every
-    # pre-release (3, as the ranks in `_PYTHON_EARLY` end with 2).
-    dev = (0, int(match["build"] or 0)) if match["dev"] else (1, 0)
-    post = int(match["bare"] or match["after"] or 0) if match["post"] else -1
-    early = (_PYTHON_EARLY[match["early"]], int(match["number"] or 0)) if match["early"] else (3, 0)
-    if match["dev"] and not match["early"] and post < 0:
-        early = (-1, 0)  # 1.0.dev1 comes before 1.0a1
-    release = _without_zeros(tuple(map(int, match["release"].split("."))))
-    local = tuple((1, int(part), "") if part.isdigit() else (0, 0, part) for part in re.split("[-_.]", match["local"] or ""))
-    return int(match["epoch"] or 0), release, early, post, dev, local if match["local"] else ()
+    epoch = int(match["epoch"] or 0)
+    release = _release_numbers(match["release"])
+
+    if match["pre_release"]:
+        pre_release = _VersionPart(
+            rank=_PYTHON_PRE_RELEASE_RANKS[match["pre_release"]], number=int(match["pre_number"] or 0)
+        )
+    elif match["dev"] and not match["post"]:
+        pre_release = _BEFORE_ALL  # 1.0.dev1 comes before 1.0a1
+    else:
+        pre_release = _AFTER_ALL  # 1.0 comes after 1.0rc1
+
+    post_release = _BEFORE_ALL  # 1.0 comes before 1.0.post0
+    if match["post"]:
+        post_release = _VersionPart(rank=0, number=int(match["bare_post_number"] or match["post_number"] or 0))
+
+    dev_release = _AFTER_ALL  # 1.0a1 comes after 1.0a1.dev9
+    if match["dev"]:
+        dev_release = _VersionPart(rank=0, number=int(match["dev_number"] or 0))
+
+    local_parts = re.split("[-_.]", match["local"]) if match["local"] else []
+    return epoch, release, pre_release, post_release, dev_release, tuple(map(_word_before_number, local_parts))
 
 
-def _debian(text: str) -> Key | None:
+def _word_before_number(part: str) -> _VersionPart:
+    """Read a part of Python's local label. Every word is older than every number."""
+    if part.isdigit():
+        return _VersionPart(rank=1, number=int(part))
+    return _VersionPart(rank=0, text=part)
+
+
+def _debian_key(text: str) -> Key | None:
     """Read `[epoch:]upstream[-revision]`."""
     match = re.fullmatch(r"(?:(\d+):)?(\d[A-Za-z0-9.+~:-]*?)(?:-([A-Za-z0-9.+~]+))?", text)
     if match is None:
         return None
-    return int(match[1] or 0), _debian_part(match[2]), _debian_part(match[3] or "0")
+    epoch, upstream, revision = match.groups()
+    return int(epoch or 0), _debian_part(upstream), _debian_part(revision or "0")
 
 
 def _debian_part(text: str) -> Key:
-    """Read letters and numbers in turn. Order: `~`, the end, letters, other signs."""
+    """Read letters and numbers in turn. Order: `~`, the end, letters, the remaining signs."""
     parts: list[Any] = []
     for letters, digits in re.findall(r"([^\d]*)(\d*)", text):
-        parts += [(*map(_debian_weight, letters), 0), int(digits or 0)]  # the weight 0 marks the end of the letters
+        weights = (*map(_debian_weight, letters), 0)  # the weight 0 marks the end of the letters
+        parts += [weights, int(digits or 0)]
     return tuple(parts)
 
 
@@ -163,25 +207,31 @@ def _debian_weight(sign: str) -> int:
 
 
 _RPM_PART: Final = re.compile(r"\d+|[A-Za-z]+|[~^]")
+_RPM_TILDE_RANK, _RPM_END_RANK, _RPM_CARET_RANK, _RPM_LETTERS_RANK, _RPM_NUMBER_RANK = range(5)
 
 
-def _rpm(text: str) -> Key | None:
+def _rpm_key(text: str) -> Key | None:
     """Read `[epoch:]version[-release]`."""
     match = re.fullmatch(r"(?:(\d+):)?([A-Za-z0-9._+~^]+)(?:-([A-Za-z0-9._+~^]+))?", text)
     if match is None:
         return None
-    return int(match[1] or 0), _rpm_part(match[2]), _rpm_part(match[3] or "")
+    epoch, version, release = match.groups()
+    return int(epoch or 0), _rpm_part(version), _rpm_part(release or "")
 
 
 def _rpm_part(text: str) -> Key:
-    """Read the parts that rpmvercmp compares. Their ranks: `~` 0, the end 1, `^` 2, letters 3, numbers 4."""
-    parts: list[tuple[int, int, str]] = []
+    """Read the parts that rpmvercmp compares."""
+    parts = []
     for part in _RPM_PART.findall(text):
         if part.isdigit():
-            parts.append((4, int(part), ""))
+            parts.append(_VersionPart(_RPM_NUMBER_RANK, number=int(part)))
+        elif part == "~":
+            parts.append(_VersionPart(_RPM_TILDE_RANK))
+        elif part == "^":
+            parts.append(_VersionPart(_RPM_CARET_RANK))
         else:
-            parts.append({"~": (0, 0, ""), "^": (2, 0, "")}.get(part, (3, 0, part)))
-    return (*parts, (1, 0, ""))
+            parts.append(_VersionPart(_RPM_LETTERS_RANK, text=part))
+    return (*parts, _VersionPart(_RPM_END_RANK))
 
 
 _ALPINE: Final = re.compile(
@@ -189,62 +239,72 @@ _ALPINE: Final = re.compile(
     r"(?:~[0-9a-f]+)?(?:-r(?P<build>\d+))?"
 )
 _ALPINE_SUFFIXES: Final = ("alpha", "beta", "pre", "rc", "", "cvs", "svn", "git", "hg", "p")
+"""Alpine's suffixes in ascending order. The empty text stands for the release itself."""
 
 
-def _alpine(text: str) -> Key | None:
-    """Read a version such as `1.2.3a_rc1-r4`. In `_ALPINE_SUFFIXES`, the empty text stands for the release itself."""
+def _alpine_key(text: str) -> Key | None:
+    """Read a version such as `1.2.3a_rc1-r4`."""
     match = _ALPINE.fullmatch(text)
     if match is None:
         return None
-    written_suffixes = re.findall(r"_([a-z]+)(\d*)", match["suffixes"])
-    suffixes = [(_ALPINE_SUFFIXES.index(name), int(number or 0)) for name, number in written_suffixes]
-    numbers = tuple(map(int, match["numbers"].split(".")))
+    suffixes = []
+    for name, number in re.findall(r"_([a-z]+)(\d*)", match["suffixes"]):
+        rank = _ALPINE_SUFFIXES.index(name)
+        suffixes.append(_VersionPart(rank, number=int(number or 0)))
     # The suffixes end with the rank of the release, so that `1.2_rc1` comes before `1.2`, and `1.2_p1` after it.
-    return numbers, match["letter"], (*suffixes, (_ALPINE_SUFFIXES.index(""), 0)), int(match["build"] or 0)
+    suffixes.append(_VersionPart(rank=_ALPINE_SUFFIXES.index("")))
+    numbers = tuple(map(int, match["numbers"].split(".")))
+    return numbers, match["letter"], tuple(suffixes), int(match["build"] or 0)
 
 
-def _gem(text: str) -> Key | None:
-    """Read a version of RubyGems. The ranks of its parts: a word (a pre-release) 0, the end 1, a number 2.
+_GEM_WORD_RANK, _GEM_END_RANK, _GEM_NUMBER_RANK = range(3)
 
-    Zeros before a word or at the end are left out: `1.0` is `1`.
-    """
+
+def _gem_key(text: str) -> Key | None:
+    """Read a version of RubyGems. A word marks a pre-release. Zeros before a word or at the end are left out."""
     if not re.fullmatch(r"[vV]?\d+(\.[0-9A-Za-z]+)*(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?", text):
         return None
-    parts = re.findall(r"\d+|[a-z]+", text.lstrip("vV").replace("-", ".pre.").lower())
-    segments = [(2, int(part), "") if part.isdigit() else (0, 0, part) for part in parts]
-    kept: list[tuple[int, int, str]] = []
-    for segment in segments:
-        if segment[0] == 0:  # a word
-            _drop_zeros(kept)
-        kept.append(segment)
-    _drop_zeros(kept)
-    return (*kept, (1, 0, ""))
+    normalised = text.lstrip("vV").replace("-", ".pre.").lower()
+    parts: list[_VersionPart] = []
+    for part in re.findall(r"\d+|[a-z]+", normalised):
+        if part.isdigit():
+            parts.append(_VersionPart(_GEM_NUMBER_RANK, number=int(part)))
+        else:
+            _drop_trailing_zeros(parts)
+            parts.append(_VersionPart(_GEM_WORD_RANK, text=part))
+    _drop_trailing_zeros(parts)
+    return (*parts, _VersionPart(_GEM_END_RANK))
 
 
-def _drop_zeros(segments: list[tuple[int, int, str]]) -> None:
-    while segments and segments[-1] == (2, 0, ""):
-        segments.pop()
+def _drop_trailing_zeros(parts: list[_VersionPart]) -> None:
+    while parts and parts[-1] == _VersionPart(_GEM_NUMBER_RANK, number=0):
+        parts.pop()
 
 
+_MAVEN_KNOWN_WORD_RANK, _MAVEN_UNKNOWN_WORD_RANK, _MAVEN_HYPHEN_NUMBER_RANK, _MAVEN_DOT_NUMBER_RANK = range(4)
 _MAVEN_WORDS: Final = ("alpha", "beta", "milestone", "rc", "snapshot", "", "sp")
 """Maven's known words in ascending order. The empty text stands for the release itself."""
-_MAVEN_NAMES: Final = {"a": "alpha", "b": "beta", "m": "milestone", "cr": "rc", "final": "", "ga": "", "release": ""}
+_MAVEN_ALIASES: Final = {"a": "alpha", "b": "beta", "m": "milestone", "cr": "rc", "final": "", "ga": "", "release": ""}
+_MAVEN_RELEASE: Final = _VersionPart(_MAVEN_KNOWN_WORD_RANK, number=_MAVEN_WORDS.index(""))
+_MAVEN_NULL_VALUES: Final = frozenset(
+    {_MAVEN_RELEASE, _VersionPart(_MAVEN_HYPHEN_NUMBER_RANK, number=0), _VersionPart(_MAVEN_DOT_NUMBER_RANK, number=0)}
+)
 
 
-def _maven(text: str) -> Key | None:
+def _maven_key(text: str) -> Key | None:
     """Read the tokens of a version with the separators before them.
 
-    Tokens without meaning (`0`, `final`, `ga`) are left out before every hyphen and at the end.
+    Maven's "null values" (`0`, `final`, `ga`) are left out before every hyphen and at the end.
     """
     if not re.fullmatch(r"[0-9A-Za-z][0-9A-Za-z._+-]*", text):
         return None
-    kept: list[tuple[str, int | str]] = []
+    parts: list[_VersionPart] = []
     for separator, token in _maven_tokens(text.lower()):
         if separator == "-":
-            _drop_empty(kept)
-        kept.append((separator, token))
-    _drop_empty(kept)
-    return (*(_maven_key(separator, token) for separator, token in kept), _maven_key("-", ""))  # the last marks the end
+            _drop_trailing_null_values(parts)
+        parts.append(_maven_part(separator, token))
+    _drop_trailing_null_values(parts)
+    return (*parts, _MAVEN_RELEASE)  # the end of a version compares as the release
 
 
 def _maven_tokens(text: str) -> Iterator[tuple[str, int | str]]:
@@ -254,54 +314,49 @@ def _maven_tokens(text: str) -> Iterator[tuple[str, int | str]]:
     digit, as in `1.0-a1`.
     """
     for match in re.finditer(r"([._+-]?)(\d+|[a-z]+|)", text):
-        mark, part = match[1], match[2]
-        if not mark and not part:
+        sign, token = match.groups()
+        if not sign and not token:  # the end of the text
             return
-        is_change = not mark and match.start() > 0
-        separator = "-" if mark in {"-", "+"} or is_change else "."
-        is_plain_letter = part in {"a", "b", "m"} and not text[match.end() : match.end() + 1].isdigit()
-        if part.isdigit():
-            yield separator, int(part)
-        elif is_plain_letter:
-            yield separator, part
+        changes_digits_and_letters = not sign and match.start() > 0
+        separator = "-" if sign in {"-", "+"} or changes_digits_and_letters else "."
+        is_before_digit = text[match.end() : match.end() + 1].isdigit()
+        if token.isdigit():
+            yield separator, int(token)
+        elif token in {"a", "b", "m"} and not is_before_digit:
+            yield separator, token
         else:
-            yield separator, _MAVEN_NAMES.get(part, part)
+            yield separator, _MAVEN_ALIASES.get(token, token)
 
 
-def _drop_empty(tokens: list[tuple[str, int | str]]) -> None:
-    while tokens and tokens[-1][1] in {0, ""}:
-        tokens.pop()
+def _drop_trailing_null_values(parts: list[_VersionPart]) -> None:
+    while parts and parts[-1] in _MAVEN_NULL_VALUES:
+        parts.pop()
 
 
-def _maven_key(separator: str, token: int | str) -> tuple[int, int, str]:
-    """Return the key of a token.
-
-    The ranks: a word before the release (`rc`) 0, the end and `sp` 1, an unknown word 2, a number behind a hyphen 3, a
-    number behind a dot 4.
-    """
+def _maven_part(separator: str, token: int | str) -> _VersionPart:
     if isinstance(token, int):
-        return (4 if separator == "." else 3), token, ""
+        rank = _MAVEN_DOT_NUMBER_RANK if separator == "." else _MAVEN_HYPHEN_NUMBER_RANK
+        return _VersionPart(rank, number=token)
     if token in _MAVEN_WORDS:
-        distance_from_release = _MAVEN_WORDS.index(token) - _MAVEN_WORDS.index("")
-        return (0, distance_from_release, "") if distance_from_release < 0 else (1, distance_from_release, "")
-    return 2, 0, token
+        return _VersionPart(_MAVEN_KNOWN_WORD_RANK, number=_MAVEN_WORDS.index(token))
+    return _VersionPart(_MAVEN_UNKNOWN_WORD_RANK, text=token)
 
 
-_ORDERS: Final[Mapping[str, Callable[[str], Key | None]]] = {
+_KEY_READERS: Final[Mapping[str, Callable[[str], Key | None]]] = {
     **dict.fromkeys(
         ("npm", "cargo", "pub", "hex", "swift", "nuget", "composer", "cocoapods", "huggingface"),
-        _semantic,
+        _semver_key,
     ),
-    "golang": _go,
-    "bitnami": _revised,
-    "luarocks": _revised,
-    "cran": _r,
-    "pypi": _python,
-    "deb": _debian,
-    "rpm": _rpm,
-    "alpm": _rpm,
-    "apk": _alpine,
-    "apkg": _alpine,
-    "maven": _maven,
-    "gem": _gem,
+    "golang": _go_key,
+    "bitnami": _revision_key,
+    "luarocks": _revision_key,
+    "cran": _cran_key,
+    "pypi": _python_key,
+    "deb": _debian_key,
+    "rpm": _rpm_key,
+    "alpm": _rpm_key,
+    "apk": _alpine_key,
+    "apkg": _alpine_key,
+    "maven": _maven_key,
+    "gem": _gem_key,
 }

@@ -89,7 +89,7 @@ class ScanRule(Struct, frozen=True):
         try:
             blocking, until = self._blocking_findings(scan, context.now)
         except Refused as error:  # returned with the digests, so that only the scanned platform of an index fails
-            return ReadResult(error.reason, names=scan.subject_digests)
+            return ReadResult(error.reason, subject_digests=scan.subject_digests)
         problem = None
         if len(blocking) > self.max_blocking_findings:
             problem = vulnerable_reason(blocking, self.expected)
@@ -97,7 +97,7 @@ class ScanRule(Struct, frozen=True):
             problem = Reason(Code.TOO_OLD, "the scan does not say when it was made", "a time of the scan", "none")
         # With a problem, the scan fails whatever OpenVEX says, so its findings are not passed on.
         content = () if problem else tuple(blocking)
-        return ReadResult(problem, until=until, content=content, created=scan.created, names=scan.subject_digests)
+        return ReadResult(problem, until=until, content=content, created=scan.created, subject_digests=scan.subject_digests)
 
     def _blocking_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], float]:
         """Return the blocking findings, the worst first, and the time at which the next ignored finding becomes blocking."""

@@ -18,8 +18,7 @@ from controller.base.errors import Code, Refused
 from controller.base.structs import replace
 from controller.policy.predicates import digests
 from controller.policy.predicates.fields import listed, mapping, member, posix_time, read_document, text, texts
-from controller.policy.predicates.sbom import packages
-from controller.policy.predicates.sbom.packages import PackageUrl
+from controller.policy.predicates.sbom.package_urls import PackageUrl, parse_purl
 from controller.policy.predicates.scans.model import is_cve
 
 _DOCUMENT_NAME: Final = "the OpenVEX document"
@@ -267,4 +266,4 @@ def _digests(component: Mapping[str, Any]) -> set[str]:
 
 
 def _purl(component: Mapping[str, Any]) -> PackageUrl | None:
-    return packages.read(text(member(component, "identifiers").get("purl"))) or packages.read(text(component.get("@id")))
+    return parse_purl(text(member(component, "identifiers").get("purl"))) or parse_purl(text(component.get("@id")))

@@ -16,8 +16,7 @@ from enum import Enum, auto
 from itertools import chain
 from typing import Final, NamedTuple
 
-from controller.policy.predicates.sbom import packages
-from controller.policy.predicates.sbom.package_urls import PackageUrl
+from controller.policy.predicates.sbom.package_urls import PackageUrl, parse_purl
 from controller.policy.predicates.scans.model import ScanFinding, is_cve
 from controller.policy.predicates.scans.openvex import VexStatement
 from controller.policy.predicates.scans.vex_products import (
@@ -240,8 +239,8 @@ class TrustedVex:
 
 def occurrences_of(finding: ScanFinding) -> list[Occurrence]:
     """Return the package of a finding in each program that contains it."""
-    package = packages.read(finding.purl)
-    return [Occurrence(package, packages.read(program)) for program in finding.programs] or [Occurrence(package)]
+    package = parse_purl(finding.purl)
+    return [Occurrence(package, parse_purl(program)) for program in finding.programs] or [Occurrence(package)]
 
 
 def deciding(statements: Sequence[VexStatement]) -> Iterable[VexStatement]:

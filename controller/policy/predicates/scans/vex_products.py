@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from controller.policy.predicates.sbom import go_versions, source_packages
 from controller.policy.predicates.sbom.package_urls import PackageUrl
-from controller.policy.predicates.sbom.packaged_versions import against
+from controller.policy.predicates.sbom.packaged_versions import compare_versions
 
 _CASE_INSENSITIVE_TYPES: Final = frozenset({"composer", "golang", "nuget", "pypi"})
 """Types whose names tools write in different case."""
@@ -104,16 +104,16 @@ def _may_contain(stated: PackageUrl, package: PackageUrl, program: PackageUrl | 
 
 
 def _has_same_version(stated: PackageUrl, scanned: PackageUrl) -> bool:
-    # `ordered` is the version with the qualifier `epoch` in front. A scan may write `0:1.2` for `1.2?epoch=0`.
-    return _version(stated) == _version(scanned) or stated.ordered == scanned.version
+    # A scan may write `0:1.2` for `1.2?epoch=0`.
+    return _version(stated) == _version(scanned) or stated.version_with_epoch == scanned.version
 
 
 def _may_have_name(stated: PackageUrl, scanned: PackageUrl) -> bool:
     """Whether the two names can mean the same package, although a namespace or Go's major version (`/v2`) is missing."""
     if stated.kind != scanned.kind:
-        return stated.kind in _WITHOUT_ECOSYSTEM and stated.last == scanned.last
+        return stated.kind in _WITHOUT_ECOSYSTEM and stated.short_name == scanned.short_name
     if stated.kind in source_packages.KINDS or "/" not in stated.name:
-        return stated.last == scanned.last
+        return stated.short_name == scanned.short_name
     if stated.kind != "golang":
         return stated.name == scanned.name
     stated_path, scanned_path = _full_name(stated), _full_name(scanned)
@@ -132,11 +132,11 @@ def _may_have_version(stated: PackageUrl, scanned: PackageUrl) -> bool:
     stated_version, scanned_version = _EPOCH.sub("", _version(stated)), _EPOCH.sub("", _version(scanned))
     if stated_version in {"", scanned_version}:
         return True
-    # `against` returns 0 for equal versions, and None for an unknown order. It ignores a packager's additions only in its
-    # first version, so both directions are tried.
-    if against(scanned.kind, scanned_version, stated_version) in {0, None}:
+    # `compare_versions` returns 0 for equal versions, and None for an unknown order. It ignores a packager's additions
+    # only in its first version, so both directions are tried.
+    if compare_versions(scanned.kind, scanned_version, stated_version) in {0, None}:
         return True
-    return against(scanned.kind, stated_version, scanned_version) in {0, None}
+    return compare_versions(scanned.kind, stated_version, scanned_version) in {0, None}
 
 
 def _full_name(package: PackageUrl) -> str:
@@ -146,14 +146,14 @@ def _full_name(package: PackageUrl) -> str:
 
 def _name_in_original_case(package: PackageUrl) -> str:
     """Return the name in its own case, without the vendor of a distribution, which has several names."""
-    return package.written.rpartition("/")[2] if package.kind in source_packages.KINDS else package.written
+    return package.original_name.rpartition("/")[2] if package.kind in source_packages.KINDS else package.original_name
 
 
 def _version(package: PackageUrl) -> str:
     """Return the version without Go's prefix, and with its epoch in front. The epoch 0 is the same as none."""
     if package.kind == "golang":
         return _GO_PREFIX.sub("", package.version)
-    return package.ordered.removeprefix("0:") if package.kind in source_packages.KINDS else package.version
+    return package.version_with_epoch.removeprefix("0:") if package.kind in source_packages.KINDS else package.version
 
 
 def _details(package: PackageUrl) -> set[str]:

@@ -22,7 +22,12 @@ from tests.support.builders.documents import VULNS, go_program, listing, rated, 
 from tests.support.builders.evidence import IMAGE
 from tests.support.builders.scans import predicate, trivy
 
-SBOM = SbomRule((DeniedPackage.parse("pkg:npm/left-*", "deny"),), LicenseLists(allow=("mit",)), supplier=True, most=100)
+SBOM = SbomRule(
+    (DeniedPackage.parse("pkg:npm/left-*", "deny"),),
+    LicenseLists(allow=("mit",)),
+    requires_supplier=True,
+    max_components=100,
+)
 SCAN = ScanRule(
     ScanSeverity.LOW, only_fixable=False, ignored={}, requires_time=False, max_findings=100, max_blocking_findings=100
 )

@@ -15,7 +15,7 @@ from controller.policy.api.field_types import OnFinding
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from controller.policy.predicates.licenses.check import LicenseLists
 from controller.policy.predicates.reading import ReadContext
-from controller.policy.predicates.sbom import component_table, packages
+from controller.policy.predicates.sbom import component_table, package_urls
 from controller.policy.predicates.sbom.check import SbomRule, components
 from controller.policy.predicates.sbom.component_table import ComponentFilter, choose_all
 from controller.policy.predicates.sbom.packages import DeniedPackage
@@ -181,7 +181,7 @@ def result_of(rule: SbomRule, document: Any) -> Any:
 
 
 def assert_same_result_without_filter(rule: SbomRule, document: Any) -> None:
-    with patch.object(component_table, "_BATCH", 3):
+    with patch.object(component_table, "_MAX_ROWS", 3):
         quick = result_of(rule, document)
     with patch.object(ComponentFilter, "choose", lambda _, entries, columns_of: choose_all(entries, columns_of)):
         assert quick == result_of(rule, document)
@@ -208,10 +208,10 @@ def test_the_component_filter_does_not_change_the_result(rule: SbomRule, random:
     )
 )
 def test_the_quick_package_name_equals_the_parsed_name(purls: list[str]) -> None:
-    quick = packages.last_parts(purls)
+    quick = package_urls.short_names(purls)
     assert len(quick) == len(purls)
     for last, purl in zip(quick, purls, strict=True):
-        read = packages.read(purl)
+        read = package_urls.parse_purl(purl)
         assert not last or (read is not None and read.name.rpartition("/")[2] == last)
 
 
@@ -230,9 +230,9 @@ def test_the_quick_package_name_equals_the_parsed_name(purls: list[str]) -> None
     ],
 )
 def test_usual_package_urls_have_a_quick_name(purl: str, last: str) -> None:
-    assert packages.last_parts([purl]) == [last]
-    assert packages.last_parts([purl, "pkg:npm/x@\n"]) == [last, ""]
-    assert bool(packages.read(purl)) is (len(purl) < 8192)
+    assert package_urls.short_names([purl]) == [last]
+    assert package_urls.short_names([purl, "pkg:npm/x@\n"]) == [last, ""]
+    assert bool(package_urls.parse_purl(purl)) is (len(purl) < 8192)
 
 
 @pytest.mark.parametrize("kind", [CYCLONEDX, SPDX])
@@ -244,10 +244,13 @@ def test_the_filter_skips_components_that_no_rule_denies(kind: str) -> None:
     several = [part for change in ({}, denied, unversioned) for part in _parts(bill(kind, **change))]
     document = {**bill(kind), "components": several[:1] * 98 + several[1:], "packages": several[:1] * 98 + several[1:]}
     rule = SbomRule(
-        (DeniedPackage.parse("pkg:npm/event-stream", ""),), LicenseLists(deny=("gpl-*",)), supplier=False, most=10_000
+        (DeniedPackage.parse("pkg:npm/event-stream", ""),),
+        LicenseLists(deny=("gpl-*",)),
+        requires_supplier=False,
+        max_components=10_000,
     )
     component_filter = rule.component_filter()
-    assert len(list(components(document, rule.most, component_filter))) == 2
+    assert len(list(components(document, rule.max_components, component_filter))) == 2
     assert component_filter.skipped == 98
 
 

@@ -10,9 +10,9 @@ from controller.gate.decision.report import Verdict
 from controller.policy.predicates.licenses.check import LicenseLists
 from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.patterns import UriPattern
-from controller.policy.predicates.sbom import packages
 from controller.policy.predicates.sbom.check import SbomRule
-from controller.policy.predicates.sbom.packages import DeniedPackage, PackageUrl
+from controller.policy.predicates.sbom.package_urls import PackageUrl, parse_purl
+from controller.policy.predicates.sbom.packages import DeniedPackage
 from tests.support.builders.evidence import attestation, bill, statement
 from tests.support.builders.policies import policy_document, reason_codes, spec, verdict
 from tests.support.signers.keys import signing_key
@@ -66,13 +66,11 @@ def test_other_packages_are_not_denied(package: str) -> None:
 
 def test_scopes_names_of_pypi_and_wildcards() -> None:
     assert (
-        packages.read("pkg:npm/%40acme/web@1.0")
-        == packages.read("pkg:npm/@acme/web@1.0")
-        == PackageUrl("npm", "@acme/web", "1.0")
+        parse_purl("pkg:npm/%40acme/web@1.0") == parse_purl("pkg:npm/@acme/web@1.0") == PackageUrl("npm", "@acme/web", "1.0")
     )
-    assert packages.read("pkg:pypi/Zope.Interface@1") == packages.read("pkg:pypi/zope_interface@1")
+    assert parse_purl("pkg:pypi/Zope.Interface@1") == parse_purl("pkg:pypi/zope_interface@1")
     assert code(rule("pkg:npm/@acme/*"), bill(CYCLONEDX, purl="pkg:npm/%40acme/web@1")) is Code.PACKAGE_DENIED
-    assert packages.read("npm/web@1") is None
+    assert parse_purl("npm/web@1") is None
 
 
 def test_ranges() -> None:

@@ -32,7 +32,9 @@ from tests.support.builders.provenances import (
 )
 from tests.support.builders.scans import OPENSSL, openvex, predicate, product
 
-SBOM_RULE = SbomRule((DeniedPackage.parse("pkg:npm/x", "deny"),), LicenseLists(("mit",), ()), supplier=True, most=100)
+SBOM_RULE = SbomRule(
+    (DeniedPackage.parse("pkg:npm/x", "deny"),), LicenseLists(("mit",), ()), requires_supplier=True, max_components=100
+)
 SCAN_RULE = ScanRule(
     ScanSeverity.HIGH,
     only_fixable=False,
