@@ -60,7 +60,7 @@ class VersionFinder(RegistryClient):
             SigwardError: The tags cannot be listed, or none is a version.
         """
         versions = {}
-        for tag in await self._read(repository, _list_tags, mirrors=False) or ():
+        for tag in await self._read(repository, _list_tags, ask_mirrors=False) or ():
             if version := _VERSION.fullmatch(tag):
                 versions[tuple(map(int, version.groups()))] = tag
         if not versions:
@@ -73,10 +73,10 @@ async def _list_tags(requests: RepositoryRequests) -> list[str]:
     what, query = f"tags of {requests.repository}", "?n=1000"
     tags: list[str] = []
     for _ in range(_PAGES):
-        answer = await requests.request(f"tags/list{query}", what, ("the size of a page", _PAGE_BYTES))
+        answer = await requests.request(f"tags/list{query}", what, limit=_PAGE_BYTES, limit_name="the size of a page")
         if answer.absent:
             return tags
-        requests.check(answer, what)
+        requests.check_status(answer, what)
         try:
             tags += map(str, json.loads(answer.body)["tags"] or ())
         except (ValueError, KeyError, TypeError):

@@ -28,15 +28,16 @@ from controller.base.parsing.strict_json import array_member, read_object
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.registry.blocks import is_block
-from controller.registry.http.endpoints import Answer, SentAs, undecided
+from controller.registry.http.calls import Answer, SentAs, undecided
 from controller.registry.manifests import read_manifest
+from controller.registry.tasks import retrieve_exception
 
 _EVIDENCE_TAG: Final = re.compile(r"sha256-([0-9a-f]{64})(?:\.[a-z]+)?")
 _UNAUTHORIZED: Final = 401
 _FORBIDDEN: Final = 403
 _NOT_FOUND: Final = 404
-_LOGINS: Final = 2
-"""The number of attempts: one with the current token of a login, and one with a renewed token."""
+_ATTEMPTS: Final = 2
+"""A request is sent with the current token of a login, and then at most once more with a renewed token."""
 
 
 def image_of(tag: str) -> Digest | None:
@@ -84,24 +85,24 @@ class LoginProof:
         """Prove the login with the image `digest`."""
         self._searched = searched
         self._digest = digest
-        self._open = 0  # the reads that still wait for the registry
-        self._none_open = asyncio.Event()  # set while `_open` is 0
-        self._requests: dict[SentAs, asyncio.Task[SentAs | None]] = {}  # the request for the proof, by login and token
+        self._open_reads = 0  # the reads that still wait for the registry
+        self._no_read_is_open = asyncio.Event()  # set while `_open_reads` is 0
+        self._proof_requests: dict[SentAs, asyncio.Task[SentAs | None]] = {}  # the request for the proof, by login and token
         self.uses_404 = False
 
     @contextmanager
     def reading(self) -> Iterator[None]:
         """Register a read of the evidence, from before its first request until its answer."""
-        self._requests.clear()  # an earlier proof does not explain the answers to a new read
-        self._begin()
+        self._proof_requests.clear()  # an earlier proof does not explain the answers to a new read
+        self._open_read()
         try:
             yield
         finally:
-            self._end()
+            self._close_read()
 
     def can_explain(self, answer: Answer) -> bool:
         """Return whether this is a 403 of the registry itself, not of a mirror or of storage behind a redirect."""
-        return answer.status == _FORBIDDEN and self._is_own(answer)
+        return answer.status == _FORBIDDEN and self._is_from_registry(answer)
 
     async def explain(self, answer: Answer, repeat_as: Callable[[SentAs], Awaitable[Answer]]) -> Answer:
         """Return the answer for an evidence tag, with `login_proven` set if its 403 means "absent".
@@ -112,19 +113,20 @@ class LoginProof:
             Refused: The registry blocks the image.
             Undecided: The registry did not say whether the login can read the image.
         """
-        for _ in range(_LOGINS):
-            self.uses_404 = self.uses_404 or (answer.status == _NOT_FOUND and self._is_own(answer))
+        for _ in range(_ATTEMPTS):
+            if answer.status == _NOT_FOUND and self._is_from_registry(answer):
+                self.uses_404 = True
             if not self.can_explain(answer):
                 break
-            accepted = await self._accepted(answer.sent_as)
-            if accepted is None:
+            working_login = await self._find_working_login(answer.sent_as)
+            if working_login is None:
                 break
             # The very token that got the 403 can read the image, so the 403 means that the tag is absent.
-            if accepted == answer.sent_as:
+            if working_login == answer.sent_as:
                 return replace(answer, login_proven=True)
             # Only a renewed token reads the image, so the 403 may have been due to the old one. Ask for the tag again.
-            self._requests.clear()
-            answer = await repeat_as(accepted)
+            self._proof_requests.clear()  # the repeated request needs a proof that follows its answer
+            answer = await repeat_as(working_login)
         return answer
 
     async def wait_for_reads(self) -> None:
@@ -132,49 +134,48 @@ class LoginProof:
 
         Call this inside `reading`. The caller's own read does not count as open meanwhile, or it would wait for itself.
         """
-        self._end()
+        self._close_read()
         try:
-            await self._none_open.wait()
+            await self._no_read_is_open.wait()
         finally:
-            self._begin()
+            self._open_read()
 
-    def _is_own(self, answer: Answer) -> bool:
+    def _is_from_registry(self, answer: Answer) -> bool:
         """Return whether the request went to the registry itself, and the registry itself answered.
 
-        A mirror may redirect to the registry. Such a request carries the mirror's login, so its answer does not count.
+        A mirror may redirect to the registry. Such a request carries the mirror's login, so its answer proves nothing.
         """
         return answer.host == answer.sent_as.host == self._searched.host
 
-    async def _accepted(self, sent_as: SentAs) -> SentAs | None:
+    async def _find_working_login(self, sent_as: SentAs) -> SentAs | None:
         """Return the login that reads the image: `sent_as`, or `sent_as` with a renewed token. None if both fail.
 
-        This waits until no other read is open, and then shares one request with them. While it waits, the caller's own read
-        does not count as open: otherwise two waiting reads would block each other.
+        This waits until every read has its answer or waits here, too. These reads then share a single request. A waiting
+        read does not count as open: otherwise two waiting reads would wait forever.
         """
-        self._end()
+        self._close_read()
         try:
-            await self._none_open.wait()
-            request = self._requests.get(sent_as)
+            await self._no_read_is_open.wait()
+            request = self._proof_requests.get(sent_as)
             if request is None:
-                request = self._requests[sent_as] = asyncio.create_task(self._prove(sent_as))
-                # Retrieve the exception even if no caller is left: asyncio would log it otherwise.
-                request.add_done_callback(lambda done: done.cancelled() or done.exception())
+                request = self._proof_requests[sent_as] = asyncio.create_task(self._prove(sent_as))
+                request.add_done_callback(retrieve_exception)
             return await asyncio.shield(request)
         finally:
-            self._begin()
+            self._open_read()
 
-    def _begin(self) -> None:
-        self._open += 1
-        self._none_open.clear()
+    def _open_read(self) -> None:
+        self._open_reads += 1
+        self._no_read_is_open.clear()
 
-    def _end(self) -> None:
-        self._open -= 1
-        if not self._open:
-            self._none_open.set()
+    def _close_read(self) -> None:
+        self._open_reads -= 1
+        if not self._open_reads:
+            self._no_read_is_open.set()
 
     async def _prove(self, sent_as: SentAs) -> SentAs | None:
         """Request the image's manifest, after a 403 once more with a new token. Return the login that read it, or None."""
-        for _ in range(_LOGINS):
+        for _ in range(_ATTEMPTS):
             try:
                 answer = await self._request_manifest(sent_as)
             except Refused as error:
@@ -198,9 +199,13 @@ class LoginProof:
         if self._searched.holds_image:
             return await self._searched.get(f"manifests/{self._digest}", sent_as)
         listing = await self._searched.get("tags/list?n=1", sent_as)
-        tag = first_tag(listing, self._searched.repository, self._searched.limits) if listing.good else ""
-        # Without a tag, return the answer for the listing. A listing is not a manifest, so it proves nothing.
-        return await self._searched.get(f"manifests/{tag}", listing.sent_as) if tag else listing
+        # Without a tag, the result is the answer for the listing. A listing is not a manifest, so it proves nothing.
+        if not listing.good:
+            return listing
+        tag = first_tag(listing, self._searched.repository, self._searched.limits)
+        if not tag:
+            return listing
+        return await self._searched.get(f"manifests/{tag}", listing.sent_as)
 
     def _is_manifest(self, answer: Answer) -> bool:
         """Return whether the answer is the requested manifest, and not a web page with a login form."""

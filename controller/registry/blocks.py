@@ -7,26 +7,35 @@ source documents are recognised (`_RULES`). After every other error, the result 
 import re
 from typing import Final
 
+from msgspec import Struct
+
 from controller.base.errors import Code, Refused, SigwardError
-from controller.registry.http.endpoints import Answer, describe_error
+from controller.registry.http.calls import Answer, describe_error
+
+
+class _BlockRule(Struct, frozen=True):
+    """An answer is a block if it has a status in `statuses`, and its status text or body matches the regular expression."""
+
+    statuses: set[int]
+    pattern: str
+
 
 _RULES: Final = (
     # Harbor, a project's rule about vulnerabilities or signatures: https://github.com/goharbor/harbor/issues/22650, and
     # https://github.com/goharbor/harbor/blob/main/src/server/middleware/vulnerable/vulnerable.go
-    ({412}, "PROJECTPOLICYVIOLATION"),
+    _BlockRule({412}, "PROJECTPOLICYVIOLATION"),
     # Artifactory with Xray: https://jfrog.com/help/r/
     # xray-how-to-identify-the-blocking-watches-and-policies-for-the-403-artifact-download-request-rejected-error
-    ({403}, "download blocking policy configured in Xray"),
+    _BlockRule({403}, "download blocking policy configured in Xray"),
     # Artifactory with Curation; JFrog's command line looks for the same words. The rule matches only this long phrase,
     # because Curation also refuses packages that it does not know, such as an absent evidence tag, with other words.
-    ({403}, "blocked by JFrog Packages Curation service due to the following policies violated"),
+    _BlockRule({403}, "blocked by JFrog Packages Curation service due to the following policies violated"),
     # Nexus with Repository Firewall: https://github.com/yeoman/environment/issues/286. The words may be in the status line.
-    ({403}, "Requested item is quarantined"),
+    _BlockRule({403}, "Requested item is quarantined"),
     # Azure, a quarantined or locked image: https://github.com/Azure/acr/blob/main/docs/preview/quarantine/readme.md,
     # https://github.com/Azure/acr/issues/210 and https://github.com/Azure/azure-sdk-for-net/issues/22827
-    ({403, 405}, "IMAGE_QUARANTINED|REGISTRY_DISALLOWED_OPERATION|The operation is disallowed"),
+    _BlockRule({403, 405}, "IMAGE_QUARANTINED|REGISTRY_DISALLOWED_OPERATION|The operation is disallowed"),
 )
-"""Each rule has HTTP statuses, and a regular expression for the status text or the body. Both must match."""
 
 
 def check_not_blocked(answer: Answer, what: str) -> None:
@@ -35,11 +44,11 @@ def check_not_blocked(answer: Answer, what: str) -> None:
     # and must not be mistaken for Azure's 405 for a locked image.
     if answer.good or answer.url.parent.name == "referrers":
         return
-    for statuses, words in _RULES:
-        if answer.status in statuses and re.search(words, f"{answer.phrase} {answer.body!r}", re.IGNORECASE):
+    for rule in _RULES:
+        if answer.status in rule.statuses and re.search(rule.pattern, f"{answer.phrase} {answer.body!r}", re.IGNORECASE):
             raise Refused(Code.BLOCKED, f"{what}: {answer.host} blocks it", found=describe_error(answer))
 
 
 def is_block(error: SigwardError) -> bool:
-    """Return whether the error is that of `check_not_blocked`."""
+    """Return whether the error says that a registry blocks the content."""
     return error.reason.code is Code.BLOCKED

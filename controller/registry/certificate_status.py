@@ -19,13 +19,14 @@ from controller.base.net.tls import client_context
 from controller.base.settings import Settings
 from controller.base.settings.registries import ProxySettings
 from controller.registry.http.addresses import SystemResolver, TimedResolver
-from controller.registry.http.endpoints import api_host, read_body
+from controller.registry.http.calls import read_body
+from controller.registry.http.endpoints import api_host
 
 if TYPE_CHECKING:
     from controller.registry.auth.cloud.aws_signer import AwsSignerClient
 
 _OK: Final = 200
-_HTTP: Final = 80
+_HTTP_PORT: Final = 80
 _WHAT: Final = "the status of a certificate"
 
 
@@ -49,10 +50,10 @@ class StatusClient:
     def __init__(self, settings: Settings) -> None:
         """Use the hosts and limits in `settings`."""
         self._limits = settings.limits
-        self._allowed = frozenset(host.lower() for host in settings.revocation_hosts)
-        # The second argument tells the resolver which hosts the settings name: each gets its own share of its threads.
-        system = SystemResolver(self._limits, frozenset(map(api_host, self._allowed)).__contains__)
-        self._resolver = TimedResolver(system, self._limits.connect_timeout)
+        self._allowed_hosts = frozenset(host.lower() for host in settings.revocation_hosts)
+        hosts_without_port = frozenset(map(api_host, self._allowed_hosts))
+        system_resolver = SystemResolver(self._limits, is_configured_host=lambda host: host in hosts_without_port)
+        self._resolver = TimedResolver(system_resolver, self._limits.connect_timeout)
         self._proxies = Proxies(settings.proxy or ProxySettings())
         self._has_proxy = settings.proxy is not None
         self._session: ClientSession | None = None
@@ -68,9 +69,9 @@ class StatusClient:
         # AWS Signer reports revocations through its own API, and not through OCSP or a revocation list.
         if isinstance(request, AwsSignerRequest):
             return await self._ask_aws_signer(request)
-        url = _parsed(request)
-        host = _host(url)
-        if host not in self._allowed:
+        url = _parse_url(request)
+        host = _host_as_in_settings(url)
+        if host not in self._allowed_hosts:
             raise Undecided(
                 Code.ADDRESS_NOT_ALLOWED,
                 f"{_WHAT} is at a host that the settings do not list",
@@ -105,23 +106,26 @@ class StatusClient:
 
     async def _exchange(self, request: StatusRequest, url: URL, host: str) -> bytes:
         """POST an OCSP request, or GET a revocation list if the request has no body. Return the body of the answer."""
+        is_ocsp = bool(request.body)
         headers = {"Accept-Encoding": "identity"}
-        if request.body:  # RFC 6960 appendix A.1
+        if is_ocsp:  # RFC 6960 appendix A.1
             headers |= {"Content-Type": "application/ocsp-request", "Accept": "application/ocsp-response"}
-        method = "POST" if request.body else "GET"
-        session = self._session = self._session or self._make_session()
-        async with session.request(
+        method = "POST" if is_ocsp else "GET"
+        if self._session is None:
+            self._session = self._make_session()
+        async with self._session.request(
             method, url, data=request.body or None, headers=headers, proxy=self._proxies.of(url), allow_redirects=False
         ) as response:
             if response.status != _OK or response.headers.get("Content-Encoding", "identity") != "identity":
                 found = f"HTTP {response.status}"
                 raise Undecided(Code.REVOCATION_UNKNOWN, f"{_WHAT}: {host} answered with an error", source=host, found=found)
-            name, limit = "limits.crlBytes", self._limits.crl_bytes
-            if request.body:
-                name, limit = "limits.ocspBytes", self._limits.ocsp_bytes
+            if is_ocsp:
+                limit_name, limit = "limits.ocspBytes", self._limits.ocsp_bytes
+            else:
+                limit_name, limit = "limits.crlBytes", self._limits.crl_bytes
             body = await read_body(response, limit)
             if len(body) > limit:
-                message = f"{_WHAT}: the answer of {host} is over {name}"
+                message = f"{_WHAT}: the answer of {host} is over {limit_name}"
                 raise Undecided(Code.REVOCATION_UNKNOWN, message, source=host, expected=f"at most {limit} bytes")
             return body
 
@@ -129,7 +133,8 @@ class StatusClient:
         limits = self._limits
         connector = TCPConnector(
             resolver=self._resolver,
-            ssl=self._proxies.trust(client_context()) if self._has_proxy else True,  # a proxy may use TLS
+            # The requests are plain HTTP, so only the connection to a proxy can use TLS. True is the default of aiohttp.
+            ssl=self._proxies.trust(client_context()) if self._has_proxy else True,
             use_dns_cache=False,
             limit=limits.lookups_in_flight,
             limit_per_host=limits.requests_per_registry,
@@ -146,7 +151,7 @@ class StatusClient:
         )
 
 
-def _parsed(request: StatusRequest) -> URL:
+def _parse_url(request: StatusRequest) -> URL:
     """Return the URL of a request. Raise `Undecided` unless it is plain HTTP without a user name or password."""
     try:
         url = URL(request.url)
@@ -162,8 +167,8 @@ def _parsed(request: StatusRequest) -> URL:
     )
 
 
-def _host(url: URL) -> str:
+def _host_as_in_settings(url: URL) -> str:
     """Return the host as in the settings: with a port only if it is not 80."""
     host = (url.raw_host or "").lower()
     bracketed = f"[{host}]" if ":" in host else host
-    return bracketed if url.port in {None, _HTTP} else f"{bracketed}:{url.port}"
+    return bracketed if url.port in {None, _HTTP_PORT} else f"{bracketed}:{url.port}"

@@ -24,9 +24,12 @@ from controller.registry.absence import LoginProof, SearchedRepository, image_of
 from controller.registry.auth.credentials import Anonymous, Credentials, Logins, logins_of
 from controller.registry.auth.logins import RepositoryAccess
 from controller.registry.blocks import is_block
-from controller.registry.http.endpoints import Answer, Login, SentAs, host_and_port
+from controller.registry.http.calls import Answer, Login, SentAs
+from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.lookaside import Lookaside, SignatureExtension
+from controller.registry.referrer_listing import list_referrers
 from controller.registry.repository_requests import RepositoryRequests
+from controller.registry.tasks import retrieve_exception
 from controller.registry.transport import RegistryTransport
 
 T = TypeVar("T")
@@ -58,7 +61,7 @@ class RegistryClient:
 
     @property
     def scope(self) -> str:
-        """Identifies the logins or the folder behind the answers."""
+        """Identifies the credentials, so that caches keep the answers for different credentials apart."""
         return self._credentials.scope
 
     async def resolve(self, reference: Reference) -> Manifest:
@@ -68,15 +71,15 @@ class RegistryClient:
 
     async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
         """Return the manifest of a tag, or only its announced digest."""
-        return await self._resolve(reference, lambda requests: requests.tag(reference.wanted_tag or ""))
+        return await self._resolve(reference, lambda requests: requests.resolve_tag(reference.wanted_tag or ""))
 
     async def _resolve(self, reference: Reference, read: Read[T]) -> T:
         """Read an image with `read`. Unlike for evidence, its absence is an error."""
         with _Counted(self._count, "resolve"):
-            found = await self._read(reference.repository, read, is_image=True)
-            if found is None:
+            image = await self._read(reference.repository, read, is_image=True)
+            if image is None:
                 raise Refused(Code.NOT_FOUND, f"{reference} is not in its registry", found="404")
-            return found
+            return image
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
         """Return a manifest that may hold evidence, or None if it does not exist."""
@@ -89,7 +92,7 @@ class RegistryClient:
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
-        # The caller may already know the content, if it could predict it (`cosign_tags.py`). That saves a request.
+        # `data` has the payload of a cosign signature if the caller could compute it from the image's name and digest.
         if descriptor.data is not None and len(descriptor.data) <= limit:
             descriptor.digest.check(descriptor.data, "predicted payload")
             return descriptor.data
@@ -102,7 +105,9 @@ class RegistryClient:
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
         with _Counted(self._count, "referrers") as counted, self._login_proof(repository, digest) as proof:
-            referrers = await self._read(repository, lambda requests: requests.referrers(digest, proof), evidence_of=digest)
+            referrers = await self._read(
+                repository, lambda requests: list_referrers(requests, digest, proof), evidence_of=digest
+            )
             counted.is_empty = not referrers
             return referrers or ()
 
@@ -117,25 +122,32 @@ class RegistryClient:
         servers = transport.endpoints.lookasides(repository.registry)
         if servers:
             hosts = [server.name for server in servers]
-            stores = (
-                Lookaside(transport.fetch, server, repository, limits, shares_host=hosts.count(server.name) > 1)
-                for server in servers
-            )
-            return tuple(_CountedStore(store, self._count) for store in stores)
+            stores: list[SignatureStore] = []
+            for server in servers:
+                shares_host = hosts.count(server.name) > 1
+                lookaside = Lookaside(transport.fetch, server, repository, limits, shares_host=shares_host)
+                stores.append(_CountedStore(lookaside, self._count))
+            return tuple(stores)
+        fetch_with_login = partial(self._fetch_from_registry, repository)
+        registry = self._registry_endpoint(repository)
+        extension = SignatureExtension(transport.fetch, fetch_with_login, registry, repository, limits)
+        return (_CountedStore(extension, self._count),)
 
-        async def get(url: URL, what: str, limit: tuple[str, int]) -> Answer | None:
-            async def read(requests: RepositoryRequests) -> Answer | None:
-                answer = await requests.request(url, what, limit)
-                if answer.absent:
-                    return None
-                requests.check(answer, what)
-                return answer
+    async def _fetch_from_registry(self, repository: Repository, url: URL, what: str) -> Answer | None:
+        """Request `url` with the logins for a repository, without asking mirrors. None if the content is absent."""
 
-            return await self._read(repository, read, mirrors=False)
+        async def read(requests: RepositoryRequests) -> Answer | None:
+            answer = await requests.request(url, what)
+            if answer.absent:
+                return None
+            requests.check_status(answer, what)
+            return answer
 
-        # The last endpoint is the registry itself; its mirrors come before it.
-        registry = transport.endpoints.of(repository.registry)[-1]
-        return (_CountedStore(SignatureExtension(transport.fetch, get, registry, repository, limits), self._count),)
+        return await self._read(repository, read, ask_mirrors=False)
+
+    def _registry_endpoint(self, repository: Repository) -> Endpoint:
+        """Return the registry itself. It is the last endpoint, after its mirrors."""
+        return self._transport.endpoints.of(repository.registry)[-1]
 
     async def _read(
         self,
@@ -144,18 +156,27 @@ class RegistryClient:
         *,
         evidence_of: Digest | None = None,
         is_image: bool = False,
-        mirrors: bool = True,
+        ask_mirrors: bool = True,
     ) -> T | None:
-        """Read from the mirrors in order, then the registry itself. Return the first content.
+        """Read from the mirrors in order, then from the registry itself. Return the first content.
 
-        A mirror may hold only a part of the registry's content. So a mirror's error, or its answer that content is absent,
-        does not count, unless `read` reads an image (`is_image`) that the mirror blocks. `evidence_of` is the image
-        if `read` reads evidence.
+        A mirror may hold only a part of the registry's content. So after a mirror's error, or its answer that the content
+        is absent, the next host is asked.
+
+        Args:
+            repository: The repository, by its name at the registry.
+            read: Sends the requests to a host.
+            evidence_of: The digest of the image, if `read` reads its evidence.
+            is_image: Whether `read` reads an image. If a mirror blocks an image on purpose, no further host is asked.
+            ask_mirrors: Whether the mirrors are asked at all.
         """
         endpoints = self._transport.endpoints.of(repository.registry)
-        registry, found = endpoints[-1], None
-        with current_lookup(self._limits.lookup_timeout) as this_lookup:
-            for endpoint in endpoints if mirrors else (registry,):
+        registry = endpoints[-1]
+        if not ask_mirrors:
+            endpoints = (registry,)
+        content = None
+        with current_lookup(self._limits.lookup_timeout) as lookup:
+            for endpoint in endpoints:
                 repository_at_host = endpoint.copy_of(repository)
                 try:
                     logins = await logins_of(self._credentials, repository_at_host)
@@ -163,74 +184,73 @@ class RegistryClient:
                     # may run a credential helper, whose failure the note then describes.
                     note = self._credentials.note(repository_at_host)
                     logins, note = self._transport.with_cloud_login(endpoint, logins, note)
-                    requests = partial(RepositoryRequests, self._transport, endpoint, repository_at_host, note=note)
-                    # With a single login there is nothing to choose, unless a pull secret could not be read (`away`).
-                    if len(logins.tried) == 1 and not logins.away:
-                        found = await read(requests(logins.tried[0]))
+                    requests = RepositoryRequests(self._transport, endpoint, repository_at_host, login=None, note=note)
+                    # With a single login there is nothing to choose, unless an unreadable pull secret may have more.
+                    if len(logins.candidates) == 1 and not logins.read_failure:
+                        content = await read(requests.with_login(logins.candidates[0]))
                     else:
-                        access, holds_image = (
-                            RepositoryAccess(self.scope, repository_at_host),
-                            this_lookup.holds_image(repository),
-                        )
-                        found = await self._try_logins(access, logins, requests, read, evidence_of, holds_image=holds_image)
+                        holds_image = lookup.holds_image(repository)
+                        content = await self._try_logins(requests, logins, read, evidence_of, holds_image=holds_image)
                 except (Refused, Undecided) as error:
                     # The registry's own error is final. So is a mirror's if no time is left to ask the next host.
-                    if endpoint is registry or this_lookup.remaining <= 0:
+                    if endpoint is registry or lookup.remaining <= 0:
                         raise
                     if is_image and is_block(error):
                         raise
                     continue
-                if found:
+                if content:
                     break
-        return found
+        return content
 
     async def _try_logins(
-        self,
-        access: RepositoryAccess,
-        logins: Logins,
-        requests: Callable[[Login], RepositoryRequests],
-        read: Read[T],
-        image: Digest | None,
-        *,
-        holds_image: bool,
+        self, requests: RepositoryRequests, logins: Logins, read: Read[T], evidence_of: Digest | None, *, holds_image: bool
     ) -> T | None:
-        """Call `read` with several logins until an answer counts.
+        """Call `read` with several logins until an answer is conclusive. The login that worked last time is tried first.
 
-        If `read` reads evidence of an image, first find a login that can read the image: GitHub answers 404 for
-        content that a login may not read, so the image would seem unsigned. All reads of a lookup share this search.
-        `holds_image` is false for a repository that holds only evidence.
+        Before evidence is read, a login that can read the image is searched for: GitHub answers 404 for content that a
+        login may not read, so the image would seem unsigned. `holds_image` is false for a repository with evidence only.
 
         Raises:
-            Undecided: No login can read the image, or no answer counts.
+            Undecided: No login can read the image, or no answer is conclusive.
         """
-        accepted = self._transport.logins
-        # Step 1, for evidence only: find a login that can read the image, unless one is known. `accepted` remembers it.
-        if image and len(logins.tried) > 1 and not accepted.known(access, logins):
-            with current_lookup(self._limits.lookup_timeout) as this_lookup:
+        accepted_logins = self._transport.logins
+        access = RepositoryAccess(self.scope, requests.repository)
+        if evidence_of and len(logins.candidates) > 1 and not accepted_logins.accepted_among(access, logins):
+            await self._find_login_for_image(requests, access, logins, evidence_of, holds_image=holds_image)
+        # With `search`, concurrent reads wait for a single search for the login. For evidence, that search is over.
+        return await accepted_logins.try_logins(
+            access, logins, lambda login: read(requests.with_login(login)), search=evidence_of is None
+        )
 
-                async def search(image: Digest = image) -> None:
-                    sees = lambda login: requests(login).sees(image, holds_image=holds_image)  # noqa: E731
-                    await accepted.try_logins(access, logins, sees, search=True)
+    async def _find_login_for_image(
+        self, requests: RepositoryRequests, access: RepositoryAccess, logins: Logins, image: Digest, *, holds_image: bool
+    ) -> None:
+        """Search for a login that can read the image; the transport remembers it. All reads of a lookup share the search."""
 
-                task = this_lookup.searches.get((access, image))
-                if task is None:
-                    task = this_lookup.searches[access, image] = asyncio.create_task(search())
-                    # Retrieve the exception even if no caller is left: asyncio would log it otherwise.
-                    task.add_done_callback(lambda done: done.cancelled() or done.exception())
-                try:
-                    await asyncio.shield(task)
-                except Refused as error:
-                    # The image's manifest was refused, for instance as too long. Its evidence may still be readable: go on.
-                    if is_block(error):
-                        raise
-                except Undecided as error:
-                    # In a repository that holds only evidence, the search tests a login by listing tags. A login may lack
-                    # that right and still read manifests, so go on in that case.
-                    if holds_image or error.reason.code is Code.BUSY:
-                        raise
-        # Step 2: read, with the remembered login first. `search` makes concurrent reads wait for one search for the login;
-        # for evidence, step 1 has done that.
-        return await accepted.try_logins(access, logins, lambda login: read(requests(login)), search=image is None)
+        async def test_login(login: Login) -> bool:
+            if holds_image:
+                return await requests.with_login(login).can_read_image(image)
+            return await requests.with_login(login).can_list_tags()
+
+        async def search_logins() -> None:
+            await self._transport.logins.try_logins(access, logins, test_login, search=True)
+
+        with current_lookup(self._limits.lookup_timeout) as lookup:
+            search = lookup.searches.get((access, image))
+            if search is None:
+                search = lookup.searches[access, image] = asyncio.create_task(search_logins())
+                search.add_done_callback(retrieve_exception)
+            try:
+                await asyncio.shield(search)
+            except Refused as error:
+                # The image's manifest was refused, for instance as too long. Its evidence may still be readable: go on.
+                if is_block(error):
+                    raise
+            except Undecided as error:
+                # In a repository with evidence only, the test lists tags. A login may lack that right and still read
+                # manifests, so go on in that case.
+                if holds_image or error.reason.code is Code.BUSY:
+                    raise
 
     @contextmanager
     def _login_proof(self, repository: Repository, image: Digest) -> Iterator[LoginProof]:
@@ -238,28 +258,31 @@ class RegistryClient:
 
         The proof shows whether a 403 for evidence means that there is none (`absence.py`).
         """
-        # The last endpoint is the registry itself. The answers of mirrors prove nothing.
-        endpoint = self._transport.endpoints.of(repository.registry)[-1]
-        limit = ("limits.manifestBytes", self._limits.manifest_bytes)
+        endpoint = self._registry_endpoint(repository)  # the answers of mirrors prove nothing
 
         async def get(path: str, sent_as: SentAs) -> Answer:
             requests = RepositoryRequests(self._transport, endpoint, repository, sent_as.login)
             what = f"manifest {image.short} of {repository}"
-            return await requests.request(path, what, limit, accept=media_types.ACCEPT_MANIFEST, sent_as=sent_as)
+            return await requests.request(path, what, accept=media_types.ACCEPT_MANIFEST, sent_as=sent_as)
 
         async def renew(sent_as: SentAs) -> SentAs | None:
             authenticator = self._transport.authenticator
             renewed = await authenticator.renew(endpoint, repository, sent_as.login, sent_as.authorization)
             return replace(sent_as, authorization=renewed) if renewed else None
 
-        with current_lookup(self._limits.lookup_timeout) as this_lookup:
+        with current_lookup(self._limits.lookup_timeout) as lookup:
             key = (self.scope, repository, image)
-            proof = this_lookup.proofs.get(key)
+            proof = lookup.proofs.get(key)
             if proof is None:
                 searched = SearchedRepository(
-                    host_and_port(endpoint.url), repository, this_lookup.holds_image(repository), self._limits, get, renew
+                    host=host_and_port(endpoint.url),
+                    repository=repository,
+                    holds_image=lookup.holds_image(repository),
+                    limits=self._limits,
+                    get=get,
+                    renew=renew,
                 )
-                proof = this_lookup.proofs[key] = LoginProof(searched, image)
+                proof = lookup.proofs[key] = LoginProof(searched, image)
             with proof.reading():
                 yield proof
 
@@ -274,11 +297,11 @@ class _Counted(Struct):
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        if kind is None:
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        if error_type is None:
             self.count(self.operation, "none" if self.is_empty else "found")
         else:
-            self.count(self.operation, "refused" if issubclass(kind, Refused) else "undecided")
+            self.count(self.operation, "refused" if issubclass(error_type, Refused) else "undecided")
 
 
 class _CountedStore:

@@ -26,9 +26,12 @@ def predicted_payload(layer: Descriptor, repository: Repository, image: Digest) 
     """
     # The spellings: Docker Hub as `docker.io` or `index.docker.io`, the name with or without `@DIGEST`, and the member
     # `optional` as `null` or `{}`.
-    hosts = [repository.registry, *(["index.docker.io"] if repository.registry == DEFAULT_REGISTRY else [])]
-    for host, suffix, optional in product(hosts, ("", f"@{image}"), ("null", "{}")):
-        payload = (_COSIGN_PAYLOAD % (f"{host}/{repository.path}{suffix}", image, optional)).encode()
+    hosts = [repository.registry]
+    if repository.registry == DEFAULT_REGISTRY:
+        hosts.append("index.docker.io")
+    for host, digest_suffix, optional in product(hosts, ("", f"@{image}"), ("null", "{}")):
+        docker_reference = f"{host}/{repository.path}{digest_suffix}"
+        payload = (_COSIGN_PAYLOAD % (docker_reference, image, optional)).encode()
         if len(payload) == layer.size and Digest.of(payload, layer.digest.algorithm) == layer.digest:
             return payload
     return None

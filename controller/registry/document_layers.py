@@ -30,13 +30,15 @@ def may_hold_documents(referrer: Descriptor) -> bool:
 
     An SBOM may have any artifact type. So only indexes, and the known types of signatures and bundles, are skipped.
     """
-    kind = referrer.artifact_type
-    is_signed_itself = kind in media_types.SIGNED_ARTIFACTS or kind.startswith(media_types.BUNDLE_PREFIX)
-    return referrer.media_type in media_types.REFERRERS and not is_signed_itself
+    if referrer.media_type not in media_types.REFERRERS:
+        return False
+    is_signature = referrer.artifact_type in media_types.SIGNED_ARTIFACTS
+    is_bundle = referrer.artifact_type.startswith(media_types.BUNDLE_PREFIX)
+    return not is_signature and not is_bundle
 
 
 def _is_statement(media_type: str) -> bool:
     """Whether it is `application/vnd.in-toto[.NAME]+json`. With `+dsse`, it is a signed envelope."""
-    named = media_types.IN_TOTO_NAMED.fullmatch(media_type)
+    match = media_types.IN_TOTO_NAMED.fullmatch(media_type)
     # Group 1 is the suffix after the plus sign: `json` or `dsse`.
-    return named is not None and named[1] == "json"
+    return match is not None and match[1] == "json"

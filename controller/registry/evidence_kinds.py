@@ -10,37 +10,39 @@ _BOTH: Final = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.ATTESTATIONS})
 _SIGNATURES: Final = frozenset({EvidenceKind.SIGNATURES})
 _ATTESTATIONS: Final = frozenset({EvidenceKind.ATTESTATIONS})
 
-_ARTIFACTS: Final[Mapping[str, frozenset[EvidenceKind]]] = {
+_KINDS_BY_ARTIFACT_TYPE: Final[Mapping[str, frozenset[EvidenceKind]]] = {
     media_types.COSIGN_SIGNATURE_ARTIFACT: _SIGNATURES,
     media_types.SIMPLE_SIGNING: _SIGNATURES,
     media_types.DSSE: _ATTESTATIONS,
     media_types.NOTATION: _SIGNATURES,
 }
-"""The kinds of evidence in a referrer, by artifact type. `_held` adds bundles and in-toto's types."""
+"""The kinds of evidence in a referrer, by artifact type."""
 
-_LAYERS: Final[Mapping[str, frozenset[EvidenceKind]]] = {
+_KINDS_BY_LAYER_TYPE: Final[Mapping[str, frozenset[EvidenceKind]]] = {
     media_types.SIMPLE_SIGNING: _SIGNATURES,
     media_types.DSSE: _ATTESTATIONS,
     media_types.JOSE: _SIGNATURES,
     media_types.COSE: _SIGNATURES,
 }
-"""The kinds of evidence in a layer, by media type. For a bundle, the artifact type of the manifest may decide, too."""
+"""The kinds of evidence in a layer, by media type."""
 
 
 def kinds_in_artifact(artifact_type: str) -> frozenset[EvidenceKind]:
     """Return the kinds of evidence that a referrer of this type can hold."""
-    return _held(_ARTIFACTS, artifact_type)
+    return _look_up_kinds(_KINDS_BY_ARTIFACT_TYPE, artifact_type)
 
 
 def kinds_in_layer(media_type: str) -> frozenset[EvidenceKind]:
     """Return the kinds of evidence that a layer of this type can hold."""
-    return _held(_LAYERS, media_type)
+    return _look_up_kinds(_KINDS_BY_LAYER_TYPE, media_type)
 
 
-def _held(kinds: Mapping[str, frozenset[EvidenceKind]], media_type: str) -> frozenset[EvidenceKind]:
-    """Look up a media type in `kinds`, after the two families of types that a table cannot list: in-toto and bundles."""
-    # `application/vnd.in-toto.NAME+dsse` is a signed envelope. The form with `+json` counts, too, because some tools give an
+def _look_up_kinds(table: Mapping[str, frozenset[EvidenceKind]], media_type: str) -> frozenset[EvidenceKind]:
+    """Look up a media type in `table`. In-toto types and Sigstore bundles have many spellings, so no table lists them."""
+    # `application/vnd.in-toto.NAME+dsse` is a signed envelope. The form with `+json` is accepted, too: some tools give an
     # envelope the media type of the statement inside it.
     if media_types.IN_TOTO_NAMED.fullmatch(media_type):
         return _ATTESTATIONS
-    return _BOTH if media_type.startswith(media_types.BUNDLE_PREFIX) else kinds.get(media_type, frozenset())
+    if media_type.startswith(media_types.BUNDLE_PREFIX):
+        return _BOTH
+    return table.get(media_type, frozenset())

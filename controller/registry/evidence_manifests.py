@@ -1,4 +1,4 @@
-"""Checks the form of a manifest that is said to hold evidence."""
+"""Checks the form of a manifest that is said to hold evidence. `what` names the manifest in error messages."""
 
 from controller.base.errors import Code, Refused
 from controller.base.model import media_types
@@ -6,10 +6,10 @@ from controller.base.model.reference import Digest
 from controller.base.model.source import Manifest
 
 
-def check_image(manifest: Manifest, place: str) -> None:
+def check_not_index(manifest: Manifest, what: str) -> None:
     """Refuse an index: evidence is stored in the layers of an image manifest."""
     if manifest.is_index:
-        raise Refused(Code.MALFORMED, f"{place} is an index", expected="an image manifest", found=manifest.media_type)
+        raise Refused(Code.MALFORMED, f"{what} is an index", expected="an image manifest", found=manifest.media_type)
 
 
 def artifact_type_of(manifest: Manifest) -> str:
@@ -20,7 +20,7 @@ def artifact_type_of(manifest: Manifest) -> str:
     return manifest.artifact_type or (manifest.config.media_type if manifest.config else "")
 
 
-def check_notation(manifest: Manifest, place: str) -> None:
+def check_notation(manifest: Manifest, what: str) -> None:
     """Refuse a Notary Project signature unless it has exactly one layer, the envelope. Other manifests pass.
 
     See "Storage" in the Notary Project's signature-specification.md.
@@ -30,11 +30,11 @@ def check_notation(manifest: Manifest, place: str) -> None:
     if len(manifest.layers) != 1 or manifest.layers[0].media_type not in {media_types.JOSE, media_types.COSE}:
         found = ", ".join(layer.media_type[:40] for layer in manifest.layers[:2]) or "no layer"
         expected = f"one layer {media_types.JOSE} or {media_types.COSE}"
-        raise Refused(Code.MALFORMED, f"{place} is not a Notary Project signature", expected=expected, found=found)
+        raise Refused(Code.MALFORMED, f"{what} is not a Notary Project signature", expected=expected, found=found)
 
 
-def check_subject(manifest: Manifest, digest: Digest, place: str) -> None:
+def check_subject(manifest: Manifest, digest: Digest, what: str) -> None:
     """Check the subject in the referrer itself: a listing may contain referrers of a different image."""
     if manifest.subject is None or manifest.subject.digest != digest:
         found = manifest.subject.digest.short if manifest.subject else "no subject"
-        raise Refused(Code.WRONG_DIGEST, f"{place} is about another image", expected=digest.short, found=found)
+        raise Refused(Code.WRONG_DIGEST, f"{what} is about another image", expected=digest.short, found=found)

@@ -1,4 +1,4 @@
-"""Search for signatures in one place first, and in the other place only if needed. That saves requests.
+"""Search for signatures in one place first, and in the second place only if needed. That saves requests.
 
 The two places are cosign's `.sig` tag and the referrers. The second is also asked if the first has no signature, fails, or
 is slow. If it was not asked, the result is *partial*. A partial result can admit an image, but not deny it: the caller must
@@ -6,14 +6,16 @@ search both places if the signatures that were found are not enough, because "no
 """
 
 import asyncio
+from collections.abc import Coroutine
 from enum import StrEnum
+from typing import Any
 
 from msgspec import Struct
 
 from controller.base.concurrency.cache import current_lookup
 from controller.base.model.attachments import Discovery, Gap, Listed
 from controller.base.model.reference import Repository
-from controller.registry.discovery import SIGNATURE_TAG, Found, Search
+from controller.registry.discovery import SIGNATURE_TAG, Findings, Search
 
 
 class SignaturePlace(StrEnum):
@@ -29,14 +31,14 @@ class SignaturePlace(StrEnum):
 
 
 class FirstPlace(Struct, frozen=True):
-    """The place to ask first, and the seconds after which the other place is asked without its answer."""
+    """The place to ask first, and the seconds to wait for its answer before the second place is asked, too."""
 
     place: SignaturePlace
     patience: float
 
 
 class SignatureDiscovery(Struct, frozen=True):
-    """The signatures of an image. With `is_partial`, the other place was not asked."""
+    """The signatures of an image. With `is_partial`, the second place was not asked."""
 
     discovery: Discovery
     is_partial: bool
@@ -51,35 +53,48 @@ async def discover_signatures(
         The signatures. None if only the first place was asked, and the content of a signature there could not be fetched:
         then the caller must search both places.
     """
-    read = {SignaturePlace.TAG: search.signature_tag, SignaturePlace.REFERRERS: search.referrers}
-    other_place = SignaturePlace.REFERRERS if first.place is SignaturePlace.TAG else SignaturePlace.TAG
-    other: asyncio.Task[Found] | None = None  # the request to the other place, once it has started
+    is_tag_first = first.place is SignaturePlace.TAG
+    second_place = SignaturePlace.REFERRERS if is_tag_first else SignaturePlace.TAG
+    second_request: asyncio.Task[Findings] | None = None
 
-    def ask_other_place() -> asyncio.Task[Found]:
-        nonlocal other
-        other = other or asyncio.create_task(read[other_place](repository))
-        return other
+    def start_second_request() -> asyncio.Task[Findings]:
+        nonlocal second_request
+        if second_request is None:
+            second_request = asyncio.create_task(_read_place(search, repository, second_place))
+        return second_request
 
     with current_lookup(seconds) as lookup:
         lookup.image_in = image_in
-        # If the first place has not answered after `patience` seconds, this timer starts the request to the other.
-        timer = asyncio.get_running_loop().call_later(first.patience, ask_other_place)
+        timer = asyncio.get_running_loop().call_later(first.patience, start_second_request)
         try:
-            found = await read[first.place](repository)
+            findings = await _read_place(search, repository, first.place)
             timer.cancel()
-            # The other place is skipped if the timer has not fired, and the first place has signatures and no error.
-            is_partial = other is None and bool(found) and not any(isinstance(entry, Gap) for entry in found)
-            if not is_partial:
-                # The order is that of `discover`, because messages name the first piece of evidence.
-                found_in_other = await ask_other_place()
-                found = found + found_in_other if first.place is SignaturePlace.TAG else found_in_other + found
-            await search.fetch_blobs()
-            discovery = search.collect(found)
+            first_was_in_time = second_request is None
+            skips_second_place = first_was_in_time and _has_signatures_and_no_gap(findings)
+            if not skips_second_place:
+                second_findings = await start_second_request()
+                # Messages name the first piece of evidence. So the tag always comes first, as in `discover`.
+                findings = findings + second_findings if is_tag_first else second_findings + findings
+            await search.blobs.fetch_all()
+            discovery = search.collect(findings)
         finally:
             timer.cancel()
-            if other:
-                other.cancel()
-            search.close()
-    if is_partial and discovery.gaps:
+            if second_request:
+                second_request.cancel()
+            search.blobs.close()
+    if skips_second_place and discovery.gaps:
         return None
-    return SignatureDiscovery(discovery, is_partial)
+    return SignatureDiscovery(discovery, is_partial=skips_second_place)
+
+
+def _read_place(search: Search, repository: Repository, place: SignaturePlace) -> Coroutine[Any, Any, Findings]:
+    if place is SignaturePlace.TAG:
+        return search.read_tag(repository, SIGNATURE_TAG)
+    return search.read_referrers(repository)
+
+
+def _has_signatures_and_no_gap(findings: Findings) -> bool:
+    for finding in findings:
+        if isinstance(finding, Gap):
+            return False
+    return bool(findings)

@@ -5,7 +5,7 @@ or the index that lists this manifest. `stored_documents.py` needs the holder's 
 document trustworthy.
 
 A *gap* records something that was not read. A gap in the holder's signatures may hide a signed document, so it becomes a gap
-in the image's documents (`_for_documents`).
+in the image's documents (`_to_document_gap`).
 """
 
 import asyncio
@@ -26,10 +26,10 @@ from controller.registry.manifests import over_limit
 from controller.registry.rounds import fetch_round
 from controller.verify.formats.stored_documents import signatures_in
 
-_TOO_LONG: Final = "limits.signatureBytes"
+_SIGNATURE_SIZE_LIMIT: Final = "limits.signatureBytes"
 """The name of the size limit for signatures. A longer layer is something else, for example an attestation with an SBOM."""
-_OF_HOLDER: Final = "signatures of "
-"""Begins the names of a holder's listings. The name includes the holder, because each has a tag `sig` of its own."""
+_HOLDER_LISTING_PREFIX: Final = "signatures of "
+"""Begins the names of a holder's listings. Each holder has a tag `sig`, so the name also contains its digest."""
 
 
 class HolderSignatures(Struct, frozen=True):
@@ -37,18 +37,18 @@ class HolderSignatures(Struct, frozen=True):
 
     Attributes:
         holder: The index or manifest.
-        attachments: What may be a signature.
+        attachments: The layers that may be signatures.
         gaps: Failed lookups that may hide a signature, and thus a document; and entries whose content was deleted.
-        entries: The digests of everything that is listed for the holder.
-        older: A gap with the referrers of an index that this round did not reach. If a scan is attached every night, the
-            signature of the index is soon among these older referrers.
+        listed_digests: The digests of all entries in the tags and listings of the holder.
+        older_referrers: A gap with the referrers of an index that this round did not reach. If a scan is attached every
+            night, the signature of the index is soon among them.
     """
 
     holder: Manifest
     attachments: tuple[Attachment, ...]
     gaps: tuple[Gap, ...]
-    entries: frozenset[Digest] = frozenset()
-    older: Gap | None = None
+    listed_digests: frozenset[Digest] = frozenset()
+    older_referrers: Gap | None = None
 
 
 async def fetch_signatures(
@@ -63,36 +63,47 @@ async def fetch_signatures(
     on_listing: OnListing,
 ) -> HolderSignatures:
     """Fetch the newest signatures of `holder` from `repository`, in a single round."""
-    entries: set[Digest] = set()
+    listed_digests: set[Digest] = set()
 
-    def note_listing(listing: str, present: Iterable[Listed]) -> None:
-        listed = [_of_holder(item, holder) for item in present]
-        entries.update(item.digest for item in listed)
-        on_listing(_listing_name(listing, holder), listed)
+    def note_listing(listing: str, entries: Iterable[Listed]) -> None:
+        qualified_entries = [_qualify_with_holder(entry, holder) for entry in entries]
+        listed_digests.update(entry.digest for entry in qualified_entries)
+        on_listing(_holder_listing_name(listing, holder), qualified_entries)
 
-    # A round reads up to `documents_per_image` manifests. If each is its own holder, they must share the limits of the
-    # round. If the index is the holder of them all, it keeps the full limits for referrers and bytes.
-    limit_shares = {"signatures_per_image": limits.signatures_per_document}
-    if not holder.is_index:
-        limit_shares["referrers_per_image"] = limits.signatures_per_document
-        limit_shares["evidence_bytes_per_image"] = limits.evidence_bytes_per_image // limits.documents_per_image
-    holder_limits = limits.model_copy(update=limit_shares)
+    holder_limits = _limits_for_holder(holder, limits)
     discovery = await discover(
         source, (repository,), holder.digest, kinds, holder_limits, budget, image_repository, on_listing=note_listing
     )
-    attachments = (replace(item, listed=item.listed and _of_holder(item.listed, holder)) for item in discovery.attachments)
-    gaps, older = [], None
+    attachments = []
+    for attachment in discovery.attachments:
+        listed = _qualify_with_holder(attachment.listed, holder) if attachment.listed else None
+        attachments.append(replace(attachment, listed=listed))
+    gaps = []
+    older_referrers = None
     for gap in discovery.gaps:
         if holder.is_index and gap.unread and gap.unread[0].is_referrer:
             # The index has more referrers than a round reads. Keep the rest for `fetch_older_signatures`.
-            unread = tuple(replace(entry, listed=_of_holder(entry.listed, holder)) for entry in gap.unread)
-            older = replace(gap, unread=unread, hides_attestations=True, holder=holder.digest)
+            unread = tuple(replace(entry, listed=_qualify_with_holder(entry.listed, holder)) for entry in gap.unread)
+            older_referrers = replace(gap, unread=unread, hides_attestations=True, holder=holder.digest)
         elif gap.listed and gap.is_deleted:
-            # A listed signature was deleted. That hides nothing, but caches must learn of it.
-            gaps.append(Gap(gap.source, gap.reason, is_final=True, listed=_of_holder(gap.listed, holder)))
+            # A listed signature was deleted. That hides nothing, but a cache that has the signature must forget it.
+            gaps.append(Gap(gap.source, gap.reason, is_final=True, listed=_qualify_with_holder(gap.listed, holder)))
         elif _may_hide_signature(gap):
-            gaps.append(_for_documents(gap, holder, limits))
-    return HolderSignatures(holder, tuple(attachments), tuple(gaps), frozenset(entries), older)
+            gaps.append(_to_document_gap(gap, holder, limits))
+    return HolderSignatures(holder, tuple(attachments), tuple(gaps), frozenset(listed_digests), older_referrers)
+
+
+def _limits_for_holder(holder: Manifest, limits: Limits) -> Limits:
+    """Return the limits for the search for a holder's signatures.
+
+    A round reads up to `documents_per_image` manifests. If they are holders themselves, they must share the limits of the
+    round. An index is the only holder in its round, so it keeps the full limits for referrers and bytes.
+    """
+    lowered_limits = {"signatures_per_image": limits.signatures_per_document}
+    if not holder.is_index:
+        lowered_limits["referrers_per_image"] = limits.signatures_per_document
+        lowered_limits["evidence_bytes_per_image"] = limits.evidence_bytes_per_image // limits.documents_per_image
+    return limits.model_copy(update=lowered_limits)
 
 
 async def fetch_older_signatures(
@@ -103,10 +114,11 @@ async def fetch_older_signatures(
     limits: Limits,
     budget: Budget | None,
 ) -> dict[str, Discovery]:
-    """Read entries of `HolderSignatures.older`. Return the signatures, without attestations, by the ID of their entry."""
-    by_entry = {}
+    """Read entries of `older_referrers`. Return the signatures, without attestations, by the ID of their entry."""
+    signatures_by_entry = {}
     signatures_left = limits.signatures_per_document
-    for entry_id, discovery in (await fetch_round(source, entries, index.digest, kinds, limits, budget)).items():
+    evidence_by_entry = await fetch_round(source, entries, index.digest, kinds, limits, budget)
+    for entry_id, discovery in evidence_by_entry.items():
         signatures = []
         for attachment in discovery.attachments:
             if signatures_in(attachment, limits):
@@ -117,40 +129,41 @@ async def fetch_older_signatures(
             # of the result stays unread, and the next round reads it again.
             continue
         signatures_left -= len(signatures)
-        gaps = [_for_documents(gap, index, limits) for gap in discovery.gaps if _may_hide_signature(gap)]
+        gaps = [_to_document_gap(gap, index, limits) for gap in discovery.gaps if _may_hide_signature(gap)]
         deleted = [gap for gap in discovery.gaps if gap.is_deleted]
-        by_entry[entry_id] = Discovery(tuple(signatures), (*gaps, *deleted))
-    return by_entry
+        signatures_by_entry[entry_id] = Discovery(tuple(signatures), (*gaps, *deleted))
+    return signatures_by_entry
 
 
 def is_of_holder(entry: Listed | None) -> bool:
     """Whether an entry is listed for a holder as a possible signature, and is no manifest with documents."""
-    return entry is not None and entry.listing.startswith(_OF_HOLDER)
+    return entry is not None and entry.listing.startswith(_HOLDER_LISTING_PREFIX)
 
 
-def _of_holder(entry: Listed, holder: Manifest) -> Listed:
-    """Return the entry under the holder's own name for its listing, so that it is not confused with one of the image."""
-    return replace(entry, listing=_listing_name(entry.listing, holder))
+def _qualify_with_holder(entry: Listed, holder: Manifest) -> Listed:
+    """Add the holder to the name of the entry's listing. Otherwise its tag `sig` would be taken for the image's tag."""
+    return replace(entry, listing=_holder_listing_name(entry.listing, holder))
 
 
-def _listing_name(listing: str, holder: Manifest) -> str:
-    return f"{_OF_HOLDER}{holder.digest}: {listing}"
+def _holder_listing_name(listing: str, holder: Manifest) -> str:
+    return f"{_HOLDER_LISTING_PREFIX}{holder.digest}: {listing}"
 
 
 def _may_hide_signature(gap: Gap) -> bool:
     """Whether a valid signature may be unread. A malformed or deleted entry hides no other entry."""
     if not gap.is_final or gap.hides_attestations:
         return True
-    # What a limit or a block kept from being read may be a signature, unless it is too long to be one.
-    return gap.reason.code in {Code.LIMIT_EXCEEDED, Code.BLOCKED} and _TOO_LONG not in gap.reason.message
+    # Content that was not read because of a limit or a block may be a signature, unless it is longer than any signature.
+    return gap.reason.code in {Code.LIMIT_EXCEEDED, Code.BLOCKED} and _SIGNATURE_SIZE_LIMIT not in gap.reason.message
 
 
-def _for_documents(gap: Gap, holder: Manifest, limits: Limits) -> Gap:
+def _to_document_gap(gap: Gap, holder: Manifest, limits: Limits) -> Gap:
     """Turn a gap in the signatures of a holder into a gap in the documents that these signatures may cover."""
     reason = gap.reason
-    if gap.unread:
+    if gap.unread:  # the reason names a limit that `_limits_for_holder` has lowered: name the actual setting instead
         what = f"the list of signatures of {holder.digest.short}"
         reason = over_limit(what, "limits.signaturesPerDocument", limits.signatures_per_document, "more").reason
-    document_gap = Gap(gap.source, reason, gap.is_final)
-    # A final gap may be caused by content that an attacker pushed, so it hides documents. Any other gap is an outage.
-    return replace(document_gap, hides_attestations=True, holder=holder.digest) if gap.is_final else document_gap
+    if not gap.is_final:  # an outage
+        return Gap(gap.source, reason, is_final=False)
+    # Content that an attacker pushed may have caused a final gap, in order to hide documents.
+    return Gap(gap.source, reason, is_final=True, hides_attestations=True, holder=holder.digest)

@@ -10,7 +10,7 @@ from yarl import URL
 
 from controller.base.errors import Code, Refused
 from controller.base.model.reference import Repository
-from controller.registry.http.endpoints import read_url
+from controller.registry.http.calls import read_url
 
 # `; name=value`, and `<address>` with its parameters. `*+` and `++` never backtrack, because the registry chooses the text.
 _PARAMETER: Final = re.compile(r'\s*+;\s*+([^\s=;,"<>]++)(?:\s*+=\s*+("(?:[^"\\]|\\.)*+"|[^\s",;]++))?+')
@@ -46,18 +46,25 @@ def next_page(header: str, url: URL, repository: Repository) -> str:
 
 
 def _next_link(header: str) -> str:
-    """Return the first link with the relation `next`. Empty if there is none.
-
-    Of several `rel` parameters of a link only the first counts, and it may list several relations, as in `rel="next last"`
-    (RFC 8288, section 3.3).
-    """
+    """Return the address of the first link with the relation `next`. Empty if there is none."""
     position = 0
     while match := _LINK.match(header, position):
-        relations = next((value for name, value in _PARAMETER.findall(match[2]) if name.lower() == "rel"), "")
-        if "next" in relations.strip('"').lower().split():
-            return match[1]
+        address, parameters = match[1], match[2]
+        if "next" in _relations(parameters):
+            return address
         position = match.end()
     # The rest of the header cannot be parsed. If it may name a next page, ignoring it would cut the listing short.
     if "next" in header[position:].lower():
         raise Refused(Code.MALFORMED, "the listing has a Link header that cannot be read", found=header[position:][:120])
     return ""
+
+
+def _relations(parameters: str) -> list[str]:
+    """Return the relations of a link, for example `["next", "last"]` for `; rel="next last"`.
+
+    Only the first `rel` parameter is valid (RFC 8288, section 3.3).
+    """
+    for name, value in _PARAMETER.findall(parameters):
+        if name.lower() == "rel":
+            return str(value).strip('"').lower().split()
+    return []

@@ -16,23 +16,21 @@ from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import StoredSignature
 from controller.base.parsing.strict_json import array_member, json_type, read_object, string_member
 from controller.base.settings import Limits
-from controller.registry.http.endpoints import Answer, Call, Endpoint, undecided
+from controller.registry.http.calls import Answer, Call, undecided
+from controller.registry.http.endpoints import Endpoint
 from controller.registry.manifests import over_limit
 
 _NOT_FOUND: Final = 404
 _UNAUTHORIZED: Final = 401
-_SUPPORTS: Final = "X-Registry-Supports-Signatures"
+_SUPPORT_HEADER: Final = "X-Registry-Supports-Signatures"
 # An entry of the extension's answer is an OpenPGP signature if it has this `schemaVersion` and this `type`.
-_SCHEMA: Final = 2
-_TYPE: Final = "atomic"
-_BOUND: Final = "limits.openpgpSignaturesPerImage"
+_OPENPGP_SCHEMA_VERSION: Final = 2
+_OPENPGP_TYPE: Final = "atomic"
+_COUNT_LIMIT_NAME: Final = "limits.openpgpSignaturesPerImage"
 
 Fetch = Callable[[Call], Awaitable[Answer]]
-Get = Callable[[URL, str, tuple[str, int]], Awaitable[Answer | None]]
-"""Sends a request to a registry with its credentials. None means that the content does not exist.
-
-The arguments are the address, the name of the content for error messages, and the limit for the answer: setting and bytes.
-"""
+FetchWithLogin = Callable[[URL, str], Awaitable[Answer | None]]
+"""Receives an address, and the name of its content for error messages. Returns None if the content does not exist."""
 
 
 class Lookaside:
@@ -46,8 +44,8 @@ class Lookaside:
     ) -> None:
         """Read signatures for images of `repository` from `endpoint`.
 
-        `name` is a cache key, so it must be unique. It has the whole URL if another server has the same host
-        (`shares_host`), and otherwise only the host.
+        The attribute `name` is a cache key, so it must be unique. It contains the host of the server, or the whole URL if a
+        second server has the same host (`shares_host`).
         """
         self._fetch = fetch
         self._endpoint = endpoint
@@ -58,13 +56,13 @@ class Lookaside:
     async def signatures(self, digest: Digest) -> tuple[StoredSignature, ...]:
         """Return the OpenPGP signatures that are stored for a digest. The first number without a file ends the search."""
         signatures: list[StoredSignature] = []
-        while (stored := await self._signature(digest, f"signature-{len(signatures) + 1}")) is not None:
+        while (stored := await self._fetch_signature(digest, f"signature-{len(signatures) + 1}")) is not None:
             signatures.append(stored)
             if len(signatures) > self._limits.openpgp_signatures_per_image:
-                raise over_limit(self.name, _BOUND, self._limits.openpgp_signatures_per_image, "more")
+                raise over_limit(self.name, _COUNT_LIMIT_NAME, self._limits.openpgp_signatures_per_image, "more")
         return tuple(signatures)
 
-    async def _signature(self, digest: Digest, name: str) -> StoredSignature | None:
+    async def _fetch_signature(self, digest: Digest, name: str) -> StoredSignature | None:
         what = f"{name} of {digest.short} on {self._endpoint.name}"
         folder = f"{self._repository.path}@{digest.algorithm}={digest.hex}"
         url = URL(f"{self._endpoint.url}/{folder}/{name}", encoded=True)
@@ -79,11 +77,11 @@ class Lookaside:
 class SignatureExtension(Struct, frozen=True):
     """The signature extension of a registry: `/extensions/v2/<repository>/signatures/<digest>`.
 
-    `fetch` sends a request without a login, to find out whether the extension exists. `get` sends one with the login.
+    `fetch` sends a request without a login, to find out whether the extension exists.
     """
 
     fetch: Fetch
-    get: Get
+    fetch_with_login: FetchWithLogin
     endpoint: Endpoint
     repository: Repository
     limits: Limits
@@ -105,15 +103,15 @@ class SignatureExtension(Struct, frozen=True):
         answer = await self.fetch(call)
         if not answer.good and answer.status != _UNAUTHORIZED:
             raise undecided(answer, what_is_probed)
-        if answer.headers.get(_SUPPORTS, "") != "1":
+        if answer.headers.get(_SUPPORT_HEADER, "") != "1":
             return ()
         what = f"signatures of {digest.short} in {self.repository}"
         url = self.endpoint.url.join(URL(f"/extensions/v2/{self.repository.path}/signatures/{digest}", encoded=True))
-        listing = await self.get(url, what, ("limits.manifestBytes", self.limits.manifest_bytes))
-        return _read(listing.body, what, self.limits) if listing else ()
+        listing = await self.fetch_with_login(url, what)
+        return _parse_extension_answer(listing.body, what, self.limits) if listing else ()
 
 
-def _read(body: bytes, what: str, limits: Limits) -> tuple[StoredSignature, ...]:
+def _parse_extension_answer(body: bytes, what: str, limits: Limits) -> tuple[StoredSignature, ...]:
     """Read the answer of the extension. Entries with a different version or type are skipped, as containers/image does.
 
     Raises:
@@ -125,15 +123,16 @@ def _read(body: bytes, what: str, limits: Limits) -> tuple[StoredSignature, ...]
     for number, entry in enumerate(entries, 1):
         if not isinstance(entry, dict):
             raise Refused(Code.MALFORMED, f"{what}: entry {number} is not a JSON object", found=json_type(entry))
-        if entry.get("schemaVersion") == _SCHEMA and entry.get("type") == _TYPE:
-            signatures.append(StoredSignature(f"signature {number}", _content(entry, f"{what}, entry {number}", limits)))
+        if entry.get("schemaVersion") == _OPENPGP_SCHEMA_VERSION and entry.get("type") == _OPENPGP_TYPE:
+            content = _decode_content(entry, f"{what}, entry {number}", limits)
+            signatures.append(StoredSignature(f"signature {number}", content))
     return tuple(signatures)
 
 
-def _content(entry: dict[str, Any], what: str, limits: Limits) -> bytes:
+def _decode_content(entry: dict[str, Any], what: str, limits: Limits) -> bytes:
     try:
         content = base64.b64decode(string_member(entry, "content", what), validate=True)
-    except ValueError:  # binascii.Error is one
+    except ValueError:  # includes binascii.Error
         raise Refused(Code.MALFORMED, f"{what}: content is not base64") from None
     if len(content) > limits.signature_bytes:
         raise over_limit(what, "limits.signatureBytes", limits.signature_bytes, len(content))

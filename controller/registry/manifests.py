@@ -17,7 +17,7 @@ from controller.base.parsing import strict_json
 from controller.base.settings import Limits
 
 _SCHEMA_VERSION: Final = 2
-_LONGEST_NAME: Final = 256
+_MAX_MEDIA_TYPE_LENGTH: Final = 256
 _MAX_SIZE: Final = 2**63 - 1
 _FALLBACK_TAG_CHARACTERS: Final = 64
 _BLAKE3: Final = re.compile(r"blake3:[0-9a-f]{64}")
@@ -27,17 +27,20 @@ _BLAKE3: Final = re.compile(r"blake3:[0-9a-f]{64}")
 _IMAGE_ONLY: Final = frozenset({"config", "layers"})
 _INDEX_ONLY: Final = frozenset({"manifests"})
 _OTHER_KINDS: Final = frozenset({"fsLayers", "history", "signatures", "blobs"})
-_DOCUMENT_NAMES: Final = (
-    _IMAGE_ONLY | _INDEX_ONLY | _OTHER_KINDS | {"schemaVersion", "mediaType", "artifactType", "subject", "annotations"}
+
+
+def _by_folded_name(*names: str) -> Mapping[str, str]:
+    """Map the lower-case form of each name to its correct spelling: `mediatype` to `mediaType`."""
+    return {name.casefold(): name for name in names}
+
+
+_DOCUMENT_NAMES: Final = _by_folded_name(
+    *_IMAGE_ONLY, *_INDEX_ONLY, *_OTHER_KINDS, "schemaVersion", "mediaType", "artifactType", "subject", "annotations"
 )
-_DESCRIPTOR_NAMES: Final = frozenset(
-    {"mediaType", "digest", "size", "urls", "annotations", "data", "artifactType", "platform"}
+_DESCRIPTOR_NAMES: Final = _by_folded_name(
+    "mediaType", "digest", "size", "urls", "annotations", "data", "artifactType", "platform"
 )
-_PLATFORM_NAMES: Final = frozenset({"architecture", "os", "os.version", "os.features", "variant", "features"})
-# For each set of names, the correct spelling by its lower-case form: `mediatype` gives `mediaType`.
-_FOLDED: Final = {
-    names: {name.casefold(): name for name in names} for names in (_DOCUMENT_NAMES, _DESCRIPTOR_NAMES, _PLATFORM_NAMES)
-}
+_PLATFORM_NAMES: Final = _by_folded_name("architecture", "os", "os.version", "os.features", "variant", "features")
 
 
 def read_manifest(raw: bytes, limits: Limits, *, content_type: str = "", expected: Digest | None = None) -> Manifest:
@@ -58,16 +61,14 @@ def read_manifest(raw: bytes, limits: Limits, *, content_type: str = "", expecte
     if expected is not None:
         expected.check(raw, "manifest")
     digest = expected or Digest.of(raw)
-    document = _document(raw, limits, "manifest")
+    document = _decode_document(raw, limits, "manifest")
     # An artifact manifest can only be a referrer, and referrers are requested by digest. Under a tag it is refused below.
     if expected and document.get("mediaType") == media_types.OCI_ARTIFACT:
-        return _artifact(document, digest, raw, limits)
-    is_index = _is_index(document, _media_type_of(content_type))
-    return (
-        _index(document, digest, raw, limits, content_type)
-        if is_index
-        else _image(document, digest, raw, limits, content_type)
-    )
+        return _read_artifact(document, digest, raw, limits)
+    _check_image_or_index(document, _strip_parameters(content_type))
+    if "manifests" in document:
+        return _read_index(document, digest, raw, limits, content_type)
+    return _read_image(document, digest, raw, limits, content_type)
 
 
 def read_listing(raw: bytes, limits: Limits, what: str = "referrers listing") -> tuple[Descriptor, ...]:
@@ -78,12 +79,12 @@ def read_listing(raw: bytes, limits: Limits, what: str = "referrers listing") ->
     Raises:
         Refused: For the reasons that `read_manifest` lists; `Malformed` for an image manifest.
     """
-    document = _document(raw, limits, what)
+    document = _decode_document(raw, limits, what)
     if "manifests" not in document:
         found = str(document.get("mediaType"))[:80]
         raise Refused(Code.MALFORMED, f"{what} has no manifests", expected=media_types.OCI_INDEX, found=found)
-    _is_index(document, media_types.OCI_INDEX)  # refuses a document that can also be read as an image
-    return _descriptors(document, "manifests", what, ("limits.referrerEntries", limits.referrer_entries))
+    _check_image_or_index(document, media_types.OCI_INDEX)
+    return _read_descriptors(document, "manifests", what, limits.referrer_entries, limit_name="limits.referrerEntries")
 
 
 def fallback_tag(digest: Digest) -> str:
@@ -95,7 +96,7 @@ def fallback_tag(digest: Digest) -> str:
     return f"{digest.algorithm}-{digest.hex[:_FALLBACK_TAG_CHARACTERS]}"
 
 
-def _document(raw: bytes, limits: Limits, what: str) -> dict[str, Any]:
+def _decode_document(raw: bytes, limits: Limits, what: str) -> dict[str, Any]:
     """Decode a manifest or listing within the limits, and check the names of its members and its `schemaVersion`."""
     if len(raw) > limits.manifest_bytes:
         raise over_limit(what, "limits.manifestBytes", limits.manifest_bytes, len(raw))
@@ -121,12 +122,18 @@ def over_limit(what: str, name: str, limit: int, found: int | str) -> Refused:
     return Refused(Code.LIMIT_EXCEEDED, f"{what} is over {name}", expected=f"at most {limit}", found=str(found))
 
 
-def _is_index(document: Mapping[str, Any], hint: str) -> bool:
-    """Return whether the document is an index, by its members. `mediaType` or else the Content-Type must agree."""
-    stated = strict_json.optional_string_member(document, "mediaType", "manifest")
-    if stated in media_types.SCHEMA1 or (stated and stated not in media_types.IMAGES | media_types.INDEXES):
+def _check_image_or_index(document: Mapping[str, Any], content_media_type: str) -> None:
+    """Refuse a document unless its members show either an image or an index, and its media type agrees with them.
+
+    The media type is the member `mediaType`, or else `content_media_type` from the Content-Type header.
+    """
+    declared_type = strict_json.optional_string_member(document, "mediaType", "manifest")
+    is_supported_type = declared_type in media_types.IMAGES or declared_type in media_types.INDEXES
+    if declared_type in media_types.SCHEMA1 or (declared_type and not is_supported_type):
         raise Refused(
-            Code.WRONG_FORMAT, "manifest has a media type that is neither an image nor an index", found=repr(stated[:120])
+            Code.WRONG_FORMAT,
+            "manifest has a media type that is neither an image nor an index",
+            found=repr(declared_type[:120]),
         )
     image_members, index_members = _IMAGE_ONLY & document.keys(), _INDEX_ONLY & document.keys()
     foreign_members = sorted(_OTHER_KINDS & document.keys())
@@ -135,88 +142,93 @@ def _is_index(document: Mapping[str, Any], hint: str) -> bool:
         raise Refused(Code.AMBIGUOUS, "manifest has members of two kinds of document", found=found)
     if not image_members and not index_members:
         raise Refused(Code.MALFORMED, "manifest has neither layers nor manifests")
-    media_type, source = (stated, "mediaType") if stated else (hint, "Content-Type")
-    if (media_type in media_types.INDEXES and image_members) or (media_type in media_types.IMAGES and index_members):
+    media_type = declared_type or content_media_type
+    contradicting_types = media_types.INDEXES if image_members else media_types.IMAGES
+    if media_type in contradicting_types:
+        source = "mediaType" if declared_type else "Content-Type"
         raise Refused(Code.AMBIGUOUS, f"manifest contradicts its {source}", found=repr(media_type))
-    return bool(index_members)
 
 
-def _image(document: Mapping[str, Any], digest: Digest, raw: bytes, limits: Limits, content_type: str) -> Manifest:
+def _read_image(document: Mapping[str, Any], digest: Digest, raw: bytes, limits: Limits, content_type: str) -> Manifest:
     if not isinstance(document.get("config"), dict):
         raise Refused(
             Code.MALFORMED, "manifest.config must be an object", found=strict_json.json_type(document.get("config"))
         )
     return Manifest(
         digest=digest,
-        media_type=_media_type(document, content_type, media_types.OCI_MANIFEST, media_types.IMAGES),
+        media_type=_choose_media_type(document, content_type, media_types.OCI_MANIFEST, media_types.IMAGES),
         raw=raw,
         is_index=False,
-        config=_descriptor(document["config"], "manifest.config"),
-        layers=_descriptors(document, "layers", "manifest", ("limits.manifestLayers", limits.manifest_layers)),
-        subject=_subject(document),
+        config=_read_descriptor(document["config"], "manifest.config"),
+        layers=_read_descriptors(document, "layers", "manifest", limits.manifest_layers, limit_name="limits.manifestLayers"),
+        subject=_read_subject(document),
         artifact_type=strict_json.optional_string_member(document, "artifactType", "manifest"),
         annotations=strict_json.string_map_member(document, "annotations", "manifest"),
     )
 
 
-def _artifact(document: Mapping[str, Any], digest: Digest, raw: bytes, limits: Limits) -> Manifest:
+def _read_artifact(document: Mapping[str, Any], digest: Digest, raw: bytes, limits: Limits) -> Manifest:
     """Read an artifact manifest (image specification 1.1.0-rc2, artifact.md). Its `blobs` become the layers."""
-    if other := sorted((_IMAGE_ONLY | _INDEX_ONLY | (_OTHER_KINDS - {"blobs"})) & document.keys()):
-        raise Refused(Code.AMBIGUOUS, "manifest has members of two kinds of document", found=", ".join(other))
+    foreign_names = (_IMAGE_ONLY | _INDEX_ONLY | _OTHER_KINDS) - {"blobs"}
+    if foreign_members := sorted(foreign_names & document.keys()):
+        raise Refused(Code.AMBIGUOUS, "manifest has members of two kinds of document", found=", ".join(foreign_members))
     return Manifest(
         digest=digest,
         media_type=media_types.OCI_ARTIFACT,
         raw=raw,
         is_index=False,
-        layers=_descriptors(document, "blobs", "manifest", ("limits.manifestLayers", limits.manifest_layers)),
-        subject=_subject(document),
+        layers=_read_descriptors(document, "blobs", "manifest", limits.manifest_layers, limit_name="limits.manifestLayers"),
+        subject=_read_subject(document),
         artifact_type=strict_json.optional_string_member(document, "artifactType", "manifest"),
         annotations=strict_json.string_map_member(document, "annotations", "manifest"),
     )
 
 
-def _index(document: Mapping[str, Any], digest: Digest, raw: bytes, limits: Limits, content_type: str) -> Manifest:
-    """Read an index. Entries with a BLAKE3 digest are listed apart as `unsupported`; an index of only such is refused."""
-    children = _descriptors(document, "manifests", "index", ("limits.manifestLayers", limits.manifest_layers))
-    unsupported = tuple(entry["digest"] for entry in document["manifests"] or () if _is_unsupported(entry))
+def _read_index(document: Mapping[str, Any], digest: Digest, raw: bytes, limits: Limits, content_type: str) -> Manifest:
+    """Read an index. BLAKE3 digests are listed as `unsupported`. An index that has only BLAKE3 entries is refused."""
+    children = _read_descriptors(document, "manifests", "index", limits.manifest_layers, limit_name="limits.manifestLayers")
+    entries = document["manifests"] or ()  # the member may be null
+    unsupported = tuple(entry["digest"] for entry in entries if _has_blake3_digest(entry))
     if unsupported and not children:
         raise unsupported_digest(unsupported[0])
     return Manifest(
         digest=digest,
-        media_type=_media_type(document, content_type, media_types.OCI_INDEX, media_types.INDEXES),
+        media_type=_choose_media_type(document, content_type, media_types.OCI_INDEX, media_types.INDEXES),
         raw=raw,
         is_index=True,
         manifests=children,
         unsupported=unsupported,
-        subject=_subject(document),
+        subject=_read_subject(document),
         artifact_type=strict_json.optional_string_member(document, "artifactType", "index"),
         annotations=strict_json.string_map_member(document, "annotations", "index"),
     )
 
 
-def _subject(document: Mapping[str, Any]) -> Descriptor | None:
+def _read_subject(document: Mapping[str, Any]) -> Descriptor | None:
     value = document.get("subject")
-    return None if value is None else _descriptor(value, "manifest.subject")
+    return None if value is None else _read_descriptor(value, "manifest.subject")
 
 
-def _descriptors(document: Mapping[str, Any], name: str, what: str, bound: tuple[str, int]) -> tuple[Descriptor, ...]:
-    """Read the array `name`. `bound` is the name and the value of its limit. BLAKE3 entries of `manifests` are left out."""
-    limit_name, limit = bound
+def _read_descriptors(
+    document: Mapping[str, Any], name: str, what: str, limit: int, *, limit_name: str
+) -> tuple[Descriptor, ...]:
+    """Read the array `name`, with at most `limit` descriptors. BLAKE3 entries of `manifests` are left out."""
     value = document.get(name)
     if isinstance(value, list) and len(value) > limit:
         raise over_limit(f"{what}.{name}", limit_name, limit, len(value))
     entries = strict_json.array_member(document, name, what, limit=limit)
-    return tuple(
-        _descriptor(entry, f"{what}.{name}[{number}]")
-        for number, entry in enumerate(entries)
-        if name != "manifests" or not _is_unsupported(entry)
-    )
+    descriptors = []
+    for number, entry in enumerate(entries):
+        if name == "manifests" and _has_blake3_digest(entry):
+            continue
+        descriptors.append(_read_descriptor(entry, f"{what}.{name}[{number}]"))
+    return tuple(descriptors)
 
 
-def _is_unsupported(entry: Any) -> bool:
+def _has_blake3_digest(entry: Any) -> bool:
     """Whether a descriptor has a BLAKE3 digest, so that it is skipped.
 
-    Such a descriptor is still refused if it also has a member such as `Digest`: a Go program could use that one instead.
+    Such a descriptor is still refused if it also has a member such as `Digest`: a Go program could use that member instead.
     """
     digest = entry.get("digest") if isinstance(entry, dict) else None
     if not isinstance(digest, str) or not _BLAKE3.fullmatch(digest):
@@ -232,7 +244,7 @@ def unsupported_digest(digest: str) -> Refused:
     )
 
 
-def _descriptor(value: Any, what: str) -> Descriptor:
+def _read_descriptor(value: Any, what: str) -> Descriptor:
     if not isinstance(value, dict):
         raise Refused(Code.MALFORMED, f"{what} must be an object", found=strict_json.json_type(value))
     _check_names(value, _DESCRIPTOR_NAMES, what)
@@ -240,31 +252,31 @@ def _descriptor(value: Any, what: str) -> Descriptor:
     if not isinstance(size, int) or isinstance(size, bool) or not 0 <= size <= _MAX_SIZE:
         raise Refused(Code.MALFORMED, f"{what}.size must be a number of bytes", found=str(size)[:40])
     return Descriptor(
-        media_type=_name(value, "mediaType", what),
-        digest=_digest(strict_json.string_member(value, "digest", what), what),
+        media_type=_read_descriptor_media_type(value, what),
+        digest=_parse_digest(strict_json.string_member(value, "digest", what), what),
         size=size,
         artifact_type=strict_json.optional_string_member(value, "artifactType", what),
         annotations=strict_json.string_map_member(value, "annotations", what),
-        platform=_platform(value, what),
+        platform=_read_platform(value, what),
     )
 
 
-def _name(value: Mapping[str, Any], name: str, what: str) -> str:
-    """Return the string member `name`, which must be neither empty nor longer than `_LONGEST_NAME`."""
-    text = strict_json.string_member(value, name, what)
-    if not 0 < len(text) <= _LONGEST_NAME:
-        raise Refused(Code.MALFORMED, f"{what}.{name} has 1 to {_LONGEST_NAME} characters", found=f"{len(text)}")
-    return text
+def _read_descriptor_media_type(descriptor: Mapping[str, Any], what: str) -> str:
+    media_type = strict_json.string_member(descriptor, "mediaType", what)
+    if not 0 < len(media_type) <= _MAX_MEDIA_TYPE_LENGTH:
+        message = f"{what}.mediaType has 1 to {_MAX_MEDIA_TYPE_LENGTH} characters"
+        raise Refused(Code.MALFORMED, message, found=f"{len(media_type)}")
+    return media_type
 
 
-def _digest(value: str, what: str) -> Digest:
+def _parse_digest(value: str, what: str) -> Digest:
     try:
         return Digest.parse(value)
     except Invalid as error:
         raise Refused(Code.MALFORMED, f"{what}.digest: {error.reason.message}", found=error.reason.found) from None
 
 
-def _platform(value: Mapping[str, Any], what: str) -> str:
+def _read_platform(value: Mapping[str, Any], what: str) -> str:
     """Return `os/architecture[/variant]`; empty if the descriptor has no platform."""
     platform = strict_json.object_member(value, "platform", what)
     if not platform:
@@ -276,11 +288,10 @@ def _platform(value: Mapping[str, Any], what: str) -> str:
     return "/".join(part for part in parts if part)
 
 
-def _check_names(document: Mapping[str, Any], known: frozenset[str], what: str) -> None:
+def _check_names(document: Mapping[str, Any], correct_names: Mapping[str, str], what: str) -> None:
     """Refuse names such as `Manifests`: Go programs read them as `manifests`, and Sigward does not."""
-    folded = _FOLDED[known]
     for name in document:
-        correct_name = folded.get(name.casefold())
+        correct_name = correct_names.get(name.casefold())
         if correct_name is not None and correct_name != name:
             raise Refused(
                 Code.AMBIGUOUS,
@@ -290,14 +301,16 @@ def _check_names(document: Mapping[str, Any], known: frozenset[str], what: str) 
             )
 
 
-def _media_type(document: Mapping[str, Any], content_type: str, default: str, kinds: frozenset[str]) -> str:
-    """Return the document's `mediaType`, or else the Content-Type if it is one of `kinds`, or else `default`.
+def _choose_media_type(document: Mapping[str, Any], content_type: str, default: str, allowed_types: frozenset[str]) -> str:
+    """Return the document's `mediaType`, or else the Content-Type if it is in `allowed_types`, or else `default`.
 
     Signing tools use the same order, so the result equals the media type in the descriptor that they sign.
     """
-    hint = _media_type_of(content_type)
-    return strict_json.optional_string_member(document, "mediaType", "manifest") or (hint if hint in kinds else default)
+    if declared_type := strict_json.optional_string_member(document, "mediaType", "manifest"):
+        return declared_type
+    content_media_type = _strip_parameters(content_type)
+    return content_media_type if content_media_type in allowed_types else default
 
 
-def _media_type_of(content_type: str) -> str:
+def _strip_parameters(content_type: str) -> str:
     return content_type.partition(";")[0].strip().lower()

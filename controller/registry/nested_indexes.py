@@ -24,13 +24,14 @@ async def nested_indexes(source: Source, repository: Repository, index: Manifest
     nested: dict[Digest, Manifest] = {}
     level = [index]
     while level:
-        listed: list[Digest] = []
+        listed_indexes: list[Digest] = []
         for parent in level:
-            listed += (entry.digest for entry in parent.manifests if entry.media_type in media_types.INDEXES)
-        new_digests = [digest for digest in dict.fromkeys(listed) if digest not in nested]
+            listed_indexes += (entry.digest for entry in parent.manifests if entry.media_type in media_types.INDEXES)
+        new_digests = [digest for digest in dict.fromkeys(listed_indexes) if digest not in nested]
         if len(nested) + len(new_digests) > limits.nested_indexes:
             raise over_limit("the index", "limits.nestedIndexes", limits.nested_indexes, "more")
-        level = await asyncio.gather(*(source.resolve(Reference(repository, None, digest)) for digest in new_digests))
+        references = [Reference(repository, tag=None, digest=digest) for digest in new_digests]
+        level = await asyncio.gather(*(source.resolve(reference) for reference in references))
         for manifest in level:
             if not manifest.is_index:
                 raise Refused(Code.AMBIGUOUS, "the index lists an image as an index", found=str(manifest.digest))

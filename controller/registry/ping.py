@@ -13,10 +13,11 @@ from cachetools import TTLCache
 
 from controller.base.errors import Code, SigwardError
 from controller.base.settings import Limits, Settings
-from controller.registry.http.endpoints import Call, Endpoint
+from controller.registry.http.calls import Call
+from controller.registry.http.endpoints import Endpoint
 from controller.registry.transport import RegistryTransport
 
-_REMEMBERED: Final = 10.0
+_MIN_PING_INTERVAL: Final = 10.0
 """Seconds from the start of a ping until the next may start."""
 _SERVER_ERROR: Final = 500
 
@@ -28,20 +29,21 @@ class RegistryPings:
     """
 
     def __init__(self, settings: Settings, private_allowed: Callable[[str], bool]) -> None:
-        seconds = settings.limits.connect_timeout
-        limits = settings.limits.model_copy(update={"retries": 0, "lookup_timeout": seconds})
+        timeout = settings.limits.connect_timeout
+        limits = settings.limits.model_copy(update={"retries": 0, "lookup_timeout": timeout})
         self._transport = RegistryTransport(settings.model_copy(update={"limits": limits}), private_allowed=private_allowed)
         # The latest ping of each registry. It is kept at least until its timeout, so two pings never overlap.
-        self._pings: TTLCache[str, asyncio.Task[bool]] = TTLCache(limits.lookups_in_flight, max(_REMEMBERED, seconds))
+        interval = max(_MIN_PING_INTERVAL, timeout)
+        self._pings: TTLCache[str, asyncio.Task[bool]] = TTLCache(maxsize=limits.lookups_in_flight, ttl=interval)
 
     def start(self, registry: str) -> asyncio.Task[bool]:
         """Return a recent ping, or start one. Its result is whether the registry is down."""
         ping = self._pings.get(registry)
         if ping is None:
-            ping = self._pings[registry] = asyncio.create_task(self._fails(registry))
+            ping = self._pings[registry] = asyncio.create_task(self._is_down(registry))
         return ping
 
-    async def _fails(self, registry: str) -> bool:
+    async def _is_down(self, registry: str) -> bool:
         """Whether the registry itself (the last endpoint, after its mirrors) gives no answer or a 5xx. A 401 is healthy."""
         call = ping_call(self._transport.endpoints.of(registry)[-1], self._transport.limits)
         try:
@@ -66,6 +68,8 @@ def ping_call(endpoint: Endpoint, limits: Limits) -> Call:
 
 async def all_fail(pings: Sequence[asyncio.Task[bool]], deadline: float) -> bool:
     """Return whether there are pings, and all have failed before `deadline` (event loop time)."""
+    if not pings:
+        return False
     if running := [ping for ping in pings if not ping.done()]:
         await asyncio.wait(running, timeout=max(deadline - asyncio.get_running_loop().time(), 0))
-    return bool(pings) and all(ping.done() and ping.result() for ping in pings)
+    return all(ping.done() and ping.result() for ping in pings)

@@ -26,12 +26,13 @@ def reading_order(entries: Sequence[Descriptor]) -> list[int]:
     Example: for [scan of Monday, SBOM of Monday, scan of Tuesday] the result is [2, 1, 0].
     """
     oldest_first = sorted(range(len(entries)), key=lambda position: entries[position].annotations.get(_CREATED, ""))
-    newer_by_kind: Counter[tuple[str | None, ...]] = Counter()
-    # The rank of an entry is the number of newer entries of its type. Equal ranks stay in this order: newest first.
-    ranks: dict[int, int] = {}
+    count_by_type: Counter[tuple[str | None, ...]] = Counter()
+    # The rank of an entry is the number of newer entries of its type.
+    rank_by_position: dict[int, int] = {}
     for position in reversed(oldest_first):
         entry = entries[position]
-        kind = (entry.artifact_type, *map(entry.annotations.get, TYPE_HINTS))
-        ranks[position] = newer_by_kind[kind]
-        newer_by_kind[kind] += 1
-    return sorted(ranks, key=ranks.__getitem__)
+        entry_type = (entry.artifact_type, *map(entry.annotations.get, TYPE_HINTS))
+        rank_by_position[position] = count_by_type[entry_type]
+        count_by_type[entry_type] += 1
+    # The sort is stable, so entries of equal rank stay newest first.
+    return sorted(rank_by_position, key=lambda position: rank_by_position[position])

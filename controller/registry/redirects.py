@@ -9,7 +9,7 @@ from http import HTTPStatus
 from typing import Final
 
 from controller.base.structs import replace
-from controller.registry.http.endpoints import Answer, Call, undecided
+from controller.registry.http.calls import Answer, Call, undecided
 from controller.registry.transport import RegistryTransport
 
 _API_PATH: Final = re.compile(r"/v2/(?P<repository>.+)/(?P<content>(?:manifests|referrers|blobs|tags)/[^/]+)")
@@ -24,12 +24,12 @@ async def after_redirect(transport: RegistryTransport, call: Call, answer: Answe
     Raises:
         Undecided: The 404 does not prove absence, or the token service gave no token.
     """
-    if answer.status == HTTPStatus.UNAUTHORIZED and (repository := _forwarded_to(call, answer)):
-        token = await transport.authenticator.without_login(call.endpoint, repository, answer)
-        if token:
-            repeated = await transport.fetch(replace(call, url=answer.url, authorization=token))
+    if answer.status == HTTPStatus.UNAUTHORIZED and (repository := _forwarded_repository(call, answer)):
+        header = await transport.authenticator.anonymous_header(call.endpoint, repository, answer)
+        if header:
+            repeated = await transport.fetch(replace(call, url=answer.url, authorization=header))
             if repeated.status == HTTPStatus.UNAUTHORIZED:
-                transport.authenticator.drop_token(token)
+                transport.authenticator.drop_token(header)
             # Keep the login of the original request: callers ask which login was used at the first host.
             answer = replace(repeated, sent_as=answer.sent_as)
     # A 404 that does not prove absence is an error. A HEAD is exempt: its answer has no body to judge by, so the caller
@@ -39,13 +39,16 @@ async def after_redirect(transport: RegistryTransport, call: Call, answer: Answe
     return answer
 
 
-def _forwarded_to(call: Call, answer: Answer) -> str:
+def _forwarded_repository(call: Call, answer: Answer) -> str:
     """Return the repository at the other host if the redirect leads to the same content in a registry's API; else empty.
 
     Example: `/v2/pause/manifests/3.9` redirected to `/v2/k8s/images/pause/manifests/3.9` gives `k8s/images/pause`.
     """
-    asked, target = _API_PATH.fullmatch(call.url.path), _API_PATH.fullmatch(answer.url.path)
-    return target["repository"] if asked and target and asked["content"] == target["content"] else ""
+    original = _API_PATH.fullmatch(call.url.path)
+    target = _API_PATH.fullmatch(answer.url.path)
+    if original and target and original["content"] == target["content"]:
+        return target["repository"]
+    return ""
 
 
 def _proves_absence(call: Call, answer: Answer) -> bool:
@@ -53,5 +56,7 @@ def _proves_absence(call: Call, answer: Answer) -> bool:
 
     A blob is only requested if a manifest lists it, so its 404 is a fault of the other host.
     """
-    is_registry = "Docker-Distribution-API-Version" in answer.headers or _ERROR_DOCUMENT.match(answer.body)
-    return bool(is_registry and _forwarded_to(call, answer)) and call.url.parent.name != "blobs"
+    if call.url.parent.name == "blobs" or not _forwarded_repository(call, answer):
+        return False
+    # Only a registry sends this header or an OCI error document; a storage service does not.
+    return "Docker-Distribution-API-Version" in answer.headers or _ERROR_DOCUMENT.match(answer.body) is not None

@@ -23,14 +23,14 @@ def next_round(gaps: Iterable[Gap]) -> list[Unread]:
     return [entry for gap in gaps for entry in gap.unread[: gap.per_round]]
 
 
-def remaining_gaps(gaps: Iterable[Gap], read: Container[str]) -> list[Gap]:
-    """Remove the entries with the IDs in `read`. A gap is closed when its last entry was read."""
+def remaining_gaps(gaps: Iterable[Gap], read_ids: Container[str]) -> list[Gap]:
+    """Remove the entries with the IDs in `read_ids`. A gap is closed when its last entry was read."""
     remaining = []
     for gap in gaps:
-        unread = tuple(entry for entry in gap.unread if entry.id not in read)
-        # Keep a gap that still has entries. Also keep one that never had any: it stands for an error, which no round closes.
-        if unread or not gap.unread:
-            remaining.append(replace(gap, unread=unread))
+        still_unread = tuple(entry for entry in gap.unread if entry.id not in read_ids)
+        is_error = not gap.unread  # a gap without entries records an error, which no round closes
+        if still_unread or is_error:
+            remaining.append(replace(gap, unread=still_unread))
     return remaining
 
 
@@ -47,13 +47,16 @@ async def fetch_round(
     try:
         with current_lookup(limits.lookup_timeout):
             async with asyncio.TaskGroup() as group:
-                tasks = {entry.id: group.create_task(search.entry(entry)) for entry in entries}
-            await search.fetch_blobs()
-            return {
-                entry_id: search.collect(found) for entry_id, task in tasks.items() if (found := task.result()) is not None
-            }
+                tasks = {entry.id: group.create_task(search.read_entry(entry)) for entry in entries}
+            await search.blobs.fetch_all()
+            evidence_by_entry = {}
+            for entry_id, task in tasks.items():
+                findings = task.result()
+                if findings is not None:  # None: the entry did not fit into the bytes of this round
+                    evidence_by_entry[entry_id] = search.collect(findings)
+            return evidence_by_entry
     finally:
-        search.close()
+        search.blobs.close()
 
 
 async def discover_all(
@@ -65,15 +68,15 @@ async def discover_all(
     image_in: Repository | None = None,
 ) -> Discovery:
     """Fetch evidence as `discover` does, in up to `limits.evidenceRounds` rounds. All payloads stay in memory."""
-    first = await discover(source, repositories, digest, wants, limits, image_in=image_in)
-    attachments, gaps = list(first.attachments), list(first.gaps)
+    first_round = await discover(source, repositories, digest, wants, limits, image_in=image_in)
+    attachments, gaps = list(first_round.attachments), list(first_round.gaps)
     for _ in range(limits.evidence_rounds - 1):
         entries = next_round(gaps)
         if not entries:
             break
-        by_entry = await fetch_round(source, entries, digest, wants, limits)
-        gaps = remaining_gaps(gaps, by_entry)
-        for discovery in by_entry.values():
+        evidence_by_entry = await fetch_round(source, entries, digest, wants, limits)
+        gaps = remaining_gaps(gaps, evidence_by_entry)
+        for discovery in evidence_by_entry.values():
             attachments += discovery.attachments
             gaps += discovery.gaps
-    return Discovery(tuple(attachments), tuple(gaps), first.referrers)
+    return Discovery(tuple(attachments), tuple(gaps), first_round.referrers)

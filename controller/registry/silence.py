@@ -20,11 +20,11 @@ from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.ping import ping_call
 from controller.registry.transport import RegistryTransport
 
-_PAUSE: Final = 1.0
+_PROBE_INTERVAL: Final = 1.0
 """Seconds between the starts of two probes. They overlap, so that a hanging probe does not hide the host's return."""
-_FAILURES: Final = 2
+_FAILURES_UNTIL_SILENT: Final = 2
 """After this many probes without an answer, a host is silent."""
-_UNUSED: Final = 600.0
+_IDLE_SECONDS: Final = 600.0
 """Seconds after which the probes end if no request has needed the host."""
 _LOOKUPS_PER_HOST: Final = 32
 """Limits the probes of hosts that only tenants name: at most `limits.lookupsInFlight / 32` such hosts are probed at once."""
@@ -35,21 +35,21 @@ class _ProbedHost:
     """A host since its first probe.
 
     Attributes:
-        is_named: Whether the settings or a cluster policy name its registry.
+        is_configured: Whether the settings or a cluster policy name its registry.
         failures: The probes in a row that had no answer.
         has_answered: Whether it has answered any request. Then it is not silent, and its probes end.
         needed_at: When a request last needed it (monotonic seconds).
     """
 
-    def __init__(self, *, is_named: bool) -> None:
-        self.is_named = is_named
+    def __init__(self, *, is_configured: bool) -> None:
+        self.is_configured = is_configured
         self.failures = 0
         self.has_answered = False
         self.needed_at = time.monotonic()
 
     @property
     def is_silent(self) -> bool:
-        return self.failures >= _FAILURES and not self.has_answered
+        return self.failures >= _FAILURES_UNTIL_SILENT and not self.has_answered
 
 
 class SilentHosts:
@@ -58,16 +58,16 @@ class SilentHosts:
     Args:
         settings: Registries and limits. A probe waits for half of `limits.readTimeout`, so that its result
             is known when the first hanging lookup ends.
-        is_named: Whether a cluster policy names the registry literally.
+        is_in_cluster_policy: Whether a cluster policy names the registry literally.
     """
 
-    def __init__(self, settings: Settings, is_named: Callable[[str], bool]) -> None:
+    def __init__(self, settings: Settings, is_in_cluster_policy: Callable[[str], bool]) -> None:
         limits = settings.limits.model_copy(update={"retries": 0, "read_timeout": settings.limits.read_timeout / 2})
-        probing = settings.model_copy(update={"limits": limits})
-        self._transport = RegistryTransport(probing, private_allowed=is_named, on_answer=self.note_answer)
-        self._configured = frozenset(settings.registries)
-        self._is_named = is_named
-        self._most_unnamed = max(limits.lookups_in_flight // _LOOKUPS_PER_HOST, 1)
+        probe_settings = settings.model_copy(update={"limits": limits})
+        self._transport = RegistryTransport(probe_settings, private_allowed=is_in_cluster_policy, on_answer=self.note_answer)
+        self._registries_in_settings = frozenset(settings.registries)
+        self._is_in_cluster_policy = is_in_cluster_policy
+        self._max_tenant_hosts = max(limits.lookups_in_flight // _LOOKUPS_PER_HOST, 1)
         self._hosts: dict[str, _ProbedHost] = {}
         self._tasks: set[asyncio.Task[None]] = set()
 
@@ -80,26 +80,33 @@ class SilentHosts:
         """Whether the registry, its mirrors and its lookaside servers are all silent. Any of them may have new evidence."""
         if not self._hosts:
             return False
-        hosts = [self._hosts.get(host_and_port(endpoint.url)) for endpoint in self._endpoints(registry)]
-        if not all(host and host.is_silent for host in hosts):
-            return False
+        silent_hosts = []
+        for endpoint in self._endpoints(registry):
+            host = self._hosts.get(host_and_port(endpoint.url))
+            if host is None or not host.is_silent:
+                return False
+            silent_hosts.append(host)
         # The caller relies on this silence, so keep the probes running: they end when a host is not needed for a while.
-        for host in filter(None, hosts):
+        for host in silent_hosts:
             host.needed_at = time.monotonic()
         return True
 
     def suspect(self, registry: str) -> None:
         """Start probing the hosts of a registry that is slow or has failed."""
-        is_named = registry in self._configured or self._is_named(registry)
+        is_configured = registry in self._registries_in_settings or self._is_in_cluster_policy(registry)
         for endpoint in self._endpoints(registry):
             name = host_and_port(endpoint.url)
             if host := self._hosts.get(name):
                 host.needed_at = time.monotonic()
-            elif is_named or sum(not probed.is_named for probed in self._hosts.values()) < self._most_unnamed:
-                host = self._hosts[name] = _ProbedHost(is_named=is_named)
+            elif is_configured or self._count_tenant_hosts() < self._max_tenant_hosts:
+                host = self._hosts[name] = _ProbedHost(is_configured=is_configured)
                 task = asyncio.create_task(self._probe_until_answer(name, host, endpoint))
                 self._tasks.add(task)
                 task.add_done_callback(self._tasks.discard)
+
+    def _count_tenant_hosts(self) -> int:
+        """Return the number of probed hosts that neither the settings nor a cluster policy name."""
+        return len([host for host in self._hosts.values() if not host.is_configured])
 
     def note_answer(self, name: str) -> None:
         """End the silence of a host that has begun to answer a request, be it a probe or a lookup."""
@@ -113,14 +120,14 @@ class SilentHosts:
         return (*endpoints.of(registry), *endpoints.lookasides(registry))
 
     async def _probe_until_answer(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
-        """Start a probe every second, until the host answers or is not needed for `_UNUSED` seconds. Then forget it."""
+        """Start a probe every second, until the host answers or is not needed for `_IDLE_SECONDS`. Then forget the host."""
         probes: set[asyncio.Task[None]] = set()
         try:
-            while not host.has_answered and time.monotonic() - host.needed_at < _UNUSED:
+            while not host.has_answered and time.monotonic() - host.needed_at < _IDLE_SECONDS:
                 probe = asyncio.create_task(self._probe(name, host, endpoint))
                 probes.add(probe)
                 probe.add_done_callback(probes.discard)
-                await asyncio.sleep(_PAUSE)
+                await asyncio.sleep(_PROBE_INTERVAL)
         finally:
             del self._hosts[name]
             for probe in probes:
@@ -132,13 +139,14 @@ class SilentHosts:
         try:
             await self._transport.fetch(ping_call(endpoint, self._transport.limits))
         except SigwardError as error:
-            # Only a plain "no answer" is silence. A proxy's refusal and a bad certificate are `UNREACHABLE`, too, but
-            # somebody did answer. These two can be told apart by their text in `expected`.
-            if error.reason.code is not Code.UNREACHABLE or error.reason.expected:
+            # A proxy's refusal and a bad certificate are `UNREACHABLE`, too, although a server has answered. These errors
+            # have a text in `expected`, such as "a certificate of a trusted CA". The error for a missing answer has none.
+            got_no_answer = error.reason.code is Code.UNREACHABLE and not error.reason.expected
+            if not got_no_answer:
                 host.failures = 0
                 return
             host.failures += 1
-            if host.is_silent and host.failures == _FAILURES:
+            if host.is_silent and host.failures == _FAILURES_UNTIL_SILENT:
                 _LOG.info("host %s does not answer; earlier evidence is used without waiting for it", name)
 
     async def close(self) -> None:

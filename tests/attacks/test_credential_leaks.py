@@ -11,7 +11,7 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor
 from controller.registry.auth.credentials import Anonymous
 from controller.registry.client import RegistryClient
-from controller.registry.http.endpoints import Credential
+from controller.registry.http.calls import Credential
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry, Handler
 from controller.tools.demo.request_log import Kind

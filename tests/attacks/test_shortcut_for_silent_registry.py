@@ -35,7 +35,7 @@ async def site(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path) 
 
 @pytest.fixture(autouse=True)
 def _frequent_probes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("controller.registry.silence._PAUSE", 0.03)
+    monkeypatch.setattr("controller.registry.silence._PROBE_INTERVAL", 0.03)
 
 
 @pytest.fixture

@@ -188,7 +188,7 @@ async def test_a_public_registry_cannot_redirect_to_an_internal_registry_that_a_
         (public,) = connections.endpoints.of("registry.example.com")
         (internal,) = connections.endpoints.of(inside.host)
         target = internal.url / "v2" / "x"
-        from controller.registry.http.endpoints import Call  # noqa: PLC0415 - used here only
+        from controller.registry.http.calls import Call  # noqa: PLC0415 - used here only
 
         for endpoint, for_token, may in ((public, False, False), (public, True, False), (internal, False, True)):
             call = Call(endpoint, endpoint.url, "x", 1, "limits.x", for_token=for_token)

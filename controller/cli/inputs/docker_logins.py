@@ -20,7 +20,7 @@ from controller.base.parsing import strict_json
 from controller.base.units import KIB
 from controller.registry.auth import credentials
 from controller.registry.auth.credentials import DockerConfigFile
-from controller.registry.http.endpoints import Credential
+from controller.registry.http.calls import Credential
 
 _HELPER_NAME: Final = re.compile(r"[a-z0-9-]+")
 _DOCKER_HUB: Final = "https://index.docker.io/v1/"
@@ -84,7 +84,7 @@ class SeveralLoginFiles:
         all_logins: list[Credential] = []
         for file in self._files:
             file_logins = await file.logins(repository)
-            all_logins += [login for login in file_logins.tried if login]
+            all_logins += [login for login in file_logins.candidates if login]
         return credentials.Logins((*dict.fromkeys(all_logins), None))
 
     def note(self, repository: Repository) -> str:
@@ -121,7 +121,7 @@ class DockerLogins:
     async def logins(self, repository: Repository) -> credentials.Logins:
         """Return all logins for a repository: the login of the helper comes before the logins in the file."""
         first = await self.find(repository)
-        in_file = (await self._file.logins(repository)).tried
+        in_file = (await self._file.logins(repository)).candidates
         logins = (first, *in_file) if first else in_file
         return credentials.Logins(tuple(dict.fromkeys(logins)))
 

@@ -101,7 +101,7 @@ class Connections:
         self._settings = settings
         self._count_error = count_error
         # The only host is the one in the settings, so it gets its own share of the resolver's threads (`named`).
-        self._resolver = SystemResolver(limits, named=lambda _: True)
+        self._resolver = SystemResolver(limits, is_configured_host=lambda _: True)
         # The library creates the parser itself from a class, so the limit must be an attribute of that class.
         self._parser_class = type("Parser", (_BoundedParser,), {"max_string_bytes": settings.entry_bytes})
         self._slots = asyncio.Semaphore(settings.connections)

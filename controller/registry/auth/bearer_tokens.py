@@ -21,16 +21,8 @@ from controller.base.model.reference import DEFAULT_REGISTRY
 from controller.base.parsing import strict_json
 from controller.base.settings import Limits
 from controller.registry.http.addresses import registrable_domain
-from controller.registry.http.endpoints import (
-    Answer,
-    Call,
-    Credential,
-    Endpoint,
-    host_and_port,
-    hosts_setting,
-    undecided,
-    unreachable,
-)
+from controller.registry.http.calls import Answer, Call, Credential, undecided, unreachable
+from controller.registry.http.endpoints import Endpoint, host_and_port, hosts_setting
 
 _CLIENT_ID: Final = "sigward"
 _DEFAULT_LIFETIME: Final = 60.0

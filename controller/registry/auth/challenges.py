@@ -21,7 +21,8 @@ from controller.base.model.reference import Repository
 from controller.base.settings import Limits
 from controller.registry.auth.bearer_tokens import BearerTokens, TokenKey, basic_header
 from controller.registry.auth.challenge_syntax import Challenge, parse_challenges
-from controller.registry.http.endpoints import Answer, Call, Credential, Endpoint, read_url
+from controller.registry.http.calls import Answer, Call, Credential, read_url
+from controller.registry.http.endpoints import Endpoint
 
 _MAX_PARAMETER_LENGTH: Final = 1024
 """The longest `scope` or `service` that is passed on to a token service."""
@@ -53,8 +54,8 @@ class Authenticator:
         self._tokens = BearerTokens(fetch, limits)
         # The challenge that `prepare` answers in advance. It is dropped if its token service fails.
         self._expected_challenges: LRUCache[_RepositoryKey, Challenge] = LRUCache(limits.tokens)
-        # The last challenge that led to a header. It stays while its token service fails, so that `as_before` still knows
-        # that the repository needs a token.
+        # The last challenge that led to a header. It stays while its token service fails, so that
+        # `answer_last_challenge` still knows that the repository needs a token.
         self._answered_challenges: LRUCache[_RepositoryKey, Challenge] = LRUCache(limits.tokens)
         # The challenge to try for a new repository; None for a registry with several token services.
         self._default_challenges: LRUCache[_RegistryKey, Challenge | None] = LRUCache(limits.tokens)
@@ -69,7 +70,7 @@ class Authenticator:
         """Return the `Authorization` that the registry probably requires.
 
         It is empty if no challenge is remembered, or if the remembered token service gives no token. The caller then sends
-        its request without a header. It calls `answer` if the status is 401, and otherwise `as_before`.
+        its request without a header. It calls `answer` if the status is 401, and otherwise `answer_last_challenge`.
 
         Raises:
             Undecided: Sigward is busy, or the token service used up the time of the lookup.
@@ -88,13 +89,13 @@ class Authenticator:
         repository: Repository,
         credential: Credential | None,
         refusal: Answer,
-        sent: str,
+        sent_header: str,
         *,
         pushes: bool = False,
     ) -> str:
         """Return the `Authorization` for a second attempt after the 401 `refusal`.
 
-        The result is empty if there is no header to try except `sent`, which the first attempt had.
+        The result is empty if there is no header to try except `sent_header`, which the first attempt had.
 
         A challenge need not name a scope (RFC 6750 section 3). Then the token allows pulls, and with `pushes` also pushes.
 
@@ -111,7 +112,7 @@ class Authenticator:
             self._scopes[endpoint.name, repository.path] = scope
         elif pushes:
             self._scopes[endpoint.name, repository.path] = f"repository:{repository.path}:pull,push"
-        self.drop_token(sent)
+        self.drop_token(sent_header)
         header = await self._answer_challenge(challenge, endpoint, repository, credential)
         repository_key = _RepositoryKey(endpoint.name, repository.path, credential)
         self._expected_challenges[repository_key] = self._answered_challenges[repository_key] = challenge
@@ -120,9 +121,9 @@ class Authenticator:
         default_challenge = self._default_challenges.setdefault(registry_key, challenge)
         if default_challenge and default_challenge.token_service != challenge.token_service:
             self._default_challenges[registry_key] = None
-        return "" if header == sent else header
+        return "" if header == sent_header else header
 
-    async def as_before(self, endpoint: Endpoint, repository: Repository, credential: Credential | None) -> str:
+    async def answer_last_challenge(self, endpoint: Endpoint, repository: Repository, credential: Credential | None) -> str:
         """Answer the last challenge of the repository again; return an empty header if it never had a challenge.
 
         A registry may answer 404 or an empty listing to a request without a token, although the content exists. So the
@@ -139,21 +140,23 @@ class Authenticator:
         self._expected_challenges.setdefault(repository_key, challenge)
         return header
 
-    def needs_no_token(self, endpoint: Endpoint, repository: Repository, credential: Credential | None) -> None:
+    def forget_last_challenge(self, endpoint: Endpoint, repository: Repository, credential: Credential | None) -> None:
         """Forget the last challenge of the repository, because a manifest was read without a token."""
         self._answered_challenges.pop(_RepositoryKey(endpoint.name, repository.path, credential), None)
 
-    async def renew(self, endpoint: Endpoint, repository: Repository, credential: Credential | None, sent: str) -> str:
-        """Return an `Authorization` with a new token in place of `sent`; empty if there is none.
+    async def renew(
+        self, endpoint: Endpoint, repository: Repository, credential: Credential | None, sent_header: str
+    ) -> str:
+        """Return an `Authorization` with a new token in place of `sent_header`; empty if there is none.
 
         Raises:
             Undecided: The token service gave no token.
         """
-        self.drop_token(sent)
+        self.drop_token(sent_header)
         header = await self._answer_expected_challenge(endpoint, repository, credential)
-        return "" if header == sent else header
+        return "" if header == sent_header else header
 
-    async def without_login(self, endpoint: Endpoint, path: str, refusal: Answer) -> str:
+    async def anonymous_header(self, endpoint: Endpoint, path: str, refusal: Answer) -> str:
         """Return an `Authorization` with an anonymous token for the repository `path`; empty without a Bearer challenge.
 
         `refusal` is the 401 of a host to which the registry redirected. That host must not get the registry's credential.
@@ -167,9 +170,9 @@ class Authenticator:
         receiver = f"{endpoint.name} at {refusal.host}"
         return await self._bearer_header(challenge, endpoint, receiver, scope=f"repository:{path}:pull", credential=None)
 
-    def drop_token(self, sent: str) -> None:
+    def drop_token(self, sent_header: str) -> None:
         """Forget the token in an `Authorization` header that was rejected."""
-        self._tokens.drop(sent)
+        self._tokens.drop(sent_header)
 
     async def _answer_expected_challenge(
         self, endpoint: Endpoint, repository: Repository, credential: Credential | None

@@ -22,7 +22,7 @@ from controller.base.errors import Code, Invalid, Refused, Undecided
 from controller.base.model.reference import Repository, registry_name
 from controller.base.parsing import strict_json, text_files
 from controller.base.structs import replace
-from controller.registry.http.endpoints import Credential, Login
+from controller.registry.http.calls import Credential, Login
 
 _MAX_FILE_BYTES: Final = 1024 * 1024
 """Bytes. A Kubernetes Secret cannot be larger."""
@@ -52,15 +52,15 @@ class Logins(Struct, frozen=True):
     """The logins for a repository, in the order in which they are tried.
 
     Attributes:
-        tried: The logins to try, without duplicates.
+        candidates: The logins to try, without duplicates.
         left_out: The number of matching logins from pull secrets that are not tried.
-        away: The error if the API server did not answer for a pull secret. `tried` then has only the logins from the
-            secrets before that secret.
+        read_failure: The error if the API server did not answer for a pull secret. `candidates` then has only the logins
+            from the secrets before that secret.
     """
 
-    tried: tuple[Login, ...]
+    candidates: tuple[Login, ...]
     left_out: int = 0
-    away: Undecided | None = None
+    read_failure: Undecided | None = None
 
 
 class SeveralCredentials(Protocol):

@@ -26,7 +26,7 @@ from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.model.reference import Repository
 from controller.base.settings import Limits
 from controller.registry.auth.credentials import Logins
-from controller.registry.http.endpoints import Login
+from controller.registry.http.calls import Login
 
 T = TypeVar("T")
 
@@ -58,9 +58,9 @@ class AcceptedLogins:
         self._accepted: TTLCache[RepositoryAccess, tuple[Login]] = TTLCache(limits.tokens, _ACCEPTED_SECONDS)
         self._searches: dict[RepositoryAccess, _Search] = {}
 
-    def known(self, access: RepositoryAccess, logins: Logins) -> tuple[Login, ...]:
+    def accepted_among(self, access: RepositoryAccess, logins: Logins) -> tuple[Login, ...]:
         """Return `(login,)` if a login among `logins` is accepted for the repository, else an empty tuple."""
-        return tuple(login for login in self._accepted.get(access, ()) if login in logins.tried)
+        return tuple(login for login in self._accepted.get(access, ()) if login in logins.candidates)
 
     def is_accepted(self, access: RepositoryAccess, login: Login) -> bool:
         """Return whether `login` is known to read the repository."""
@@ -172,18 +172,18 @@ class _Attempt(Struct, Generic[T]):
 
     async def try_accepted(self) -> bool:
         """Try the accepted login, if there is any; return whether its answer is conclusive."""
-        for login in self.accepted_logins.known(self.access, self.logins):
+        for login in self.accepted_logins.accepted_among(self.access, self.logins):
             if login not in self.failures:
                 return await self._try_login(login)
         return False
 
     async def try_remaining(self) -> T | None:
         """Try all logins that have not failed yet; return the conclusive answer."""
-        for login in self.logins.tried:
+        for login in self.logins.candidates:
             if login not in self.failures and await self._try_login(login):
                 return self.answer
-        if self.logins.away:  # a pull secret could not be read, and may have the right login
-            raise self.logins.away
+        if self.logins.read_failure:  # a pull secret could not be read, and may have the right login
+            raise self.logins.read_failure
         # No login got content. The content is absent only if all failures are rejections: a login that failed in another
         # way, such as by a timeout, might have seen content.
         if self.empty_answers and all(error.reason.code is Code.UNAUTHORIZED for error in self.failures.values()):
@@ -245,7 +245,7 @@ class _Attempt(Struct, Generic[T]):
         if not isinstance(error, Undecided):
             return error
         reason = error.reason
-        count = len([login for login in self.logins.tried if login is not None])
+        count = len([login for login in self.logins.candidates if login is not None])
         noun = "login" if count == 1 else "logins"
         message = f"{reason.message}; tried {count} {noun}, and the request without one"
         if self.logins.left_out:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from controller.base.errors import Reason, Undecided
 from controller.base.model.reference import Repository
 from controller.registry.auth.credentials import Credentials, DockerConfig, Logins, logins_of
-from controller.registry.http.endpoints import Credential
+from controller.registry.http.calls import Credential
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,9 +66,9 @@ class PullSecrets:
     async def find(self, repository: Repository) -> Credential | None:
         """Return the first login for a repository. If a read failure leaves no login, raise that failure."""
         logins = await self.logins(repository)
-        if logins.away and not logins.tried:
-            raise logins.away
-        return logins.tried[0]
+        if logins.read_failure and not logins.candidates:
+            raise logins.read_failure
+        return logins.candidates[0]
 
     async def logins(self, repository: Repository) -> Logins:
         """Return all logins for a repository.
@@ -82,10 +82,10 @@ class PullSecrets:
         for secret in self._secrets:
             if failure := secret.read_failure:
                 error = Undecided(failure.code, failure.message, source="the API server", found=failure.found)
-                return Logins(secret_logins, left_out=left_out, away=error)
+                return Logins(secret_logins, left_out=left_out, read_failure=error)
         controller_logins = await logins_of(self._controller_credentials, repository)
-        all_logins = tuple(dict.fromkeys((*secret_logins, *controller_logins.tried)))
-        return Logins(all_logins, left_out=left_out, away=controller_logins.away)
+        all_logins = tuple(dict.fromkeys((*secret_logins, *controller_logins.candidates)))
+        return Logins(all_logins, left_out=left_out, read_failure=controller_logins.read_failure)
 
     def _matching_logins(self, repository: Repository) -> Iterator[Credential]:
         """Yield the logins of all secrets before the first secret with a `read_failure`."""

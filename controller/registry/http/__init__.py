@@ -1,1 +1,1 @@
-"""Decides where a request may go: endpoints, allowed addresses, proxies and quotas."""
+"""The parts of an HTTP request to a registry: hosts, requests and answers, allowed addresses, proxies, retries, quotas."""

@@ -26,9 +26,10 @@ from controller.base.concurrency.budgets import Budget, Reservation, Share
 from controller.base.concurrency.cache import current_requesters
 from controller.base.settings import Limits
 
-_IPv4: Final = ipaddress.IPv4Address
 _GLOBAL_V6: Final = ipaddress.IPv6Network("2000::/3")
 _NAT64: Final = ipaddress.IPv6Network("64:ff9b::/96")
+_DOMAIN_LABELS: Final = 2
+"""The usual number of labels in a registered domain, as in `example.com`."""
 
 
 class BlockedAddressError(OSError):
@@ -55,15 +56,27 @@ def is_public(text: str) -> bool:
         address = ipaddress.ip_address(text)
     except ValueError:
         return False
-    if isinstance(address, _IPv4):
+    if isinstance(address, ipaddress.IPv4Address):
         return address.is_global and not address.is_multicast and not address.is_reserved
-    # `teredo` is a pair of server and client; the client's address is the destination.
-    embedded_ipv4 = address.ipv4_mapped or address.sixtofour or (address.teredo and address.teredo[1])
-    if address in _NAT64:
-        embedded_ipv4 = _IPv4(int(address) & 0xFFFFFFFF)  # the last 32 bits
+    embedded_ipv4 = _embedded_ipv4(address)
     if embedded_ipv4:
         return is_public(str(embedded_ipv4))
     return address in _GLOBAL_V6 and address.is_global and address.scope_id is None
+
+
+def _embedded_ipv4(address: ipaddress.IPv6Address) -> ipaddress.IPv4Address | None:
+    """Return the IPv4 address to which an IPv6 address leads; None for an ordinary IPv6 address."""
+    if address in _NAT64:
+        return ipaddress.IPv4Address(int(address) & 0xFFFFFFFF)  # the last 32 bits
+    if address.teredo:
+        _server, client = address.teredo
+        return client
+    return address.ipv4_mapped or address.sixtofour
+
+
+def looks_like_ip_address(host: str) -> bool:
+    """Return whether `host` is written as an IP address, valid or not: it has a colon, or only digits and dots."""
+    return ":" in host or host.replace(".", "").isdigit()
 
 
 def registrable_domain(host: str) -> str:
@@ -71,7 +84,7 @@ def registrable_domain(host: str) -> str:
 
     `registry.shop.co.uk` belongs to `shop.co.uk`. The result is empty for IP addresses and public suffixes.
     """
-    if ":" in host or host.replace(".", "").isdigit():
+    if looks_like_ip_address(host):
         return ""
     return _public_suffixes().privatesuffix(host) or ""
 
@@ -123,11 +136,11 @@ class SystemResolver(AbstractResolver):
 
     Args:
         limits: `names_resolved` is the number of threads. A lookup waits at most half of `connect_timeout` for a thread.
-        named: Whether the settings or policies of the cluster name a host.
+        is_configured_host: Whether the settings or policies of the cluster name a host.
     """
 
-    def __init__(self, limits: Limits, named: Callable[[str], bool] = lambda _: False) -> None:
-        self._named = named
+    def __init__(self, limits: Limits, is_configured_host: Callable[[str], bool] = lambda _: False) -> None:
+        self._is_configured_host = is_configured_host
         self._suffixes_loaded: asyncio.Future[str] | None = None
         threads = limits.names_resolved
         domain_share = Share.of(threads, limits.registry_share, "limits.registryShare")
@@ -145,46 +158,48 @@ class SystemResolver(AbstractResolver):
         """
         key = (host, port, family)
         if key not in self._lookups:
-            thread = await self._reserve_thread(await self._share_holder(host))
+            share_owner = await self._find_share_owner(host)
+            reservation = await self._reserve_thread(share_owner)
             if key in self._lookups:  # a concurrent request has started the lookup
-                thread.release()
+                reservation.release()
             else:
-                self._start(key, thread)
+                self._start_lookup(key, reservation)
         return list(await asyncio.shield(self._lookups[key]))
 
-    def _start(self, key: tuple[str, int, int], thread: Reservation) -> None:
+    def _start_lookup(self, key: tuple[str, int, int], reservation: Reservation) -> None:
         """Resolve a name in a thread. Its reservation lasts until the thread ends, even if the callers give up."""
 
         def finish(done: asyncio.Future[list[ResolveResult]]) -> None:
             del self._lookups[key]
-            thread.release()
+            reservation.release()
             if not done.cancelled():
                 done.exception()  # retrieve the exception even if no caller is left: asyncio would log it otherwise
 
-        self._lookups[key] = asyncio.get_running_loop().run_in_executor(self._threads, _resolve, *key)
+        self._lookups[key] = asyncio.get_running_loop().run_in_executor(self._threads, _call_getaddrinfo, *key)
         self._lookups[key].add_done_callback(finish)
 
-    async def _share_holder(self, host: str) -> str:
+    async def _find_share_owner(self, host: str) -> str:
         """Return the host or domain whose share of the threads the lookup uses."""
         name = host.rstrip(".").lower()
-        if self._named(name):
+        if self._is_configured_host(name):
             return f"host {name}"
-        if name.count(".") < 2 or not any(current_requesters().namespaces):  # noqa: PLR2004 - labels
-            # Take the last two labels as the domain, which avoids loading the suffix list. That is exact for a name with two
-            # labels. And if no namespace is asking, as on the command line, no tenants compete for the threads.
-            return f"domain {'.'.join(name.rsplit('.', 2)[-2:])}"
+        # Loading the Public Suffix List is slow, so two cases use the last two labels as the domain instead. For a name with
+        # two labels that is exact. And without a requesting namespace, as on the command line, no tenants share the threads.
+        labels = name.split(".")
+        if len(labels) <= _DOMAIN_LABELS or not any(current_requesters().namespaces):
+            return f"domain {'.'.join(labels[-_DOMAIN_LABELS:])}"
         if self._suffixes_loaded is None:
             # The first call of `registrable_domain` loads the list, which takes a fifth of a second: do that in a thread.
             self._suffixes_loaded = asyncio.get_running_loop().run_in_executor(self._threads, registrable_domain, name)
         await asyncio.shield(self._suffixes_loaded)
         return f"domain {registrable_domain(name) or name}"
 
-    async def _reserve_thread(self, holder: str) -> Reservation:
-        """Wait for a free thread within the share of `holder`, which is a host or a domain."""
+    async def _reserve_thread(self, share_owner: str) -> Reservation:
+        """Wait for a free thread within the share of `share_owner`, which is a host or a domain."""
         requesters = current_requesters()
         try:
             async with asyncio.timeout(self._queue_timeout):
-                return await self._thread_budget.reserve(1, holder, requesters)
+                return await self._thread_budget.reserve(1, share_owner, requesters)
         except TimeoutError:
             # `delay_within(0)` gives the reason for the wait that has just timed out, such as the share that was used up.
             raise ResolverBusyError(requesters.delay_within(0) or "too many names are being resolved") from None
@@ -224,25 +239,36 @@ class PublicConnector(TCPConnector):
             BlockedAddressError: The URL contains an address that must not be called.
         """
         host = req.url.raw_host or ""
-        if (":" in host or host.replace(".", "").isdigit()) and not is_public(host):
+        if looks_like_ip_address(host) and not is_public(host):
             raise BlockedAddressError(host, host)
         return await super().connect(req, traces, timeout)
 
 
-def _resolve(host: str, port: int, family: int) -> list[ResolveResult]:
+def _call_getaddrinfo(host: str, port: int, family: int) -> list[ResolveResult]:
     """Call the system's resolver. Link-local IPv6 addresses are omitted, because `ResolveResult` cannot hold their scope."""
     flags = socket.AI_ADDRCONFIG
     address_infos = socket.getaddrinfo(host, port, family=family, type=socket.SOCK_STREAM, flags=flags)
-    return [
-        ResolveResult(
-            hostname=host,
-            host=str(address[0]),
-            port=int(address[1]),
-            family=address_family,
-            proto=protocol,
-            flags=socket.AI_NUMERICHOST | socket.AI_NUMERICSERV,
+    results = []
+    for address_family, _type, protocol, _canonical_name, address in address_infos:
+        if address_family == socket.AF_INET6 and not _is_unscoped(address):
+            continue
+        results.append(
+            ResolveResult(
+                hostname=host,
+                host=str(address[0]),
+                port=int(address[1]),
+                family=address_family,
+                proto=protocol,
+                flags=socket.AI_NUMERICHOST | socket.AI_NUMERICSERV,
+            )
         )
-        for address_family, _, protocol, _, address in address_infos
-        # An IPv6 address is (host, port, flow, scope). Only a link-local one has a scope other than 0.
-        if address_family != socket.AF_INET6 or (len(address) == 4 and not address[3])  # noqa: PLR2004 - address, port, flow, scope
-    ]
+    return results
+
+
+def _is_unscoped(ipv6_address: tuple[object, ...]) -> bool:
+    """Return whether the scope of a socket address is 0. Only a link-local address has a different scope."""
+    match ipv6_address:
+        case (_host, _port, _flow, scope):
+            return not scope
+        case _:
+            return False

@@ -6,24 +6,42 @@ from typing import Final, TypeVar
 
 from aiohttp import ClientConnectorCertificateError, ClientConnectorDNSError, ClientResponseError, ClientSSLError
 
+from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Undecided
-from controller.registry.http.addresses import BlockedAddressError
-from controller.registry.http.endpoints import Call, hosts_setting, unreachable
+from controller.registry.http.addresses import BlockedAddressError, ResolverBusyError
+from controller.registry.http.calls import Call, unreachable
+from controller.registry.http.endpoints import hosts_setting
 
 E = TypeVar("E", bound=BaseException)
 
-_WRONG_NAME: Final = frozenset({62, 64})
+_WRONG_NAME_CODES: Final = frozenset({62, 64})
 """OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and X509_V_ERR_IP_ADDRESS_MISMATCH."""
-_PLAIN_HTTP: Final = frozenset({"WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "HTTP_REQUEST"})
+_PLAIN_HTTP_REASONS: Final = frozenset({"WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "HTTP_REQUEST"})
 """OpenSSL's reasons for a server that answers in plain HTTP. Which of them it gives depends on its version."""
 
 
-def final_error(call: Call, host: str, error: Exception, hint: str) -> Undecided | None:
+def busy_error(
+    call: Call, host: str, error: Exception, requesters: Requesters, *, lookup_timeout: float, has_left_queue: bool
+) -> Undecided | None:
+    """Return the error `Busy` if Sigward itself held the request up; else None. Such a failure is no outage of the host."""
+    not_sent = f"timed out in the queue for {host}; the request was not sent"
+    if resolver_error := _find_cause(error, ResolverBusyError):  # no thread was free for DNS
+        return Undecided(Code.BUSY, f"{call.what}: {not_sent}: {resolver_error}", source=host)
+    if not isinstance(error, TimeoutError):
+        return None
+    delay_reason = requesters.delay_within(lookup_timeout)
+    if not delay_reason:
+        return None
+    message = f"too little time was left for {host} after the queue" if has_left_queue else not_sent
+    return Undecided(Code.BUSY, f"{call.what}: {message}: {delay_reason}", source=host)
+
+
+def final_error(call: Call, host: str, error: Exception, proxy_hint: str) -> Undecided | None:
     """Return the error for a request that would fail again; None for a broken connection, where a repetition may succeed.
 
-    `hint` is the result of `unused_proxy`. It is appended to the errors that a missing proxy could explain.
+    `proxy_hint` is the result of `unused_proxy_hint`. It is appended to the errors that a missing proxy could explain.
     """
-    if blocked := cause(error, BlockedAddressError):
+    if blocked := _find_cause(error, BlockedAddressError):
         setting = hosts_setting(call.endpoint, host)
         if host == call.endpoint.name:
             setting += f" or privateAddress: true for {host}"
@@ -35,12 +53,12 @@ def final_error(call: Call, host: str, error: Exception, hint: str) -> Undecided
             found=blocked.address,
         )
     if isinstance(error, TimeoutError):
-        return unreachable(call.what, host, f"no answer in time{hint}")
+        return unreachable(call.what, host, f"no answer in time{proxy_hint}")
     if isinstance(error, ClientSSLError):
         return _tls_error(call, host, error)
     if isinstance(error, ClientConnectorDNSError):
         found = error.os_error.strerror or str(error.os_error)
-        return unreachable(call.what, host, f"the name was not resolved: {found[:120]}{hint}")
+        return unreachable(call.what, host, f"the name was not resolved: {found[:120]}{proxy_hint}")
     if isinstance(error, (ClientResponseError, ValueError)):  # not HTTP, endless headers, or a URL that aiohttp rejects
         found = error.message if isinstance(error, ClientResponseError) else str(error)
         message = f"{call.what}: the HTTP request to {host} failed"
@@ -50,20 +68,27 @@ def final_error(call: Call, host: str, error: Exception, hint: str) -> Undecided
 
 def _tls_error(call: Call, host: str, error: ClientSSLError) -> Undecided:
     """Explain a failed TLS handshake: the certificate is not trusted, or the registry speaks plain HTTP."""
-    inner = error.certificate_error if isinstance(error, ClientConnectorCertificateError) else error.os_error
-    expected, found = "", str(inner)
-    if isinstance(inner, ssl.SSLCertVerificationError):
-        expected, found = f"a certificate of a trusted CA, or caFile for {host} in the settings", inner.verify_message
-        if inner.verify_code in _WRONG_NAME:
+    tls_failure = error.certificate_error if isinstance(error, ClientConnectorCertificateError) else error.os_error
+    expected, found = "", str(tls_failure)
+    if isinstance(tls_failure, ssl.SSLCertVerificationError):
+        expected, found = f"a certificate of a trusted CA, or caFile for {host} in the settings", tls_failure.verify_message
+        if tls_failure.verify_code in _WRONG_NAME_CODES:
             expected = f"a certificate for the name {host}"
-    elif isinstance(inner, ssl.SSLError) and inner.reason in _PLAIN_HTTP:
+    elif isinstance(tls_failure, ssl.SSLError) and tls_failure.reason in _PLAIN_HTTP_REASONS:
         expected = f"TLS, or insecure: true for {host} in the settings (--insecure-registry)"
         found = "an answer without TLS"
     message = f"{call.what}: the TLS handshake with {host} failed"
     return Undecided(Code.UNREACHABLE, message, source=host, expected=expected, found=found[:160])
 
 
-def cause(error: BaseException | None, kind: type[E]) -> E | None:
+def describe_broken_connection(error: Exception) -> str:
+    """Return the reason why a connection broke. The system's text is preferred: the text of aiohttp repeats the address."""
+    if isinstance(error, OSError) and error.errno:
+        return os.strerror(error.errno).lower()
+    return str(error)[:120] or type(error).__name__
+
+
+def _find_cause(error: BaseException | None, kind: type[E]) -> E | None:
     """Return the first exception of a kind among an error and its causes."""
     while error is not None:
         if isinstance(error, kind):
@@ -72,7 +97,7 @@ def cause(error: BaseException | None, kind: type[E]) -> E | None:
     return None
 
 
-def unused_proxy() -> str:
-    """Return a hint for error messages if the environment names a proxy. Call this if the settings name none."""
+def unused_proxy_hint() -> str:
+    """Return a hint for error messages if the environment names a proxy. Call this only if the settings have no proxy."""
     is_set = os.environ.get("HTTPS_PROXY") or os.environ.get("https_proxy")
     return "; HTTPS_PROXY is used only with the setting proxy.fromEnvironment" if is_set else ""

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from aiohttp import ClientHttpProxyError, ClientProxyConnectionError, ClientSSLError
-from aiohttp.abc import AbstractResolver
+from aiohttp.abc import AbstractResolver, ResolveResult
 from cachetools import TTLCache
 from msgspec import Struct
 from yarl import URL
@@ -33,14 +33,18 @@ from controller.registry.http.addresses import (
     ResolverBusyError,
     is_public,
     is_public_name,
+    looks_like_ip_address,
 )
-from controller.registry.http.endpoints import Call, Endpoints, host_and_port
+from controller.registry.http.calls import Call
+from controller.registry.http.endpoints import Endpoints, host_and_port
 
 _WELL_KNOWN: Final = frozenset(
     {"docker.io", "ghcr.io", "quay.io", "registry.k8s.io", "gcr.io", "public.ecr.aws", "mcr.microsoft.com"}
 )
-_REMEMBERED: Final = 60.0
+_ADDRESS_CACHE_SECONDS: Final = 60.0
 """Seconds for which the check of a name is used. Without it, every request on an open connection would wait for DNS."""
+_UNRESOLVED: Final = ""
+"""Takes the place of the address if Sigward cannot resolve a name, and leaves that to the proxy."""
 
 
 class Route(Struct, frozen=True):
@@ -76,15 +80,21 @@ class ProxyRoutes:
 
     def __init__(self, settings: ProxySettings, endpoints: Endpoints, resolver: AbstractResolver, limits: Limits) -> None:
         self._proxies = Proxies(settings)
-        self._trusted = settings.trusted_registries
+        self._trusted_registries = settings.trusted_registries
         self._endpoints = endpoints
         self._resolver = PublicResolver(resolver)
         # The results of `_checked_address`, by host and `trusted`.
-        self._addresses: TTLCache[tuple[str, bool], str] = TTLCache(limits.tokens, _REMEMBERED)
+        self._addresses: TTLCache[tuple[str, bool], str] = TTLCache(limits.tokens, _ADDRESS_CACHE_SECONDS)
         self._contexts: dict[Path | None, ssl.SSLContext] = {}
 
-    async def find(self, call: Call, url: URL, *, named: bool, may_be_private: bool) -> Route | None:
-        """Return the route; None for a direct connection. `named`: the settings or a cluster policy name the registry.
+    async def find(self, call: Call, url: URL, *, is_configured: bool, may_be_private: bool) -> Route | None:
+        """Return the route; None for a direct connection.
+
+        Args:
+            call: The request.
+            url: The address to call: that of the request, or the target of a redirect.
+            is_configured: Whether the settings or a cluster policy name the registry.
+            may_be_private: Whether the host of `url` may have a private address.
 
         Raises:
             BlockedAddressError: The host has an address that must not be called.
@@ -95,19 +105,19 @@ class ProxyRoutes:
         if proxy is None:
             return None
         registry = call.endpoint
-        tls = self._tls(self._endpoints.settings(host_and_port(url)).ca_file or registry.settings.ca_file)
+        tls = self._tls_context(self._endpoints.settings(host_and_port(url)).ca_file or registry.settings.ca_file)
         # Check the address even if the route is by name: a trusted registry must not redirect to a private host either.
         if not may_be_private:
-            trusted = named or registry.name in _WELL_KNOWN or is_listed(registry.url, self._trusted)
+            trusted = is_configured or registry.name in _WELL_KNOWN or is_listed(registry.url, self._trusted_registries)
             address = await self._checked_address(call, url, trusted=trusted)
             if not trusted:
                 return Route(proxy, url.with_host(address), tls, by_address=True)
         return Route(proxy, url, tls, by_address=False)
 
     async def _checked_address(self, call: Call, url: URL, *, trusted: bool) -> str:
-        """Return a public address of the host; empty for a name that the proxy may resolve, and Sigward cannot."""
+        """Return a public address of the host; for a trusted registry, the result may be `_UNRESOLVED`."""
         host = url.raw_host or ""
-        if ":" in host or host.replace(".", "").isdigit():
+        if looks_like_ip_address(host):
             if not is_public(host):
                 raise BlockedAddressError(host, host)
             return host
@@ -115,8 +125,7 @@ class ProxyRoutes:
             return cached_address
         try:
             results = await self._resolver.resolve(host, url.port or 0, socket.AF_UNSPEC)
-            # Take the first IPv4 address if there is one (False sorts first), because not every proxy can reach IPv6.
-            address = min(results, key=lambda result: result["family"] != socket.AF_INET)["host"]
+            address = _choose_address(results)
         except (BlockedAddressError, ResolverBusyError):
             raise
         except (OSError, ValueError):
@@ -124,17 +133,30 @@ class ProxyRoutes:
             # the public DNS: the proxy could resolve a name such as `db.shop.svc` to an internal service.
             if not trusted or not await asyncio.to_thread(is_public_name, host):
                 name = host_and_port(url)
-                cure = f"privateAddress: true for {name}" if trusted else f"{call.endpoint.name} in proxy.trustedRegistries"
+                if trusted:
+                    setting = f"privateAddress: true for {name}"
+                else:
+                    setting = f"{call.endpoint.name} in proxy.trustedRegistries"
                 message = f"{call.what}: the name {host} was not resolved, so its address cannot be checked for the proxy"
-                raise Undecided(Code.UNREACHABLE, message, source=name, expected=f"{cure} in the settings") from None
-            address = ""
+                raise Undecided(Code.UNREACHABLE, message, source=name, expected=f"{setting} in the settings") from None
+            address = _UNRESOLVED
         self._addresses[host, trusted] = address
         return address
 
-    def _tls(self, ca_file: Path | None) -> ssl.SSLContext:
+    def _tls_context(self, ca_file: Path | None) -> ssl.SSLContext:
         if ca_file not in self._contexts:
             context = self._proxies.trust(client_context())
             if ca_file:
                 context.load_verify_locations(ca_file)
             self._contexts[ca_file] = context
         return self._contexts[ca_file]
+
+
+def _choose_address(results: list[ResolveResult]) -> str:
+    """Return the first IPv4 address, because not every proxy can reach IPv6; without any, return the first address."""
+    if not results:
+        raise ValueError("the name has no address")
+    for result in results:
+        if result["family"] == socket.AF_INET:
+            return result["host"]
+    return results[0]["host"]

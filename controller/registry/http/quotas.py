@@ -1,11 +1,11 @@
 """Save pulls at registries that announce a quota (ADR 0031).
 
 Docker Hub counts each `GET` of a manifest, and no `HEAD` (https://docs.docker.com/docker-hub/usage/pulls/). So manifests are
-kept, and a `HEAD` with the caller's own login shows whether the registry would send the same bytes again.
+cached, and a `HEAD` with the caller's own login shows whether the registry would send the same bytes again.
 """
 
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from typing import Final
 
@@ -15,14 +15,14 @@ from controller.base.concurrency.cache import LruCache
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import CacheSettings
 from controller.base.structs import replace
-from controller.registry.http.endpoints import Answer
+from controller.registry.http.calls import Answer
 
 ReportQuota = Callable[[str, str, str, int], None]
 """Receives the registry, whether a login was sent (`true`, `false`), `limit` or `remaining`, and the number."""
 
 _NUMBER: Final = re.compile(r"([0-9]{1,12})\s*(?:[;,]|$)")
-_CACHE_PART: Final = 16
-"""The kept manifests may use a sixteenth of `cache.bytes`."""
+_CACHE_BYTES_DIVISOR: Final = 16
+"""The cached manifests may use a sixteenth of `cache.bytes`."""
 
 
 def quota_header(headers: Mapping[str, str], part: str) -> int | None:
@@ -32,7 +32,7 @@ def quota_header(headers: Mapping[str, str], part: str) -> int | None:
 
 
 class Quotas:
-    """Knows the registries with a quota, and keeps their manifests.
+    """Knows the registries with a quota, and caches their manifests.
 
     Attributes:
         registries: The registries and mirrors that have announced a quota.
@@ -41,31 +41,36 @@ class Quotas:
     def __init__(self, cache: CacheSettings, report: ReportQuota) -> None:
         # Used as a set of limited size: the values are always True.
         self.registries: LRUCache[str, bool] = LRUCache(max(cache.entries, 1))
-        self._manifests: LruCache[tuple[Repository, str], bytes] = LruCache(cache.entries, cache.bytes // _CACHE_PART)
+        self._manifests: LruCache[tuple[Repository, str], bytes] = LruCache(
+            cache.entries, cache.bytes // _CACHE_BYTES_DIVISOR
+        )
         self._report = report
 
-    def note(self, registry: str, answer: Answer) -> None:
-        """Read the quota in an answer."""
+    def record_quota(self, registry: str, answer: Answer) -> None:
+        """Remember that the registry has a quota, and report the numbers in the headers of its answer."""
         for part in ("limit", "remaining"):
             if (number := quota_header(answer.headers, part)) is not None:
                 self.registries[registry] = True
                 self._report(registry, "true" if answer.sent_as.login else "false", part, number)
 
-    def keep(self, repository: Repository, manifest: bytes) -> None:
-        """Keep a manifest under the digest that is computed from it."""
-        # The last two arguments are the time of the entry, which is not needed here, and its size for the cache's limit.
-        self._manifests.put((repository, str(Digest.of(manifest))), manifest, 0, len(manifest))
+    def cache_manifest(self, repository: Repository, manifest: bytes) -> None:
+        """Cache a manifest under the digest that is computed from it."""
+        # The content of a digest never changes, so the time of the entry (`since`) is not used.
+        self._manifests.put((repository, str(Digest.of(manifest))), manifest, since=0, weight=len(manifest))
 
-    async def without_pull(self, repository: Repository, name: str, head: Callable[[], Awaitable[Answer]]) -> Answer | None:
-        """Return the answer for a manifest by its digest or evidence tag; None if a `GET` is needed.
+    def can_head_save_pull(self, repository: Repository, name: str) -> bool:
+        """Return whether a `HEAD` may replace the `GET` of a manifest. `name` is a digest or an evidence tag."""
+        is_digest = ":" in name
+        if is_digest:
+            return bool(self._manifests.get((repository, name)))
+        return True  # only the `HEAD` shows the digest of a tag
 
-        `head` sends the `HEAD`. If it announces the digest of a kept manifest, that manifest becomes the body of the answer.
+    def complete_head_answer(self, repository: Repository, head_answer: Answer) -> Answer | None:
+        """Return the answer that a `GET` of the manifest would give; None if the `GET` is needed.
+
+        If the `HEAD` announces the digest of a cached manifest, that manifest becomes the body of the answer.
         """
-        # Only a digest contains a colon. If its manifest is not kept, a `HEAD` cannot save the `GET`.
-        if ":" in name and not self._manifests.get((repository, name)):
-            return None
-        answer = await head()
-        if answer.status == HTTPStatus.OK:
-            kept = self._manifests.get((repository, answer.headers.get("Docker-Content-Digest", "")))
-            return replace(answer, body=kept.value) if kept else None
-        return answer if answer.is_final_for_head else None
+        if head_answer.status == HTTPStatus.OK:
+            cached = self._manifests.get((repository, head_answer.headers.get("Docker-Content-Digest", "")))
+            return replace(head_answer, body=cached.value) if cached else None
+        return head_answer if head_answer.is_final_for_head else None

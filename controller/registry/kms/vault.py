@@ -22,7 +22,7 @@ from controller.base.errors import Code, Undecided
 from controller.base.model.kms import DisabledKey, KmsAnswer, KmsKeyName
 from controller.base.settings.kms import VaultSettings
 from controller.registry.auth.cloud.services import IdentityServices, check, secret, service_url
-from controller.registry.http.endpoints import Answer
+from controller.registry.http.calls import Answer
 from controller.registry.kms.access import NO_SUCH_KEY, NOT_FOR_SIGNING, WHAT, KmsAccess, to_pem
 
 

@@ -19,7 +19,7 @@ from controller.policy.api.signing import SignerSpec
 from controller.registry.auth.credentials import Credentials, DockerConfig, logins_of
 from controller.registry.auth.pull_secret_logins import PullSecret
 from controller.registry.client import RegistryClient
-from controller.registry.http.endpoints import Answer, Call, read_url, undecided
+from controller.registry.http.calls import Answer, Call, Upload, read_url, undecided
 from controller.registry.manifests import fallback_tag
 from controller.registry.transport import RegistryTransport
 
@@ -136,9 +136,10 @@ class Pusher:
         transport, endpoint, repository = self._transport, self._endpoint, self._repository
         secret_logins = await logins_of(self._credentials, repository)
         logins, _note = transport.with_cloud_login(endpoint, secret_logins, "")
-        login = logins.tried[0]  # pushing tries only the first login; None means anonymous
+        login = logins.candidates[0]  # pushing tries only the first login; None means anonymous
         limit = transport.limits.manifest_bytes
-        call = Call(endpoint, url, f"push to {repository}", limit, "limits.manifestBytes", upload=(method, media_type, body))
+        upload = Upload(method, media_type, body)
+        call = Call(endpoint, url, f"push to {repository}", limit, "limits.manifestBytes", upload=upload)
 
         # An upload URL may point to a different host, such as a storage service. It must not receive the credentials.
         is_registry = url.origin() == self._repository_url.origin()

@@ -13,7 +13,7 @@ import pytest
 from controller.base.model.reference import Repository
 from controller.cli.inputs.docker_logins import DockerLogins
 from controller.registry.auth.credentials import DockerConfigFile
-from controller.registry.http.endpoints import Credential
+from controller.registry.http.calls import Credential
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer

@@ -12,7 +12,7 @@ from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.client import RegistryClient
-from controller.registry.http.endpoints import Credential
+from controller.registry.http.calls import Credential
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.openpgp import ExtensionRegistry
 from controller.tools.demo.registry import EmbeddedRegistry

@@ -9,7 +9,7 @@ from controller.base.model.reference import Repository
 from controller.base.settings import Limits
 from controller.gate.decision.report import Outcome, Report, Verdict
 from controller.registry.client import RegistryClient
-from controller.registry.http.endpoints import Credential
+from controller.registry.http.calls import Credential
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer, Style

@@ -26,7 +26,7 @@ async def site(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path) 
 
 @pytest.fixture(autouse=True)
 def _frequent_probes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("controller.registry.silence._PAUSE", 0.03)
+    monkeypatch.setattr("controller.registry.silence._PROBE_INTERVAL", 0.03)
 
 
 async def test_a_hanging_request_starts_probes_and_later_pods_do_not_wait(site: Installation, tmp_path: Path) -> None:

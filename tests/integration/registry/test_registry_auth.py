@@ -14,7 +14,7 @@ from controller.base.model.reference import Repository
 from controller.registry.auth.credentials import Anonymous, Credentials, DockerConfig
 from controller.registry.client import RegistryClient
 from controller.registry.discovery import discover
-from controller.registry.http.endpoints import Credential
+from controller.registry.http.calls import Credential
 from controller.tools.demo.authentication import Authentication
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.request_log import Kind

@@ -11,7 +11,8 @@ from controller.base.net.proxies import Proxies
 from controller.base.settings import Limits, parse
 from controller.base.settings.registries import ProxySettings
 from controller.registry.http.addresses import BlockedAddressError
-from controller.registry.http.endpoints import Call, Endpoints
+from controller.registry.http.calls import Call
+from controller.registry.http.endpoints import Endpoints
 from controller.registry.http.proxy_routes import ProxyRoutes, Route
 from tests.support.drivers import chart
 from tests.support.servers.names import Names
@@ -63,7 +64,7 @@ async def test_without_dns_only_a_trusted_registry_leads_to_public_names() -> No
 
     async def find(registry: str, host: str) -> Route | None:
         call = Call(endpoints.of(registry)[0], URL(f"https://{host}/"), "blob", 1, "limit")
-        return await routes.find(call, call.url, named=False, may_be_private=False)
+        return await routes.find(call, call.url, is_configured=False, may_be_private=False)
 
     route = await find("ours.test", "cdn.example.com")
     assert route

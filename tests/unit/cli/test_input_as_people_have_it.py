@@ -151,7 +151,7 @@ def test_a_bundle_of_cas_may_name_each_certificate() -> None:
 async def test_the_logins_of_podman_follow_those_of_docker(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async def users() -> list[str]:
         logins = user_logins()
-        tried = (await logins.logins(Repository.parse("a.io/web"))).tried if logins else ()
+        tried = (await logins.logins(Repository.parse("a.io/web"))).candidates if logins else ()
         return [each.username for each in tried if each]
 
     for user, file in (("docker", ".docker/config.json"), ("podman", "run/containers/auth.json"), ("named", "auth.json")):

@@ -11,7 +11,7 @@ from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Limits
 from controller.registry.absence import LoginProof, SearchedRepository, image_of
-from controller.registry.http.endpoints import Answer, Credential, SentAs
+from controller.registry.http.calls import Answer, Credential, SentAs
 
 IMAGE = b'{"schemaVersion":2}'
 DIGEST = Digest.of(IMAGE)

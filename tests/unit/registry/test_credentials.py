@@ -12,7 +12,7 @@ from controller.base.errors import Code, Invalid, Reason, Undecided
 from controller.base.model.reference import Repository
 from controller.registry.auth.credentials import Anonymous, DockerConfig, DockerConfigFile
 from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
-from controller.registry.http.endpoints import Credential
+from controller.registry.http.calls import Credential
 
 
 def _auth(name: str, password: str = "secret") -> dict[str, str]:  # noqa: S107 - guards nothing
@@ -220,6 +220,6 @@ async def test_an_entry_that_becomes_invalid_keeps_its_login_until_it_is_removed
     credentials = DockerConfigFile(path)
     for broken in ("!", "!!"):
         path.write_text(json.dumps({"auths": {repository.registry: {"auth": broken}}}))
-        assert (await credentials.logins(repository)).tried == (Credential("robot", "secret"), None)
+        assert (await credentials.logins(repository)).candidates == (Credential("robot", "secret"), None)
     path.write_text(json.dumps({"auths": {}}))
     assert await credentials.find(repository) is None

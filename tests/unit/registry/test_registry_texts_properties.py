@@ -11,7 +11,7 @@ from controller.base.model.reference import Repository
 from controller.registry.auth.challenge_syntax import parse_challenges
 from controller.registry.auth.credentials import DockerConfig
 from controller.registry.http.addresses import is_public
-from controller.registry.http.endpoints import read_url
+from controller.registry.http.calls import read_url
 from controller.registry.links import next_page
 
 _HEADERS = st.text(alphabet='Bearsicknxt =",;<>/\\:@?&.%[]#-_0129\t\u00e9', max_size=80)

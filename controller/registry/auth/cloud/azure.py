@@ -13,7 +13,8 @@ from controller.registry.auth.cloud.azure_account import AUTHORITY, AzureAccount
 from controller.registry.auth.cloud.identity import CloudIdentity, Context
 from controller.registry.auth.cloud.services import WHAT, check, reading, token
 from controller.registry.auth.cloud.tokens import Token
-from controller.registry.http.endpoints import Call, Endpoint
+from controller.registry.http.calls import Call
+from controller.registry.http.endpoints import Endpoint
 
 _RESOURCE: Final = "https://containerregistry.azure.net"
 """A token for this audience opens registries only, unlike a token for the management API."""

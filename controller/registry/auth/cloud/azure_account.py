@@ -5,7 +5,7 @@ from typing import Final
 
 from controller.registry.auth.cloud.services import IdentityServices, access_token, service_url, token_file
 from controller.registry.auth.cloud.tokens import Token
-from controller.registry.http.endpoints import read_url
+from controller.registry.http.calls import read_url
 
 AUTHORITY: Final = "AZURE_AUTHORITY_HOST"
 _METADATA_HOST_VARIABLE: Final = "AZURE_POD_IDENTITY_AUTHORITY_HOST"

@@ -9,7 +9,8 @@ from typing import ClassVar
 from controller.base.settings import Limits
 from controller.registry.auth.cloud.services import IdentityServices
 from controller.registry.auth.cloud.tokens import Token, Tokens
-from controller.registry.http.endpoints import Answer, Call, Endpoint
+from controller.registry.http.calls import Answer, Call
+from controller.registry.http.endpoints import Endpoint
 
 
 @dataclass(frozen=True, slots=True, repr=False)

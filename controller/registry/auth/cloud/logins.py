@@ -24,7 +24,8 @@ from controller.registry.auth.cloud.identity import CloudIdentity, Context
 from controller.registry.auth.cloud.services import IdentityServices, misconfigured
 from controller.registry.auth.cloud.tokens import Tokens
 from controller.registry.auth.credentials import Logins
-from controller.registry.http.endpoints import Answer, Call, Credential, Endpoint, host_and_port, read_url, undecided
+from controller.registry.http.calls import Answer, Call, Credential, read_url, undecided
+from controller.registry.http.endpoints import Endpoint, host_and_port
 
 _CLOUDS: Final[Mapping[str, type[CloudIdentity]]] = {"aws": Aws, "google": Google, "azure": Azure}
 
@@ -50,13 +51,13 @@ class CloudLogins:
         """Insert the cloud login before the request without a login, and extend the note for error messages."""
         identity = self.identity(endpoint)
         # `away` means that a pull secret could not be read. No login after that secret is tried, so none is added.
-        if identity is None or logins.away:
+        if identity is None or logins.read_failure:
             return logins, note
         if setup_advice := identity.missing():
             return logins, _join_notes(note, setup_advice)
         cloud_login = Credential(identity.username, cloud=_Login(endpoint.name, identity))
-        credentials = [login for login in logins.tried if login is not None]
-        return replace(logins, tried=(*credentials, cloud_login, None)), _join_notes(note, identity.permissions())
+        credentials = [login for login in logins.candidates if login is not None]
+        return replace(logins, candidates=(*credentials, cloud_login, None)), _join_notes(note, identity.permissions())
 
     async def close(self) -> None:
         """Cancel all logins, and close their connections."""

@@ -29,7 +29,8 @@ from controller.base.settings import Settings
 from controller.base.settings.registries import ProxySettings
 from controller.registry.auth.cloud.tokens import Token
 from controller.registry.http.addresses import SystemResolver
-from controller.registry.http.endpoints import Answer, host_and_port, read_body, read_url, unreachable
+from controller.registry.http.calls import Answer, read_body, read_url, unreachable
+from controller.registry.http.endpoints import host_and_port
 
 WHAT: Final = "cloud login"
 _LONGEST_LIFETIME: Final = 12 * 3600.0

@@ -20,7 +20,7 @@ from controller.base.net.proxies import Proxies
 from controller.base.net.tls import client_context
 from controller.base.units import MIB
 from controller.policy.api.files import Document
-from controller.registry.http.endpoints import read_body
+from controller.registry.http.calls import read_body
 from controller.tools.signing.push import encode
 from controller.tools.signing.request import Object
 

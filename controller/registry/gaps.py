@@ -1,0 +1,32 @@
+"""Turn the errors of a search for evidence into gaps. A `Gap` records content that could not be read.
+
+A gap *hides attestations* if content that an attacker may have pushed kept attestations from being read. The attacker could
+hide a failing scan in this way, so a requirement that an unread attestation could fail does not pass.
+"""
+
+from controller.base.errors import Refused, SigwardError, Undecided
+from controller.base.model import media_types
+from controller.base.model.attachments import Gap, Unread
+from controller.base.structs import replace
+from controller.registry.blocks import is_block
+
+
+def gap_for_error(source: str, error: SigwardError, *, hides_attestations: bool = False) -> Gap:
+    """Return the gap for an error. `source` names the unread content in messages."""
+    return Gap(source, error.reason, is_final=not isinstance(error, Undecided), hides_attestations=hides_attestations)
+
+
+def gap_for_manifest(entry: Unread, error: SigwardError) -> Gap:
+    """Return the gap for a listed manifest that could not be read, or whose content could not be read."""
+    gap = gap_for_error(str(entry.origin), error, hides_attestations=is_block(error))
+    return replace(gap, unfetched=(entry.origin.manifest,), listed=entry.listed)
+
+
+def gap_for_referrers(source: str, error: SigwardError) -> Gap:
+    """Return the gap for a listing of referrers that could not be read.
+
+    A single bad referrer can get the whole listing refused, and so hide the remaining referrers. But an answer that is no
+    listing at all, such as a web page, hides nothing. The error for such an answer says that an index was expected.
+    """
+    is_no_listing = error.reason.expected == media_types.OCI_INDEX
+    return gap_for_error(source, error, hides_attestations=isinstance(error, Refused) and not is_no_listing)

@@ -1,0 +1,254 @@
+"""A request to a registry (`Call`), its login (`Credential`) and its response (`Answer`), as values.
+
+`transport.py` sends a `Call` and returns the `Answer`.
+
+An error status never means "the content is absent"; it means that Sigward does not know. There are two exceptions: 404, and
+a 403 for a login that has been proven to work (`Answer.login_proven`).
+"""
+
+import json
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from types import MappingProxyType
+from typing import Final, Protocol
+
+from aiohttp import ClientResponse
+from msgspec import Struct
+from multidict import CIMultiDictProxy
+from yarl import URL
+
+from controller.base.errors import Code, Undecided
+from controller.registry.http.endpoints import Endpoint, host_and_port
+
+_OK: Final = 200
+_UNAUTHORIZED: Final = 401
+_NOT_FOUND: Final = 404
+_ERROR_CODES: Final = {401: Code.UNAUTHORIZED, 403: Code.UNAUTHORIZED, 429: Code.RATE_LIMITED}
+RETRIED_STATUSES: Final = frozenset({429, 500, 502, 503, 504})
+"""Statuses after which the transport repeats a request."""
+_MAX_ERROR_TEXT_LENGTH: Final = 200
+_MAX_URL_LENGTH: Final = 8192
+_NO_FORM: Final[Mapping[str, str]] = MappingProxyType({})
+
+
+@dataclass(frozen=True, slots=True)
+class Credential:
+    """A login at a registry. `registry_token` is a ready bearer token; `identity_token` is exchanged for such tokens."""
+
+    username: str = ""
+    password: str = field(default="", repr=False)
+    identity_token: str = field(default="", repr=False)
+    registry_token: str = field(default="", repr=False)
+    cloud: "CloudLogin | None" = field(default=None, repr=False)
+
+
+class CloudLogin(Protocol):
+    """Provides the short-lived password of a credential (`cloud/logins.py`). Its methods raise `Undecided`."""
+
+    async def authorize(self, realm: str, header: Callable[[Credential], Awaitable[str]]) -> str:
+        """Call `header` with the current password, and return the `Authorization` header that it makes.
+
+        `realm` is the token service that will receive the password; empty for Basic.
+        """
+
+    async def repeat_if_expired(
+        self, answer: "Answer", what: str, repeat: Callable[[], Awaitable["Answer | None"]]
+    ) -> "Answer":
+        """If the answer may mean that the password has expired, renew it and call `repeat`. Return the last answer."""
+
+
+Login = Credential | None
+"""A credential to log in with; None stands for a request without a login."""
+
+
+class Upload(Struct, frozen=True):
+    """The content of a request that writes to a registry, and its method (`POST` or `PUT`)."""
+
+    method: str
+    media_type: str
+    body: bytes
+
+
+class Call(Struct, frozen=True):
+    """An HTTP request.
+
+    Attributes:
+        endpoint: The registry or mirror for which the request is sent.
+        url: The address.
+        what: Names the requested content in error messages.
+        limit: The maximum length of the body of a 200 answer, in bytes.
+        limit_name: The setting that holds `limit`.
+        accept: The `Accept` header.
+        authorization: The `Authorization` header. It is sent to the origin of `url` only.
+        form: The form of a POST request. Such a request follows no redirect.
+        upload: The content of a request that writes. Such a request follows no redirect.
+        for_token: Whether the request goes to a token service that the registry named.
+        see_other: Whether to follow a 303, which leads to different content than the requested (RFC 9110, section 15.4.4).
+        head: Whether the request is a HEAD.
+        is_long: Whether the answer is known to be long, such as an SBOM.
+    """
+
+    endpoint: Endpoint
+    url: URL
+    what: str
+    limit: int
+    limit_name: str
+    accept: str = "*/*"
+    authorization: str = ""
+    form: Mapping[str, str] = _NO_FORM
+    for_token: bool = False
+    see_other: bool = True
+    upload: Upload | None = None
+    head: bool = False
+    is_long: bool = False
+
+    @property
+    def method(self) -> str:
+        """The HTTP method."""
+        if self.upload:
+            return self.upload.method
+        if self.form:
+            return "POST"
+        return "HEAD" if self.head else "GET"
+
+    def __repr__(self) -> str:
+        """Leave out the header and the bodies, which may hold secrets."""
+        return f"Call({self.what!r}, {self.url!r})"
+
+
+class SentAs(Struct, frozen=True):
+    """The login of a request and the `Authorization` header made from it; both are empty for a request without a login.
+
+    `host` is the host to which the request and the header were sent. After a redirect it differs from `Answer.host`, which
+    has not received the header.
+    """
+
+    login: Login = None
+    authorization: str = ""
+    host: str = ""
+
+    def __repr__(self) -> str:
+        """Leave out the header, which is a secret."""
+        return f"SentAs({self.login!r}, host={self.host!r})"
+
+
+class Answer(Struct, frozen=True):
+    """A complete HTTP answer.
+
+    Attributes:
+        status: The HTTP status.
+        headers: The headers.
+        body: The body. The body of an error is cut at `error_body_bytes`.
+        url: The address that answered, after redirects.
+        sent_as: The login of the request.
+        login_proven: Whether this is a 403 for an image's evidence, although the same login can read the image.
+            Artifactory answers so for a tag that does not exist (`absence.py`).
+        phrase: The text after the status in the status line.
+    """
+
+    status: int
+    headers: CIMultiDictProxy[str]
+    body: bytes
+    url: URL
+    sent_as: SentAs = SentAs()
+    login_proven: bool = False
+    phrase: str = ""
+
+    @property
+    def good(self) -> bool:
+        """Whether the answer holds the requested content. No request here expects a success status other than 200."""
+        return self.status == _OK
+
+    @property
+    def absent(self) -> bool:
+        """Whether the registry says that the content does not exist."""
+        return self.status == _NOT_FOUND or self.login_proven
+
+    @property
+    def is_final_for_head(self) -> bool:
+        """Whether this answer to a HEAD is an error that a GET would only repeat.
+
+        A 401 or 404 from the target of a redirect is not final: only the body of a GET shows what it means.
+        """
+        if self.status in RETRIED_STATUSES:
+            return True
+        return self.status in {_UNAUTHORIZED, _NOT_FOUND} and self.host == self.sent_as.host
+
+    @property
+    def is_json(self) -> bool:
+        """Whether the content type is a kind of JSON, unspecific or missing."""
+        media_type = self.headers.get("Content-Type", "").partition(";")[0].strip().lower()
+        return not media_type or media_type.endswith(("json", "octet-stream"))
+
+    @property
+    def host(self) -> str:
+        """The host that answered."""
+        return host_and_port(self.url)
+
+
+def read_url(text: str, base: URL | None = None) -> URL | None:
+    """Parse a URL from a registry's answer and join it with `base`. None if it is invalid or has a user name or password.
+
+    The encoding stays unchanged: a signed storage address is invalid in a different encoding.
+    """
+    if not text.isascii() or not text.isprintable() or " " in text or not 0 < len(text) <= _MAX_URL_LENGTH:
+        return None
+    try:
+        url = URL(text, encoded=True)
+        url = base.join(url) if base else url
+        is_valid = bool(url.raw_host) and (url.port or 0) > 0 and "@" not in url.raw_authority
+    except ValueError:
+        return None
+    return url.with_fragment(None) if is_valid else None
+
+
+async def read_body(response: ClientResponse, limit: int) -> bytes:
+    """Return the body. If more than `limit` bytes arrive, close the connection and return the bytes read so far.
+
+    So a result that is longer than `limit` shows that the body is too long.
+    """
+    pieces, length = [], 0
+    while length <= limit and (piece := await response.content.readany()):
+        pieces.append(piece)
+        length += len(piece)
+    if length > limit:
+        response.close()
+    return b"".join(pieces)
+
+
+def unreachable(what: str, host: str, found: str) -> Undecided:
+    """Return the error for a host that gave no answer."""
+    return Undecided(Code.UNREACHABLE, f"{what}: {host} did not answer", source=host, found=found)
+
+
+def undecided(answer: Answer, what: str, *, hint: str = "", refused: bool = False) -> Undecided:
+    """Return the error for an answer that is neither good nor "not found".
+
+    Docker Hub and GitHub answer 401 and 403 for repositories that do not exist, so these statuses do not show whether the
+    content exists.
+
+    Args:
+        answer: The answer.
+        what: Names the requested content.
+        hint: Says whether a login was sent, and why not.
+        refused: Whether the host rejected the login, whatever the status.
+    """
+    code = Code.UNAUTHORIZED if refused else _ERROR_CODES.get(answer.status, Code.REGISTRY_ERROR)
+    if code is Code.UNAUTHORIZED:
+        message = f"{what}: {answer.host} requires a login with access"
+    elif code is Code.RATE_LIMITED:
+        message = f"{what}: {answer.host} limits the rate of requests"
+    else:
+        message = f"{what}: {answer.host} answered with an error"
+    return Undecided(code, f"{message} ({hint})" if hint else message, source=answer.host, found=describe_error(answer))
+
+
+def describe_error(answer: Answer) -> str:
+    """Return the status, with the first error of an OCI error document."""
+    description = f"HTTP {answer.status}"
+    with suppress(ValueError, LookupError, TypeError, AttributeError, RecursionError):
+        error = json.loads(answer.body)["errors"][0]
+        code = error.get("code") or error["status"]  # Artifactory's own errors have a status instead
+        description += " " + f"{code}: {error.get('message') or ''}"[:_MAX_ERROR_TEXT_LENGTH]
+    return description

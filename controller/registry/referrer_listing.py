@@ -1,0 +1,190 @@
+"""List the referrers of an image at a single host with a single login.
+
+Referrers have two sources: the referrers API, and the *fallback tag* `sha256-<hex>`, under which clients store an index of
+referrers where the API is missing. Both are requested at the same time. The API's first answer decides how they are used:
+
+- a listing: its pages are read, and the referrers that only the fallback tag lists are added;
+- a status that says that the API is missing, or a web page: the fallback tag is used;
+- 403: the fallback tag is used, unless the 403 rejects the login.
+"""
+
+import asyncio
+from typing import Final
+
+from msgspec import Struct
+
+from controller.base.concurrency.cache import current_requesters
+from controller.base.errors import Code, Refused, Undecided
+from controller.base.model import media_types
+from controller.base.model.reference import Digest
+from controller.base.model.source import Descriptor, PartialListing
+from controller.base.structs import replace
+from controller.registry.absence import LoginProof
+from controller.registry.http.calls import Answer, SentAs, unreachable
+from controller.registry.http.endpoints import host_and_port
+from controller.registry.links import next_page
+from controller.registry.manifests import fallback_tag, over_limit, read_listing
+from controller.registry.repository_requests import RepositoryRequests
+from controller.registry.tasks import retrieve_exception
+
+_NO_REFERRERS_API: Final = frozenset({303, 400, 404, 405, 406, 501})
+"""Statuses with which registries without the referrers API answer.
+
+The specification demands 404 ("Unavailable Referrers API"). The remaining statuses occur in practice
+(google/go-containerregistry issue 1962). All of them lead to the fallback tag; none of them means "no referrers".
+
+GitHub answers 303 and redirects to the package's web page: the registry has no content for this address (RFC 9110, section
+15.4.4). The redirect is not followed, because the web page is often missing or rate-limited."""
+
+_UNUSABLE_TAG: Final = _NO_REFERRERS_API - {404}
+"""Statuses for a fallback tag that cannot be served as an index, for example because it has a different media type."""
+
+
+async def list_referrers(
+    requests: RepositoryRequests, digest: Digest, proof: LoginProof, *, is_second_attempt: bool = False
+) -> tuple[Descriptor, ...]:
+    """Return the referrers from the API and the fallback tag.
+
+    `proof` finds out whether a 403 means "absent" (`absence.py`). A second attempt is made if the login was renewed.
+    """
+    tag_request = asyncio.create_task(_request_fallback_tag(requests, digest))
+    tag_request.add_done_callback(retrieve_exception)
+    try:
+        return await _ReferrerListing(requests, digest, proof, tag_request, is_second_attempt).read()
+    finally:
+        tag_request.cancel()
+
+
+async def _request_fallback_tag(requests: RepositoryRequests, digest: Digest, sent_as: SentAs | None = None) -> Answer:
+    what = _describe_fallback_tag(requests, digest)
+    return await requests.request(f"manifests/{fallback_tag(digest)}", what, accept=media_types.OCI_INDEX, sent_as=sent_as)
+
+
+def _describe_fallback_tag(requests: RepositoryRequests, digest: Digest) -> str:
+    return f"fallback tag {fallback_tag(digest)[:19]}… of {requests.repository}"
+
+
+class _FallbackTag(Struct, frozen=True):
+    """The referrers in the fallback tag, and the login and token with which the tag was requested."""
+
+    referrers: tuple[Descriptor, ...]
+    sent_as: SentAs
+
+
+class _ReferrerListing(Struct, frozen=True):
+    """The state of a call of `list_referrers`. `tag_request` is the running request for the fallback tag."""
+
+    requests: RepositoryRequests
+    digest: Digest
+    proof: LoginProof
+    tag_request: asyncio.Task[Answer]
+    is_second_attempt: bool
+
+    async def read(self) -> tuple[Descriptor, ...]:
+        """Read all pages of the referrers API, and combine them with the fallback tag, or use that tag instead."""
+        requests, limits = self.requests, self.requests.transport.limits
+        what = f"referrers of {self.digest.short} in {requests.repository}"
+        referrers: dict[Digest, Descriptor] = {}
+        path = f"referrers/{self.digest}"
+        bytes_left = limits.manifest_bytes  # all pages together are one listing, so they share its limits
+        for page in range(limits.referrer_pages):
+            is_first_page = page == 0
+            answer = await requests.request(path, what, limit=bytes_left, accept=media_types.OCI_INDEX, see_other=False)
+            if is_first_page and answer.status in _NO_REFERRERS_API:
+                tag = await self._read_fallback_tag()
+                return tag.referrers
+            if is_first_page and self.proof.can_explain(answer):  # a 403 of the registry itself
+                referrers_despite_403 = await self._read_after_403(answer)
+                if referrers_despite_403 is not None:
+                    return referrers_despite_403
+            requests.check_status(answer, what)
+            if is_first_page and not answer.is_json:
+                return await self._read_after_web_page(answer)
+            bytes_left -= len(answer.body)
+            referrers |= {entry.digest: entry for entry in read_listing(answer.body, limits)}
+            if len(referrers) > limits.referrer_entries:
+                raise over_limit(what, "limits.referrerEntries", limits.referrer_entries, "more")
+            links = ", ".join(answer.headers.getall("Link", []))
+            path = next_page(links, requests.url_of(path), requests.repository) if links else ""
+            if not path:  # this was the last page
+                return await self._add_fallback_referrers(tuple(referrers.values()))
+        raise over_limit(what, "limits.referrerPages", limits.referrer_pages, "more")
+
+    async def _read_fallback_tag(self) -> _FallbackTag:
+        """Wait for the fallback tag and parse it. An absent tag has no referrers."""
+        requests, digest = self.requests, self.digest
+        answer = await self.tag_request
+        answer = await self.proof.explain(answer, repeat_as=lambda renewed: _request_fallback_tag(requests, digest, renewed))
+        if answer.absent:
+            return _FallbackTag(referrers=(), sent_as=answer.sent_as)
+        requests.check_status(answer, _describe_fallback_tag(requests, digest))
+        if Digest.of(answer.body, digest.algorithm) == digest:
+            # GitLab takes `sha256-<hex>` for the digest and answers with the image itself: the tag does not exist.
+            return _FallbackTag(referrers=(), sent_as=answer.sent_as)
+        return _FallbackTag(read_listing(answer.body, requests.transport.limits), answer.sent_as)
+
+    async def _read_after_403(self, api_answer: Answer) -> tuple[Descriptor, ...] | None:
+        """Return the referrers in the fallback tag after the API answered 403; None if that 403 rejects the login.
+
+        A registry that answers 403 for absent content may lack the referrers API. A registry that answers 404 for an absent
+        tag uses 403 for forbidden content only: there, the login can read manifests, but may not list referrers.
+        """
+        tag = await self._read_fallback_tag()
+        await self.proof.wait_for_reads()  # the answers for the tags `.sig` and `.att` may also set `uses_404`
+        if tag.sent_as == api_answer.sent_as:  # the token that got the 403 works
+            return None if self.proof.uses_404 else tag.referrers
+        # The tag was read with a newer token, so the 403 may have been due to the old token. Ask the API once more.
+        if self.is_second_attempt:
+            return None
+        return await list_referrers(self.requests, self.digest, self.proof, is_second_attempt=True)
+
+    async def _read_after_web_page(self, api_answer: Answer) -> tuple[Descriptor, ...]:
+        """Return the referrers in the fallback tag after the API answered 200 with a web page.
+
+        Registries behind a portal do this (sigstore/sigstore-js pull 1187). If the fallback tag lists nothing either, the
+        registry has not answered that there are no referrers. So the answer is refused, and not taken for an empty listing.
+        """
+        tag = await self._read_fallback_tag()
+        if tag.referrers:
+            return tag.referrers
+        raise Refused(
+            Code.MALFORMED,
+            f"referrers of {self.digest.short} in {self.requests.repository} are not a listing",
+            expected=media_types.OCI_INDEX,
+            found=api_answer.headers.get("Content-Type", "")[:80],
+        )
+
+    async def _add_fallback_referrers(self, api_referrers: tuple[Descriptor, ...]) -> tuple[Descriptor, ...]:
+        """Add the referrers that only the fallback tag lists, as in proxy caches and in registries that got the API later.
+
+        An attacker with push access can write the tag, and must not be able to spoil the API's listing by it. So a tag that
+        is no listing is ignored. And the tag's entries lose their annotations: only the newest referrers are fetched at
+        first, so a forged date could displace the API's entries.
+        """
+        try:
+            answer = await self._wait_briefly_for_tag()
+            if answer.status in _UNUSABLE_TAG:
+                return api_referrers
+            tag = await self._read_fallback_tag()
+        except Refused:  # also if the registry blocks the tag: an attacker with push access can cause that
+            return api_referrers
+        except Undecided as error:
+            raise PartialListing(error, api_referrers) from None
+        # If the API lists nothing, the tag's entries displace nothing, so they keep their annotations.
+        if not api_referrers:
+            return tag.referrers
+        api_digests = {entry.digest for entry in api_referrers}
+        only_in_tag = [replace(entry, annotations={}) for entry in tag.referrers if entry.digest not in api_digests]
+        return (*only_in_tag, *api_referrers)
+
+    async def _wait_briefly_for_tag(self) -> Answer:
+        """Wait only briefly for the fallback tag, so that time is left for the evidence that the API lists."""
+        requests, seconds = self.requests, self.requests.transport.limits.connect_timeout
+        while not self.tag_request.done():
+            await asyncio.wait([self.tag_request], timeout=seconds)
+            # Give up only if the registry was slow. If the request waited in Sigward's own queues, which a tenant can fill,
+            # wait again: that must not look like an outage.
+            if not self.tag_request.done() and not current_requesters().delay_within(seconds):
+                found = f"no answer {seconds:g} s after the referrers API (limits.connectTimeout)"
+                raise unreachable(_describe_fallback_tag(requests, self.digest), host_and_port(requests.endpoint.url), found)
+        return self.tag_request.result()
