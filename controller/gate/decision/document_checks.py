@@ -21,35 +21,38 @@ _IN_TAG: Final = re.compile(r"tag \S+\.(?P<suffix>\w+), (?P<layer>layer \d+)")
 
 def document_checks(
     results: Sequence[AuthorityResult],
-    counts: Callable[[Verified], bool],
-    evaluated: Sequence[Verified],
-    failing: Sequence[Verified],
+    is_required_kind: Callable[[Verified], bool],
+    evaluated_facts: Sequence[Verified],
+    failing_facts: Sequence[Verified],
 ) -> Iterator[Check]:
     """Yield a check for every result.
 
     Args:
         results: The results of the authorities.
-        counts: Whether a fact is of the kind that the requirement needs.
-        evaluated: The facts of this kind, with the problems that the evaluation found.
-        failing: The facts with which the requirement fails.
+        is_required_kind: Whether a fact is of the kind that the requirement needs.
+        evaluated_facts: The facts of this kind, with the problems that the evaluation found.
+        failing_facts: The facts with which the requirement fails.
     """
-    problems = {fact.evidence: fact.problem for fact in (*evaluated, *failing) if fact.problem}
-    failing_by_id = {fact.evidence: fact for fact in failing}
-    for result, check in zip(results, explain_results(results, counts), strict=True):
+    problems = {fact.evidence: fact.problem for fact in (*evaluated_facts, *failing_facts) if fact.problem}
+    failing_by_id = {fact.evidence: fact for fact in failing_facts}
+    for result, check in zip(results, explain_results(results, is_required_kind), strict=True):
         evidence_id = result.evidence.id
-        if evidence_id not in problems or not any(map(counts, result.facts)):
-            yield check  # nothing to add: there is no problem, or this authority did not verify the attestation
+        is_verified = any(is_required_kind(fact) for fact in result.facts)
+        if not is_verified or evidence_id not in problems:
+            yield check
             continue
-        reference = _reference(result.evidence.origin, failing_by_id[evidence_id]) if evidence_id in failing_by_id else ""
-        yield replace(check, reason=check.reason or problems[evidence_id], failing=reference)
+        failing_name = ""
+        if evidence_id in failing_by_id:
+            failing_name = _registry_name(result.evidence.origin, failing_by_id[evidence_id])
+        yield replace(check, reason=check.reason or problems[evidence_id], failing=failing_name)
 
 
-def _reference(origin: Origin, fact: Verified) -> str:
+def _registry_name(origin: Origin, fact: Verified) -> str:
     """Return the name by which a user can find an attestation in the registry, in order to delete it.
 
-    A referrer has a manifest of its own. An attestation under a tag is one layer beside the image's other attestations,
-    which must not be deleted. So its name is like `only layer 2 of REPOSITORY:sha256-ab12….att`.
+    A referrer has a manifest of its own. An attestation under a tag shares its manifest with further attestations of the
+    image, which must not be deleted. So its name is like `only layer 2 of REPOSITORY:sha256-ab12….att`.
     """
-    if place := _IN_TAG.fullmatch(origin.place):
-        return f"only {place['layer']} of {origin.repository}:{fact.digest.algorithm}-{fact.digest.hex}.{place['suffix']}"
+    if match := _IN_TAG.fullmatch(origin.place):
+        return f"only {match['layer']} of {origin.repository}:{fact.digest.algorithm}-{fact.digest.hex}.{match['suffix']}"
     return f"{origin.repository}@{origin.manifest}"

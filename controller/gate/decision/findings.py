@@ -12,7 +12,6 @@ The pipeline builds `Findings`; the modules of this package only read them. The 
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import chain
 from typing import NamedTuple
 
 from msgspec import Struct, field
@@ -54,7 +53,13 @@ class RepositoryEvidence(Struct, frozen=True):
 
 
 class DocumentSource(NamedTuple):
-    """A place of documents, and the repository of their signatures. `is_own` says whether it is that of the image."""
+    """Where documents without a signature of their own were fetched, such as an SBOM inside a signed index.
+
+    Attributes:
+        place: The way in which the documents are stored.
+        repository: The repository with the signatures of their index or manifest.
+        is_own: Whether this is the repository of the image, and not a further repository that a policy names.
+    """
 
     place: DocumentPlace
     repository: Repository
@@ -87,9 +92,9 @@ class Findings(Struct, frozen=True):
         manifest_error: Why the manifest could not be read.
         now: The time of the evaluation (POSIX seconds). Without it, no signature is old enough for `minAge`.
         config_results: The results of `config` by the fingerprint of the rules, or why there is none.
-        documents: The documents without a signature of their own. They count only for the requirements that accept their
-            place (`stored_documents.py`).
-        uncounted: Such documents that were seen and not read.
+        documents: The documents without a signature of their own. They count only for a requirement with a matching
+            `storedAs`.
+        uncounted: The documents without a signature of their own that were listed but not read. Refusals mention them.
     """
 
     digest: Digest
@@ -147,19 +152,21 @@ class Findings(Struct, frozen=True):
         )
 
     @property
-    def own_names(self) -> frozenset[str]:
+    def image_hashes(self) -> frozenset[str]:
         """The SHA-256 digests (hex) by which a document can name this image: those of its manifest and configuration."""
-        return _hashes((self.digest, *self.aliases, self.config))
+        return _sha256_hashes((self.digest, *self.aliases, self.config))
 
-    def is_named_by(self, fact: Verified) -> bool:
+    def may_be_subject_of(self, fact: Verified) -> bool:
         """Whether the document in an attestation, such as an SBOM, can be about this image.
 
-        It can if it states no digest at all, or one of this image, of its index, or of one of its entries or platforms.
+        It can if it states no digest at all, or a digest of this image, its index, its entries or its platforms.
         """
-        hashes = fact.subject_hashes
-        if not hashes or not hashes.isdisjoint(self.own_names | _hashes((self.index, *self.children))):
+        document_hashes = fact.subject_hashes
+        if not document_hashes:
             return True
-        return any(not hashes.isdisjoint(platform.names) for platform in self.platforms)
+        if document_hashes & (self.image_hashes | _sha256_hashes((self.index, *self.children))):
+            return True
+        return any(document_hashes & platform.image_hashes for platform in self.platforms)
 
     @property
     def unanswered_manifest(self) -> Undecided | None:
@@ -167,16 +174,27 @@ class Findings(Struct, frozen=True):
 
         Some digests of the image are then unknown, so a document with an unknown digest may still be about it.
         """
-        errors = (self.manifest_error, *(platform.findings for platform in self.platforms))
-        return next((error for error in errors if isinstance(error, Undecided)), None)
+        if isinstance(self.manifest_error, Undecided):
+            return self.manifest_error
+        for platform in self.platforms:
+            if isinstance(platform.findings, Undecided):
+                return platform.findings
+        return None
 
     @property
     def expires(self) -> float:
         """When a result may first change (POSIX seconds): a fact expires, or rejected evidence may become valid."""
-        pieces = (expiry(result) for result in self._results() if not isinstance(result, Undecided))
-        platforms = (platform.findings.expires for platform in self.platforms if isinstance(platform.findings, Findings))
-        configs = (config.valid_until for config in self.config_results.values() if isinstance(config, ConfigResult))
-        return min(chain(pieces, platforms, configs), default=math.inf)
+        earliest = math.inf
+        for result in self._results():
+            if not isinstance(result, Undecided):
+                earliest = min(earliest, expiry(result))
+        for platform in self.platforms:
+            if isinstance(platform.findings, Findings):
+                earliest = min(earliest, platform.findings.expires)
+        for config in self.config_results.values():
+            if isinstance(config, ConfigResult):
+                earliest = min(earliest, config.valid_until)
+        return earliest
 
     @property
     def child_digests(self) -> tuple[Digest, ...]:
@@ -188,25 +206,26 @@ class Findings(Struct, frozen=True):
         return tuple(digests)
 
     @property
-    def open_gaps(self) -> tuple[Gap, ...]:
+    def unanswered_gaps(self) -> tuple[Gap, ...]:
         """Lookups without an answer."""
         return tuple(gap for gap in self.gaps if not gap.is_final)
 
     @property
-    def settled_gaps(self) -> tuple[Gap, ...]:
+    def rejected_gaps(self) -> tuple[Gap, ...]:
         """Lookups with a rejected answer, for instance because of a limit. Their evidence is not simply missing."""
         return tuple(gap for gap in self.gaps if gap.is_final)
 
-    def own_facts(self) -> Iterator[Verified]:
+    def verified_facts(self) -> Iterator[Verified]:
         """Return every verified fact about this digest, even if it does not count. The platforms' facts are left out."""
         for result in self._results():
             if isinstance(result, tuple):
                 yield from result
 
-    def _results(self) -> Iterable[VerificationResult]:
-        other_evidence = chain(self.further.values(), self.documents.values())
-        pieces = chain(self.pieces, *(evidence.pieces for evidence in other_evidence))
-        return (result for piece in pieces for result in piece.results.values())
+    def _results(self) -> list[VerificationResult]:
+        pieces = list(self.pieces)
+        for evidence in (*self.further.values(), *self.documents.values()):
+            pieces += evidence.pieces
+        return [result for piece in pieces for result in piece.results.values()]
 
 
 class PlatformFindings(Struct, frozen=True):
@@ -217,15 +236,15 @@ class PlatformFindings(Struct, frozen=True):
     digest: Digest | None = None
 
     @property
-    def names(self) -> frozenset[str]:
+    def image_hashes(self) -> frozenset[str]:
         """The SHA-256 digests (hex) by which a document can name this platform: of its manifest and configuration.
 
         If the manifest cannot be read, only its own digest is known, from the index.
         """
-        return self.findings.own_names if isinstance(self.findings, Findings) else _hashes((self.digest,))
+        return self.findings.image_hashes if isinstance(self.findings, Findings) else _sha256_hashes((self.digest,))
 
 
-def _hashes(digests: Iterable[Digest | None]) -> frozenset[str]:
+def _sha256_hashes(digests: Iterable[Digest | None]) -> frozenset[str]:
     return frozenset(digest.hex for digest in digests if digest and digest.algorithm == "sha256")
 
 
@@ -234,52 +253,76 @@ class AuthorityResult(Struct, frozen=True):
 
     authority: CompiledAuthority
     evidence: Evidence
-    result: VerificationResult
+    verification: VerificationResult
 
     @property
     def facts(self) -> tuple[Verified, ...]:
         """The verified facts, if any."""
-        return self.result if isinstance(self.result, tuple) else ()
+        return self.verification if isinstance(self.verification, tuple) else ()
 
 
 def authority_results(findings: Findings, authority: CompiledAuthority, revoked: frozenset[str]) -> list[AuthorityResult]:
     """Return the results of an authority for all pieces. Facts by `revoked` signers do not count."""
+    name = authority.verifier.name
     results = []
     for piece in findings.pieces:
-        name = authority.verifier.name
         result = piece.results.get(authority.verifier.fingerprint)
         if not result:
             result = Undecided(Code.INTERNAL, f"a piece of evidence was not verified under authority {name}")
         elif isinstance(result, tuple):
-            result = _accept(result, findings, revoked, name)
+            result = _filter_facts(result, findings, revoked, name)
         results.append(AuthorityResult(authority, piece.evidence, result))
     return results
 
 
-def _accept(facts: tuple[Verified, ...], findings: Findings, revoked: frozenset[str], authority: str) -> VerificationResult:
-    """Return the facts that count for this image, or the reason why none counts."""
-    subjects = (findings.digest, findings.index) if findings.includes_index else (findings.digest,)
-    of_image = tuple(fact for fact in facts if fact.digest in subjects)  # a fact holds only for its own digest
-    of_name = tuple(fact for fact in of_image if fact.signed_name is None or _is_for_name(fact.signed_name, findings))
-    accepted = tuple(fact for fact in of_name if revoked.isdisjoint({fact.signer.id, *fact.depends_on}))
-    if accepted:
-        # Results are cached by what an authority trusts, so a fact may carry the name of an equal authority of another
-        # policy. Give it this authority's name.
-        return tuple(fact if fact.authority == authority else replace(fact, authority=authority) for fact in accepted)
-    # No fact counts. Report the filter that removed the last ones: revocation, the signed name, or the digest.
-    if of_name:
-        return _revoked(of_name[0], revoked)
-    if of_image:
-        expected = "the image's name"
-        if image := findings.reference:
-            tag = image.tag or image.wanted_tag
-            expected = f"{image.repository}:{tag}" if tag else str(image.repository)
-        found = str(of_image[0].signed_name)
-        return Refused(Code.WRONG_IDENTITY, "the signature is for another image name", expected=expected, found=found)
-    return Refused(Code.WRONG_DIGEST, "the signature is for another image", expected=str(findings.digest))
+def _filter_facts(
+    facts: tuple[Verified, ...], findings: Findings, revoked: frozenset[str], authority_name: str
+) -> VerificationResult:
+    """Return the facts that have the right digest, the right image name and no revoked signer; a refusal if none has."""
+    valid_digests = (findings.digest, findings.index) if findings.includes_index else (findings.digest,)
+    with_right_digest = [fact for fact in facts if fact.digest in valid_digests]
+    if not with_right_digest:
+        return Refused(Code.WRONG_DIGEST, "the signature is for another image", expected=str(findings.digest))
+    with_right_name = [fact for fact in with_right_digest if _has_right_name(fact, findings)]
+    if not with_right_name:
+        return _wrong_name_error(with_right_digest[0], findings.reference)
+
+    accepted = []
+    for fact in with_right_name:
+        if fact.signer.id in revoked or not revoked.isdisjoint(fact.depends_on):
+            continue
+        # Equal authorities of different policies share cached facts, so a fact may carry the name of another authority.
+        accepted.append(fact if fact.authority == authority_name else replace(fact, authority=authority_name))
+    if not accepted:
+        return _revocation_error(with_right_name[0], revoked)
+    return tuple(accepted)
 
 
-def _revoked(fact: Verified, revoked: frozenset[str]) -> Refused:
+def _has_right_name(fact: Verified, findings: Findings) -> bool:
+    """Whether the image name in a signature, if any, names this image (containers-policy.json, `matchRepoDigestOrExact`).
+
+    The repository and the tag must be equal; an image without a tag and digest has the tag `latest`. If the image has only a
+    digest, the repository is sufficient. A name that was signed without a tag matches no tag.
+    """
+    signed_name, image = fact.signed_name, findings.reference
+    if signed_name is None:
+        return True
+    if image is None or signed_name.repository != image.repository or signed_name.digest not in {None, findings.digest}:
+        return False
+    tag = image.tag or image.wanted_tag
+    return tag is None or signed_name.tag == tag
+
+
+def _wrong_name_error(fact: Verified, image: Reference | None) -> Refused:
+    expected = "the image's name"
+    if image:
+        tag = image.tag or image.wanted_tag
+        expected = f"{image.repository}:{tag}" if tag else str(image.repository)
+    message = "the signature is for another image name"
+    return Refused(Code.WRONG_IDENTITY, message, expected=expected, found=str(fact.signed_name))
+
+
+def _revocation_error(fact: Verified, revoked: frozenset[str]) -> Refused:
     """Say whether the signer is revoked, or something else that the fact depends on."""
     if revoked & {fact.signer.id, f"key:sha256:{fact.signer.key}"}:
         error = Refused(Code.REVOKED, "the signer is revoked", found=fact.signer.name)
@@ -289,30 +332,34 @@ def _revoked(fact: Verified, revoked: frozenset[str]) -> Refused:
     return error.advising("ask the platform team what replaces this entry of spec.revoked, and sign again with it")
 
 
-def _is_for_name(signed: Reference, findings: Findings) -> bool:
-    """Whether a signed image name is the name of this image (containers-policy.json, `matchRepoDigestOrExact`).
-
-    The repository and the tag must be equal; an image without a tag and digest has the tag `latest`. If the image has only a
-    digest, the repository is sufficient. A name that was signed without a tag matches no tag.
-    """
-    image = findings.reference
-    if image is None or signed.repository != image.repository or signed.digest not in {None, findings.digest}:
-        return False
-    tag = image.tag or image.wanted_tag
-    return tag is None or signed.tag == tag
-
-
-def explain_results(results: Iterable[AuthorityResult], counts: Callable[[Verified], bool]) -> Iterator[Check]:
-    """Explain every result. `counts` says whether a fact is of the kind that the requirement needs."""
+def explain_results(results: Iterable[AuthorityResult], is_required_kind: Callable[[Verified], bool]) -> list[Check]:
+    """Return a line of the report for every result. `is_required_kind` selects the facts that the requirement needs."""
+    checks = []
     for result in results:
-        evidence, verifier = result.evidence, result.authority.verifier
-        facts = [fact for fact in result.facts if counts(fact)]
-        reason: Reason | None = next((fact.problem for fact in facts if fact.problem), None)
-        if not facts:
-            reason = _wrong_kind(result.result[0]) if isinstance(result.result, tuple) else result.result.reason
-        signer = ", ".join(sorted({fact.signer.name for fact in facts}))
-        place, form, opinion = str(evidence.origin), evidence.format.value, _second_opinion(result.result)
-        yield Check(verifier.name, verifier.description, place, form, signer, reason, second_opinion=opinion)
+        facts = [fact for fact in result.facts if is_required_kind(fact)]
+        check = Check(
+            authority=result.authority.verifier.name,
+            expected=result.authority.verifier.description,
+            evidence=str(result.evidence.origin),
+            format=result.evidence.format.value,
+            signer=", ".join(sorted({fact.signer.name for fact in facts})),
+            reason=_rejection_reason(result.verification, facts),
+            second_opinion=_second_opinion(result.verification),
+        )
+        checks.append(check)
+    return checks
+
+
+def _rejection_reason(verification: VerificationResult, required_facts: Sequence[Verified]) -> Reason | None:
+    """Return why a piece of evidence does not satisfy the requirement; None if it does."""
+    if not isinstance(verification, tuple):
+        return verification.reason
+    if not required_facts:
+        return _wrong_kind_reason(verification[0])
+    for fact in required_facts:
+        if fact.problem:
+            return fact.problem
+    return None
 
 
 def _second_opinion(result: VerificationResult) -> Opinion | None:
@@ -326,7 +373,7 @@ def _second_opinion(result: VerificationResult) -> Opinion | None:
     return None
 
 
-def _wrong_kind(fact: Verified) -> Reason:
+def _wrong_kind_reason(fact: Verified) -> Reason:
     """The reason for verified evidence of another kind: a signature is not an attestation, nor the reverse."""
     if fact.problem and fact.problem.code is Code.WRONG_PREDICATE_TYPE:
         return fact.problem

@@ -29,9 +29,9 @@ def lasting_name(signer: Signer) -> tuple[str, str]:
     """
     if not signer.id.startswith("keyless:"):
         return signer.id, ""
-    workflow, is_tag, _ = signer.identity.partition(_TAGS)
+    workflow, tag_marker, _ = signer.identity.partition(_TAGS)
     # Require exactly one `@refs/`. Otherwise a branch named `x@refs/tags/y` would be taken for a tag.
-    if is_tag and signer.identity.count(_REF) == 1:
+    if tag_marker and signer.identity.count(_REF) == 1:
         return f"{workflow}{_TAGS}*", signer.issuer
     return signer.identity, signer.issuer
 
@@ -51,20 +51,26 @@ def is_known(policy: CompiledPolicy, signer: Signer, image: Reference | None) ->
     return False
 
 
-def only_known(policy: CompiledPolicy, findings: Findings) -> Findings:
+def refuse_new_signers(policy: CompiledPolicy, findings: Findings) -> Findings:
     """Return the findings in which the evidence of signers outside `spec.knownSigners` is refused."""
-
-    def keep(result: VerificationResult) -> VerificationResult:
-        if not isinstance(result, tuple) or not result:
-            return result
-        known = tuple(fact for fact in result if is_known(policy, fact.signer, findings.reference))
-        return known or Refused(Code.NEW_SIGNER, "the signer is not in spec.knownSigners", found=_entry(result[0].signer))
-
-    pieces = (
-        VerifiedPiece(piece.evidence, {authority: keep(result) for authority, result in piece.results.items()})
-        for piece in findings.pieces
-    )
+    pieces = []
+    for piece in findings.pieces:
+        results = {
+            fingerprint: _keep_known_signers(policy, result, findings.reference)
+            for fingerprint, result in piece.results.items()
+        }
+        pieces.append(VerifiedPiece(piece.evidence, results))
     return replace(findings, pieces=tuple(pieces))
+
+
+def _keep_known_signers(policy: CompiledPolicy, result: VerificationResult, image: Reference | None) -> VerificationResult:
+    """Return the verified facts by known signers, or a refusal if all signers are new. An error stays as it is."""
+    if not isinstance(result, tuple) or not result:
+        return result
+    known_facts = tuple(fact for fact in result if is_known(policy, fact.signer, image))
+    if known_facts:
+        return known_facts
+    return Refused(Code.NEW_SIGNER, "the signer is not in spec.knownSigners", found=_describe_signer(result[0].signer))
 
 
 def new_signer_reason(
@@ -75,13 +81,15 @@ def new_signer_reason(
     Usually they are among `signers`, whose evidence passed the requirement. If all of these are known, the new signer has
     signed something else that the pass needs, such as a VEX statement. It is then taken from the refusals in `checks`.
     """
-    names = {_entry(signer) for signer in signers if not is_known(policy, signer, findings.reference)}
+    names = {_describe_signer(signer) for signer in signers if not is_known(policy, signer, findings.reference)}
     if not names:
         names = {check.reason.found for check in checks if check.reason and check.reason.code is Code.NEW_SIGNER}
-    return Reason(Code.NEW_SIGNER, "a new signer", "a signer in spec.knownSigners", reasons.shorten(sorted(names)))
+    return Reason(
+        Code.NEW_SIGNER, "a new signer", expected="a signer in spec.knownSigners", found=reasons.shorten(sorted(names))
+    )
 
 
-def _entry(signer: Signer) -> str:
+def _describe_signer(signer: Signer) -> str:
     """Return a signer as messages show it, with the values that a user would add to `spec.knownSigners`."""
     name, issuer = lasting_name(signer)
     return f"{name} (issuer {issuer})" if issuer else name

@@ -12,7 +12,7 @@ from controller.base.model.reference import Reference
 from controller.base.settings import Limits
 from controller.gate.admission.subject import Workload
 from controller.policy.cel import UNKNOWN, StepBudget, Timestamp
-from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot
+from controller.policy.compile.compiled import CompiledCondition, CompiledPolicy, PolicyId, Snapshot
 from controller.policy.predicates.validations import PathHashes
 
 NAME_LABEL: Final = "kubernetes.io/metadata.name"
@@ -35,11 +35,11 @@ class MatchConditions:
         now: POSIX seconds; None if the time is unknown.
 
     Attributes:
-        marks: Hashes of the values that expressions read. They become part of cache keys.
+        value_hashes: Hashes of the values that expressions read. They become part of cache keys.
     """
 
     def __init__(self, workload: Workload, snapshot: Snapshot, limits: Limits, now: float | None) -> None:
-        self.marks = PathHashes(limits)
+        self.value_hashes = PathHashes(limits)
         self._snapshot = snapshot
         self._limits = limits
         self._budgets: dict[PolicyId, StepBudget] = {}
@@ -54,36 +54,52 @@ class MatchConditions:
             "image.repository": str(reference.repository),
             "image.tag": reference.tag or reference.wanted_tag or "",
         }
-        return values | {"image.digest": str(reference.digest)} if reference.digest else values
+        if reference.digest:
+            values["image.digest"] = str(reference.digest)
+        return values
 
     def evaluate(self, policy: CompiledPolicy, values: Mapping[str, Any]) -> bool | Reason:
         """Whether all match conditions of a policy are true; the reason if this is unknown.
 
         A false condition decides even if other conditions cannot be evaluated, as in `matchConditions` of Kubernetes.
         """
-        if policy.id not in self._budgets:
-            # The number of policies with conditions that share the steps: those of this namespace, or the cluster policies.
-            policy_count = self._snapshot.match_condition_counts.get(policy.scope.namespace, 1)
-            steps = self._limits.condition_steps // max(1, policy_count)
-            self._budgets[policy.id] = StepBudget(max(steps, _MIN_STEPS), self._limits)
-        unknown: Reason | None = None
+        budget = self._budget_of(policy)
+        undecided_reasons = []
         for condition in policy.scope.conditions:
-            result = self._results.get(id(condition))
-            if result is None:
-                message = f"the condition {condition.name} could not be decided"
-                try:
-                    result = condition.expression.evaluate(values, self._budgets[policy.id])
-                except Refused as error:
-                    result = Reason(error.reason.code, message, error.reason.expected, error.reason.found)
-                except Exception as error:  # noqa: BLE001 - an internal error must not exclude the policy
-                    result = Reason(Code.INTERNAL, message, found=type(error).__name__)
-                if not any(name.startswith("image.") for name in condition.expression.variables):
-                    self._results[id(condition)] = result  # the result is the same for all images of the workload
+            result = self._evaluate_condition(condition, values, budget)
             if result is False:
                 return False
             if isinstance(result, Reason):
-                unknown = unknown or result
-        return unknown or True
+                undecided_reasons.append(result)
+        if undecided_reasons:
+            return undecided_reasons[0]
+        return True
+
+    def _budget_of(self, policy: CompiledPolicy) -> StepBudget:
+        """Return the evaluation steps that a policy has left for this workload."""
+        if policy.id not in self._budgets:
+            # The policies with conditions in this namespace share the steps. Cluster policies have the empty namespace.
+            policy_count = self._snapshot.match_condition_counts.get(policy.scope.namespace, 1)
+            steps = self._limits.condition_steps // max(1, policy_count)
+            self._budgets[policy.id] = StepBudget(max(steps, _MIN_STEPS), self._limits)
+        return self._budgets[policy.id]
+
+    def _evaluate_condition(
+        self, condition: CompiledCondition, values: Mapping[str, Any], budget: StepBudget
+    ) -> bool | Reason:
+        result = self._results.get(id(condition))
+        if result is not None:
+            return result
+        message = f"the condition {condition.name} could not be decided"
+        try:
+            result = condition.expression.evaluate(values, budget)
+        except Refused as error:
+            result = Reason(error.reason.code, message, error.reason.expected, error.reason.found)
+        except Exception as error:  # noqa: BLE001 - an internal error must not exclude the policy
+            result = Reason(Code.INTERNAL, message, found=type(error).__name__)
+        if not any(name.startswith("image.") for name in condition.expression.variables):
+            self._results[id(condition)] = result  # the result is the same for all images of the workload
+        return result
 
 
 def _workload_values(workload: Workload, snapshot: Snapshot, now: float | None) -> dict[str, Any]:
@@ -98,14 +114,15 @@ def _workload_values(workload: Workload, snapshot: Snapshot, now: float | None) 
             # The snapshot does not keep the values of long annotations. They are marked as unknown, and not as absent.
             values["namespace.annotations"] = {**namespace.annotations, **dict.fromkeys(namespace.long_annotations, UNKNOWN)}
     if request := workload.request:
+        group, kind = request.kind
         values |= {
             "request.operation": request.operation,
             "request.name": request.name,
             "request.namespace": request.namespace,
             "request.subResource": request.subresource,
             "request.dryRun": request.dry_run,
-            "request.kind.group": request.kind[0],
-            "request.kind.kind": request.kind[1],
+            "request.kind.group": group,
+            "request.kind.kind": kind,
             "request.userInfo.username": request.user,
             "request.userInfo.groups": list(request.groups),
         }

@@ -55,14 +55,17 @@ class MatchedPolicies(Struct, frozen=True):
 
     @property
     def tag_kept_by(self) -> tuple[tuple[PolicyId, str], ...]:
-        """The policies that let a Pod keep this image's tag, each with the reason in its `unsafeKeepTag`.
+        """The policies that let a Pod keep this image's tag, with the reasons in their `unsafeKeepTag`.
 
-        The tag is kept only if every policy that would otherwise pin the image has this field. If one lacks it, this is
-        empty.
+        The tag is kept only if every policy that would otherwise pin the image has this field. Otherwise this is empty.
         """
-        pinning = [policy for policy in self.all if policy.would_pin]
-        keeping = [(policy.id, policy.keep_tag_reason) for policy in pinning if policy.keep_tag_reason]
-        return tuple(keeping) if len(keeping) == len(pinning) else ()
+        keeping_policies = []
+        for policy in self.all:
+            if policy.would_pin:
+                if not policy.keep_tag_reason:
+                    return ()
+                keeping_policies.append((policy.id, policy.keep_tag_reason))
+        return tuple(keeping_policies)
 
     def pinning_note(self, policy: CompiledPolicy) -> str:
         """Describe the effect of a policy's `unsafeKeepTag` on this image; empty if it has no such field."""
@@ -90,23 +93,25 @@ class _LabelIndex:
     """Cluster policies by a label that their namespace must have.
 
     Example: a policy with the namespace selector `team In (a, b)` is listed in `by_label` under `(team, a)` and `(team, b)`.
-    A policy that requires no label is in `others`. Both hold positions in `policies`.
+    A policy that requires no label is in `without_label`. Both hold positions in `policies`.
     """
 
     def __init__(self, policies: Sequence[CompiledPolicy] = ()) -> None:
         self.policies = policies
         self.has_audit = any(policy.mode is Mode.AUDIT for policy in policies)
         self.by_label: dict[tuple[str, str], list[int]] = {}
-        self.others: list[int] = []
+        self.without_label: list[int] = []
         for position, policy in enumerate(policies):
             # A policy with an object selector is never skipped: `MatchedPolicies.labels` needs the labels that it reads.
-            selector = None if policy.scope.object_selector else policy.scope.namespace_selector
-            required = [expression for expression in selector.expressions if expression.operator == "In"] if selector else []
+            selector = policy.scope.namespace_selector
+            required = []
+            if selector and not policy.scope.object_selector:
+                required = [expression for expression in selector.expressions if expression.operator == "In"]
             if not required:
-                self.others.append(position)
+                self.without_label.append(position)
                 continue
-            # The namespace must meet all of these expressions, so any one of them can serve as the key. Take the one with
-            # the fewest policies so far, to keep the lists short: `team` is better than an `environment` that all name.
+            # The namespace must meet all of these expressions, so a single expression suffices as the key. To keep the
+            # lists short, take the expression with the fewest policies so far: `team`, and not a common `environment`.
             choices = [[(expression.key, value) for value in expression.values] for expression in required]
             for label in min(choices, key=self._policies_under):
                 self.by_label.setdefault(label, []).append(position)
@@ -120,31 +125,33 @@ class Candidates(Struct, frozen=True, eq=False, gc=False):
     """The policies whose image patterns match an image: cluster policies first, then the namespace's policies."""
 
     cluster: _LabelIndex = _LabelIndex()
-    own: tuple[CompiledPolicy, ...] = ()
+    namespaced: tuple[CompiledPolicy, ...] = ()
 
     @property
     def has_audit(self) -> bool:
         """Whether any of them is in mode Audit."""
-        return self.cluster.has_audit or any(policy.mode is Mode.AUDIT for policy in self.own)
+        return self.cluster.has_audit or any(policy.mode is Mode.AUDIT for policy in self.namespaced)
 
     def __iter__(self) -> Iterator[CompiledPolicy]:
-        return chain(self.cluster.policies, self.own)
+        return chain(self.cluster.policies, self.namespaced)
 
     def __bool__(self) -> bool:
-        return bool(self.cluster.policies or self.own)
+        return bool(self.cluster.policies or self.namespaced)
 
     def possible_in(self, name: str, snapshot: Snapshot) -> Iterable[CompiledPolicy]:
-        """Return the candidates that may apply in the namespace `name`, without those that need a label which it lacks.
+        """Return the candidates that may apply in the namespace `name`, except policies that need a label which it lacks.
 
         If its labels are unknown, all candidates are returned.
         """
         cluster = self.cluster
-        namespace = snapshot.namespaces.get(name) if name and cluster.by_label else None
+        if not name or not cluster.by_label:
+            return self
+        namespace = snapshot.namespaces.get(name)
         if namespace is None:
             return self
         labels = {**namespace.labels, NAME_LABEL: name}
-        positions = chain(cluster.others, *(cluster.by_label.get(label, ()) for label in labels.items()))
-        return (*(cluster.policies[position] for position in sorted(positions)), *self.own)
+        positions = chain(cluster.without_label, *(cluster.by_label.get(label, ()) for label in labels.items()))
+        return (*(cluster.policies[position] for position in sorted(positions)), *self.namespaced)
 
 
 class PolicyIndex:
@@ -170,10 +177,7 @@ class PolicyIndex:
         self._groups = {positions[0]: positions for positions in groups.values()}
         self._by_prefix: dict[str, list[int]] = {}
         for group_id in self._groups:
-            images = policies[group_id].scope.images
-            # `ghcr.io/acme/*` has the prefix `ghcr.io/acme/`. A policy without patterns matches all images: its prefix is
-            # empty.
-            for prefix in {""} if images is None else {pattern.text.partition("*")[0] for pattern in images}:
+            for prefix in _pattern_prefixes(policies[group_id]):
                 self._by_prefix.setdefault(prefix, []).append(group_id)
         self._prefix_lengths = set(map(len, self._by_prefix))
 
@@ -202,15 +206,23 @@ class PolicyIndex:
         if cluster is None:
             positions = sorted(position for group_id in groups for position in self._groups[group_id])
             cluster = self._by_groups[groups] = _LabelIndex([policies[position] for position in positions])
-        of_namespace = self._namespaced.get(namespace, ())
-        return Candidates(cluster, tuple(policy for policy in of_namespace if policy.scope.matches(repository)))
+        namespaced = self._namespaced.get(namespace, ())
+        return Candidates(cluster, tuple(policy for policy in namespaced if policy.scope.matches(repository)))
 
     def has_match(self, image: str, namespace: str) -> bool:
         """Whether the image patterns of any policy match. False for an invalid name, which is denied without a lookup."""
         try:
-            return bool(self.match(image, namespace)[1])
+            _, candidates = self.match(image, namespace)
         except Invalid:
             return False
+        return bool(candidates)
+
+
+def _pattern_prefixes(policy: CompiledPolicy) -> set[str]:
+    """Return the prefixes of a policy's image patterns: `ghcr.io/acme/` for `ghcr.io/acme/*`."""
+    if policy.scope.images is None:
+        return {""}  # the policy matches all images
+    return {pattern.text.partition("*")[0] for pattern in policy.scope.images}
 
 
 class PolicySelector:
@@ -243,40 +255,32 @@ class PolicySelector:
         evaluated: list[CompiledPolicy] = []
         failed: list[tuple[CompiledPolicy, Reason]] = []
         uncertain: list[tuple[CompiledPolicy, Reason]] = []
-        cel_values: Mapping[str, Any] | None = None
+        cel_values: Mapping[str, Any] = {}  # computed for the first policy with expressions
         labels: list[tuple[str, str]] = []
         for policy in candidates.possible_in(workload.namespace, self._snapshot):
-            scope, unknown_namespace = policy.scope, None
-            keys = scope.object_selector.keys if scope.object_selector else ()
-            labels += [(key, workload.labels[key]) for key in keys if key in workload.labels]
-            if scope.object_selector is not None and not scope.object_selector.matches(workload.labels):
-                continue
+            if object_selector := policy.scope.object_selector:
+                labels += [(key, workload.labels[key]) for key in object_selector.keys if key in workload.labels]
+                if not object_selector.matches(workload.labels):
+                    continue
             selects_namespace = self._selects_namespace(policy)
             if selects_namespace is False:
                 continue
-            if scope.conditions or policy.request_variables:
-                self._conditions = self._conditions or MatchConditions(workload, self._snapshot, self._limits, self._now)
-                cel_values = cel_values or self._conditions.values(image, reference)
-                conditions_hold = self._conditions.evaluate(policy, cel_values)
-                if conditions_hold is False:
+            if policy.scope.conditions or policy.request_variables:
+                cel_values = cel_values or self._match_conditions().values(image, reference)
+                conditions_result = self._match_conditions().evaluate(policy, cel_values)
+                if conditions_result is False:
                     continue
-                if isinstance(conditions_hold, Reason):
-                    uncertain.append((policy, conditions_hold))
+                if isinstance(conditions_result, Reason):
+                    uncertain.append((policy, conditions_result))
+
             if selects_namespace is None:
-                unknown_namespace = Reason(
-                    Code.NAMESPACE_UNKNOWN,
-                    "whether the policy applies could not be decided",
-                    expected=f"the labels of namespace {workload.namespace}",
-                    found="an unknown namespace",
-                )
+                unknown_namespace = _unknown_namespace_reason(workload.namespace)
                 uncertain.append((policy, unknown_namespace))
-            if reason := policy.invalid_reason or unknown_namespace:
-                failed.append((policy, reason))
-            # The policy's rules read values of this request, so evaluate a copy of it that carries them.
-            elif cel_values and self._conditions and policy.request_variables:
-                evaluated.append(policy.for_request(cel_values, self._conditions.marks))
+                failed.append((policy, policy.invalid_reason or unknown_namespace))
+            elif policy.invalid_reason:
+                failed.append((policy, policy.invalid_reason))
             else:
-                evaluated.append(policy)
+                evaluated.append(self._for_request(policy, cel_values) if policy.request_variables else policy)
 
         uncertain_ids = {policy.id for policy, _ in uncertain}
         matched = (*evaluated, *(policy for policy, _ in failed))
@@ -289,13 +293,24 @@ class PolicySelector:
             labels=tuple(sorted(set(labels))),
         )
 
+    def _match_conditions(self) -> MatchConditions:
+        if self._conditions is None:
+            self._conditions = MatchConditions(self.workload, self._snapshot, self._limits, self._now)
+        return self._conditions
+
+    def _for_request(self, policy: CompiledPolicy, cel_values: Mapping[str, Any]) -> CompiledPolicy:
+        """Return a copy of a policy that carries the values of this request, so that its rules can read them."""
+        return policy.for_request(cel_values, self._match_conditions().value_hashes)
+
     def may_select(self, policy: CompiledPolicy) -> bool:
         """Whether the label selectors of a policy match the workload, or might. Match conditions are not evaluated.
 
         This is a cheap test for `/mutate`, which decides whether to pin an image. The verdict uses `select`.
         """
         selector = policy.scope.object_selector
-        return (selector is None or selector.matches(self.workload.labels)) and self._selects_namespace(policy) is not False
+        if selector is not None and not selector.matches(self.workload.labels):
+            return False
+        return self._selects_namespace(policy) is not False
 
     def _selects_namespace(self, policy: CompiledPolicy) -> bool | None:
         """Whether the namespace selector of a policy matches; None if the labels of the namespace are unknown."""
@@ -303,25 +318,35 @@ class PolicySelector:
         if selector is None or not selector.expressions:
             return True
         if not workload.namespace:
-            # A namespace selector never excludes a cluster-scoped object, as in webhook configurations. An image on a
-            # command line has no object. It is treated as if its namespace had no labels.
-            return True if workload.kind else selector.matches({})
+            if workload.kind:
+                return True  # as in webhook configurations, a namespace selector never excludes a cluster-scoped object
+            return selector.matches({})  # an image on a command line is treated as if its namespace had no labels
         namespace = self._snapshot.namespaces.get(workload.namespace)
-        # A selector that reads only the label with the namespace's name can be decided even for an unknown namespace.
-        if namespace is None and selector.keys != {NAME_LABEL}:
-            return None
-        return selector.matches({**(namespace.labels if namespace else {}), NAME_LABEL: workload.namespace})
+        if namespace is not None:
+            return selector.matches({**namespace.labels, NAME_LABEL: workload.namespace})
+        if selector.keys == {NAME_LABEL}:  # the name is known even for an unknown namespace
+            return selector.matches({NAME_LABEL: workload.namespace})
+        return None
 
     def _exceptions(self, reference: Reference) -> tuple[TrustException, ...]:
         """Return the exceptions for an image that are in force; none if the time is unknown."""
         now, namespace = self._now, self.workload.namespace
+        if now is None or not self._snapshot.exceptions:
+            return ()
         return tuple(
             exception
             for exception in self._snapshot.exceptions
-            if now is not None
-            and exception.since <= now < exception.until
-            and exception.matches(reference.repository, namespace)
+            if exception.since <= now < exception.until and exception.matches(reference.repository, namespace)
         )
+
+
+def _unknown_namespace_reason(namespace: str) -> Reason:
+    return Reason(
+        Code.NAMESPACE_UNKNOWN,
+        "whether the policy applies could not be decided",
+        expected=f"the labels of namespace {namespace}",
+        found="an unknown namespace",
+    )
 
 
 def match_policies(
@@ -338,9 +363,9 @@ def needs_namespace(snapshot: Snapshot, namespace: str) -> bool:
         return False
     for policy in snapshot.policies:
         selector = policy.scope.namespace_selector
-        selects = selector is not None and bool(selector.keys - {NAME_LABEL})
-        reads = not policy.names.isdisjoint({"namespace.labels", "namespace.annotations"})
+        selects_by_labels = selector is not None and bool(selector.keys - {NAME_LABEL})
+        reads_metadata = not policy.names.isdisjoint({"namespace.labels", "namespace.annotations"})
         may_apply = policy.scope.namespace in {"", namespace}  # a cluster policy has the empty namespace
-        if may_apply and (selects or reads):
+        if may_apply and (selects_by_labels or reads_metadata):
             return True
     return False

@@ -1,10 +1,12 @@
 """A requirement that is evaluated on parts of an index, and the ways to label and combine its results.
 
-`verdict.py` creates a `Task` for each requirement. `platforms.py` runs it several times, each time on the evidence of one
-platform or of one group of documents, and merges the results with `strictest`.
+`policy_results.py` creates a `Task` for every requirement. `platforms.py` evaluates the task several times, on the evidence
+of a single platform or a single group of documents, and merges the results with `combine_results`.
+
+A result has two effects. `effect` is the real effect, and `enforced` is the effect if all modes were Enforce.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Hashable, Sequence
 from typing import Any, Final
 
 from msgspec import Struct
@@ -12,8 +14,8 @@ from msgspec import Struct
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, PlatformFindings
-from controller.gate.decision.report import Basis, Check, Coverage, Depth, Outcome, RequirementResult, SignedBy
-from controller.gate.decision.requirements import without_findings
+from controller.gate.decision.report import Check, Coverage, DecidingEvidence, Depth, Outcome, RequirementResult, SignedBy
+from controller.gate.decision.requirements import evaluate_requirement, result_without_evidence
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import CompiledRequirement
@@ -23,81 +25,120 @@ _BEST_FIRST: Final = (Outcome.PASS, Outcome.MISSING, Outcome.FAILED, Outcome.UND
 
 
 class Task(Struct, frozen=True):
-    """A requirement of a policy.
+    """A requirement of a policy, ready to be evaluated on any verified evidence (`Findings`).
 
     Attributes:
         policy: The policy.
         requirement: The requirement.
-        revoked: The revoked signers. Their evidence never counts.
-        evaluate: Returns the result for findings, as for a single image.
+        revoked: The signers that this policy or a cluster policy revokes. Their evidence is ignored.
+        revoked_by_namespace: The signers that the enforcing policies of the namespace revoke.
     """
 
     policy: CompiledPolicy
     requirement: CompiledRequirement
     revoked: frozenset[str]
-    evaluate: Callable[[Findings], RequirementResult]
+    revoked_by_namespace: frozenset[str]
 
-    def on(self, findings: Findings) -> RequirementResult:
-        """Evaluate the requirement for these findings, and record the digests that supplied the evidence."""
-        # The findings of a platform may include the evidence of its index. Then the index is a source, too.
-        index = (findings.index,) if findings.index and findings.includes_index else ()
-        return replace(self.evaluate(findings), coverage=Coverage((findings.digest, *index)))
+    def evaluate(self, findings: Findings) -> RequirementResult:
+        """Evaluate the requirement as for a single image, and record the digests that supplied the evidence."""
+        if self.revoked_by_namespace <= self.revoked:
+            result = evaluate_requirement(self.policy, self.requirement, findings, self.revoked)
+        else:
+            result = self._evaluate_with_namespace_revocations(findings)
+        sources = [findings.digest]
+        if findings.index and findings.includes_index:  # the findings of a platform, with the evidence of its index
+            sources.append(findings.index)
+        return replace(result, coverage=Coverage(tuple(sources)))
 
-    def without_pass(self, outcome: Outcome, reason: Reason) -> RequirementResult:
+    def _evaluate_with_namespace_revocations(self, findings: Findings) -> RequirementResult:
+        """Evaluate with and without the revocations of the namespace, and return the stricter result.
+
+        A signed statement can fail an image: an SBOM with a denied package, or a withdrawn `not_affected`. A namespace must
+        not be able to remove this statement by revoking its signer.
+        """
+        results = [
+            evaluate_requirement(self.policy, self.requirement, findings, self.revoked | self.revoked_by_namespace),
+            evaluate_requirement(self.policy, self.requirement, findings, self.revoked),
+        ]
+        # The report explains a denial, or else an undecided result, because that might still become a denial.
+        reported = max(
+            results, key=lambda result: (result.effect is Effect.DENY, result.outcome is Outcome.UNDECIDED, result.effect)
+        )
+        return _merge_into(reported, results)
+
+    def unevaluated_result(self, outcome: Outcome, reason: Reason) -> RequirementResult:
         """Return a result with this outcome and reason, without evaluating any evidence."""
-        return without_findings(self.policy, self.requirement, outcome, reason)
+        return result_without_evidence(self.policy, self.requirement, outcome, reason)
 
-    def unreadable(self, error: Refused | Undecided) -> RequirementResult:
+    def unreadable_result(self, error: Refused | Undecided) -> RequirementResult:
         """Return the result for a manifest that could not be read."""
-        return self.without_pass(Outcome.UNDECIDED if isinstance(error, Undecided) else Outcome.FAILED, error.reason)
+        outcome = Outcome.UNDECIDED if isinstance(error, Undecided) else Outcome.FAILED
+        return self.unevaluated_result(outcome, error.reason)
 
-    def needing(self, depth: Depth) -> RequirementResult:
+    def request_depth(self, depth: Depth) -> RequirementResult:
         """Return a placeholder result that asks the gate to read the image to this depth and to evaluate it again.
 
         It is undecided with an internal error. So if the gate did not do so, it would deny the image in mode Enforce.
         """
-        return covering(self.without_pass(Outcome.UNDECIDED, _NOT_READ), needs=depth)
+        return with_coverage(self.unevaluated_result(Outcome.UNDECIDED, _NOT_READ), needs=depth)
+
+    def result_if_no_platforms(self, findings: Findings, needed_depth: Depth) -> RequirementResult | None:
+        """Return the result for an index with unread, unreadable or no platforms; None if they can be evaluated."""
+        if findings.depth < needed_depth:
+            return self.request_depth(needed_depth)
+        if findings.manifest_error:
+            return self.unreadable_result(findings.manifest_error)
+        if not findings.platforms:
+            error = Refused(Code.MALFORMED, "the index holds no platform", expected="at least one image")
+            return self.unreadable_result(error)
+        return None
 
 
-def covering(result: RequirementResult, **fields: Any) -> RequirementResult:
-    """Set fields of the result's `Coverage`."""
+def with_coverage(result: RequirementResult, **fields: Any) -> RequirementResult:
+    """Set fields of the result's `Coverage`, which says how the result relates to the platforms of an index."""
     return replace(result, coverage=replace(result.coverage, **fields))
 
 
-def on_platform(result: RequirementResult, platform: PlatformFindings, *, with_own_evidence: bool) -> RequirementResult:
-    """Label a result with the name of its platform, and with its digest if evidence attached to that was evaluated."""
-    digest = platform.findings.digest if with_own_evidence and isinstance(platform.findings, Findings) else None
+def label_with_platform(result: RequirementResult, platform: PlatformFindings, *, with_digest: bool) -> RequirementResult:
+    """Label a result with its platform. Set `with_digest` if evidence attached to the platform's digest was evaluated."""
+    digest = None
+    if with_digest and isinstance(platform.findings, Findings):
+        digest = platform.findings.digest
     return replace(result, platform=platform.name, platform_digest=digest)
 
 
-def strictest(results: Sequence[RequirementResult]) -> RequirementResult:
-    """Combine results that must all pass into one, which has the strictest effect of all.
+def combine_results(results: Sequence[RequirementResult]) -> RequirementResult:
+    """Combine results that must all pass into a single result with their strictest effect.
 
-    Its outcome and reason are those of one result: a certain denial, or else an undecided result, or else the worst outcome.
-    If all pass, it lists the checks and signers of all.
+    The outcome and the reason come from a certain denial, or else from an undecided result, or else from the worst outcome.
+    If all results pass, the combined result lists all their checks and signers.
     """
     if len(results) == 1:
         return results[0]
-
-    def rank(result: RequirementResult) -> tuple[bool, int, int]:
-        is_unknown = result.outcome is Outcome.UNDECIDED
-        denies = result.effect is Effect.DENY and not is_unknown
-        return denies, _BEST_FIRST.index(result.outcome), result.effect
-
-    reported = max(results, key=rank)
-    basis = Basis()
-    for result in results:
-        basis |= result.basis
+    reported = max(results, key=_severity)
     if all(result.outcome is Outcome.PASS for result in results):
         checks: list[Check] = []
-        by_signer: dict[object, SignedBy] = {}
+        by_signer: dict[Hashable, SignedBy] = {}
         for result in results:
             checks += result.checks
-            by_signer |= {signed.signer: signed for signed in result.signed}
+            by_signer |= {signed_by.signer: signed_by for signed_by in result.signed}
         reported = replace(reported, checks=tuple(dict.fromkeys(checks)), signed=tuple(by_signer.values()))
+    return _merge_into(reported, results)
+
+
+def _severity(result: RequirementResult) -> tuple[bool, int, Effect]:
+    is_certain_denial = result.effect is Effect.DENY and result.outcome is not Outcome.UNDECIDED
+    return is_certain_denial, _BEST_FIRST.index(result.outcome), result.effect
+
+
+def _merge_into(reported: RequirementResult, results: Sequence[RequirementResult]) -> RequirementResult:
+    """Give `reported` the strictest effects of the `results`, and the evidence that has decided any of them."""
+    deciding_evidence = DecidingEvidence()
+    for result in results:
+        deciding_evidence |= result.basis
     return replace(
         reported,
         effect=max(result.effect for result in results),
         enforced=max(result.enforced for result in results),
-        basis=basis,
+        basis=deciding_evidence,
     )

@@ -1,8 +1,8 @@
 """Reasons for the outcome of a requirement, in short phrases: the expected and the existing evidence.
 
-`requirements.py` and `statements.py` build their messages from these parts. A `Reason` has a code, a message, what was
-*expected* ("a signature by release") and what was *found* ("1 signature by an untrusted key"). A *gap* is a failed lookup:
-it is open if there was no answer, and settled if the answer was rejected.
+`signatures.py` and `statements.py` build their messages from these parts. A `Reason` has a code, a message, a phrase
+`expected` ("a signature by release") and a phrase `found` ("1 signature by an untrusted key"). A *gap* is a failed lookup:
+either there was no answer, or the answer was rejected.
 """
 
 from collections.abc import Iterable, Sequence
@@ -36,10 +36,12 @@ def hinted_type(evidence: Evidence) -> str | None:
     # The type in the payload comes before the annotations, because cosign 3.0 annotates every attestation as a signature.
     if evidence.claimed_type:
         return evidence.claimed_type
-    hint = next((evidence.annotations[name] for name in _PREDICATE_HINTS if evidence.annotations.get(name)), None)
-    if hint is None and evidence.annotations.get(_CONTENT_HINT) == "message-signature":
+    for name in _PREDICATE_HINTS:
+        if hint := evidence.annotations.get(name):
+            return hint
+    if evidence.annotations.get(_CONTENT_HINT) == "message-signature":
         return COSIGN_SIGN_PREDICATE
-    return hint
+    return None
 
 
 def stated_type(result: AuthorityResult) -> str | None:
@@ -47,21 +49,26 @@ def stated_type(result: AuthorityResult) -> str | None:
     if result.facts:
         return result.facts[0].predicate_type or COSIGN_SIGN_PREDICATE
     # A refusal has a type only if the signature was valid. It is empty if the statement could not be read.
-    if isinstance(result.result, Refused) and result.result.predicate_type is not None:
-        return result.result.predicate_type or None
+    if isinstance(result.verification, Refused) and result.verification.predicate_type is not None:
+        return result.verification.predicate_type or None
     return hinted_type(result.evidence)
 
 
 def describe_authorities(policy: CompiledPolicy, indexes: Sequence[int]) -> str:
     """Describe authorities of a policy: `release (key SHA256:ab12…) or ci (…)`."""
     verifiers = [policy.authorities[index].verifier for index in indexes]
-    shown = " or ".join(f"{verifier.name} ({verifier.description})" for verifier in verifiers[:_MAX_NAMES])
-    return shown + (f" or {len(verifiers) - _MAX_NAMES} others" if len(verifiers) > _MAX_NAMES else "")
+    text = " or ".join(f"{verifier.name} ({verifier.description})" for verifier in verifiers[:_MAX_NAMES])
+    if len(verifiers) > _MAX_NAMES:
+        text += f" or {len(verifiers) - _MAX_NAMES} others"
+    return text
 
 
 def shorten(names: Sequence[str]) -> str:
     """List the first names and count the rest."""
-    return ", ".join(names[:_MAX_NAMES]) + (f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else "")
+    text = ", ".join(names[:_MAX_NAMES])
+    if len(names) > _MAX_NAMES:
+        text += f" and {len(names) - _MAX_NAMES} more"
+    return text
 
 
 def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) -> str:
@@ -70,18 +77,18 @@ def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) ->
     Examples: `none`, `1 signature by an untrusted key (key SHA256:9c41…)`, `3 attestations, none of them valid: …`.
     """
     reasons: dict[str, Reason] = {}
-    noun = "attestation"
+    noun = "attestation"  # unless a refused piece is a document or a signature; then the last such piece gives the noun
     for result in results:
-        if isinstance(result.result, Refused):
+        if isinstance(result.verification, Refused):
             if result.evidence.holder:
                 noun = "document"
             elif hinted_type(result.evidence) in {COSIGN_SIGN_PREDICATE, None}:
                 noun = "signature"
             earlier_reason = reasons.get(result.evidence.id)
-            # Several authorities may refuse the same piece. Keep one reason; any other tells more than an unknown key.
+            # Several authorities may refuse the same piece. Keep the first reason that is not an untrusted key.
             if earlier_reason is None or earlier_reason.code is Code.WRONG_KEY:
-                reasons[result.evidence.id] = result.result.reason
-    phrases = list(dict.fromkeys(map(_phrase, reasons.values())))
+                reasons[result.evidence.id] = result.verification.reason
+    phrases = list(dict.fromkeys(map(_rejection_phrase, reasons.values())))
     unreadable = f"{len(findings.unreadable)} unreadable: {findings.unreadable[0].reason}" if findings.unreadable else ""
     if not phrases:
         return unreadable or "none"
@@ -94,7 +101,7 @@ def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) ->
     return f"{text}; {unreadable}" if unreadable else text
 
 
-def _phrase(reason: Reason) -> str:
+def _rejection_phrase(reason: Reason) -> str:
     """Return the reason for one rejected piece of evidence as the end of a phrase such as "1 signature …"."""
     if reason.code is Code.WRONG_KEY and reason.found:
         is_key = reason.found.startswith(("key ", "OpenPGP key "))
@@ -103,53 +110,69 @@ def _phrase(reason: Reason) -> str:
     return f"{reason.message}: {reason.found}" if reason.found else reason.message
 
 
-def not_found(results: Sequence[AuthorityResult], findings: Findings, expected: str) -> Reason:
-    """Return why none of the `results` counts: `NoEvidence` if there are none, otherwise the code that tells most."""
-    refused = [result.result.reason for result in results if isinstance(result.result, Refused)]
+def no_valid_evidence_reason(results: Sequence[AuthorityResult], findings: Findings, expected: str) -> Reason:
+    """Return why none of the `results` counts: `NoEvidence` if there are none, otherwise the most helpful refusal."""
+    refusals = [result.verification.reason for result in results if isinstance(result.verification, Refused)]
     found = describe_rejected(results, findings)
-    if not refused:
-        unreadable = findings.unreadable[0].reason if findings.unreadable else None
-        return Reason(Code.NO_EVIDENCE, "missing", expected, found, cause=unreadable)
-    # An unknown key tells least, so any other code is preferred. Among the reasons with that code, prefer one with advice.
-    code = next((reason.code for reason in refused if reason.code is not Code.WRONG_KEY), Code.WRONG_KEY)
-    cause = max((reason for reason in refused if reason.code is code), key=lambda reason: bool(reason.advice))
-    return Reason(code, NOT_MET, expected, found, cause=cause)
+    if not refusals:
+        unreadable_reason = findings.unreadable[0].reason if findings.unreadable else None
+        return Reason(Code.NO_EVIDENCE, "missing", expected, found, cause=unreadable_reason)
+    cause = _most_helpful(refusals)
+    return Reason(cause.code, NOT_MET, expected, found, cause=cause)
 
 
-def undecided(
-    findings: Findings, results: Iterable[AuthorityResult], expected: str, other: Undecided | None = None
+def _most_helpful(refusals: Sequence[Reason]) -> Reason:
+    """Choose the first code that says more than "untrusted key", and prefer a refusal with advice among that code."""
+    specific_codes = [reason.code for reason in refusals if reason.code is not Code.WRONG_KEY]
+    code = specific_codes[0] if specific_codes else Code.WRONG_KEY
+    with_code = [reason for reason in refusals if reason.code is code]
+    for reason in with_code:
+        if reason.advice:
+            return reason
+    return with_code[0]
+
+
+def undecided_reason(
+    findings: Findings, results: Iterable[AuthorityResult], expected: str, manifest_error: Undecided | None = None
 ) -> Reason | None:
-    """Return why the outcome is unknown: a lookup or a verification without an answer, or `other`. None if it is known."""
-    if findings.open_gaps:
-        return _from_gap(findings.open_gaps[0], UNDECIDED, expected)
-    unknown = next((result.result for result in results if isinstance(result.result, Undecided)), other)
-    if unknown is None:
+    """Return a reason if a lookup, a verification or a needed manifest has no answer; otherwise None."""
+    if findings.unanswered_gaps:
+        return _gap_reason(findings.unanswered_gaps[0], UNDECIDED, expected)
+    error = manifest_error
+    for result in results:
+        if isinstance(result.verification, Undecided):
+            error = result.verification
+            break
+    if error is None:
         return None
-    return Reason(unknown.reason.code, UNDECIDED, expected, str(unknown.reason), cause=unknown.reason)
+    return Reason(error.reason.code, UNDECIDED, expected, found=str(error.reason), cause=error.reason)
 
 
-def rejected_lookup(findings: Findings, expected: str) -> Reason | None:
+def rejected_lookup_reason(findings: Findings, expected: str) -> Reason | None:
     """Return a reason if the registry's answer to a lookup was rejected, for example at a limit; otherwise None.
 
     The evidence might have been in that answer, so the requirement is reported as failed, and not as missing.
     """
-    return _from_gap(findings.settled_gaps[0], NOT_MET, expected) if findings.settled_gaps else None
+    return _gap_reason(findings.rejected_gaps[0], NOT_MET, expected) if findings.rejected_gaps else None
 
 
-def too_much_evidence(findings: Findings, expected: str) -> Reason | None:
+def too_much_evidence_reason(findings: Findings, expected: str) -> Reason | None:
     """Return a reason if a limit has left attestations unread; otherwise None.
 
-    Callers use it to withhold a pass. A failing statement may be among the unread ones: an attacker who can push but not
-    delete could hide it by pushing many others.
+    Callers use it to withhold a pass. A failing statement may be unread: an attacker who can push but not delete could
+    hide it by pushing many more attestations.
     """
-    gap = next((gap for gap in findings.settled_gaps if gap.hides_attestations), None)
-    return _from_gap(gap, NOT_MET, expected) if gap else None
+    for gap in findings.rejected_gaps:
+        if gap.hides_attestations:
+            return _gap_reason(gap, NOT_MET, expected)
+    return None
 
 
-def _from_gap(gap: Gap, message: str, expected: str) -> Reason:
+def _gap_reason(gap: Gap, message: str, expected: str) -> Reason:
     """Return the reason for a failed lookup. It names the source of the lookup, unless the error already does."""
     text = str(gap.reason)
-    # `gap.source` starts with the repository, and may go on, after a space, with the place in it.
+    # `gap.source` starts with the repository. After a space, it may name the tag or referrer that was looked up.
     repository = gap.source.partition(" ")[0]
-    found = text if f" of {repository}" in text or gap.source in text else f"{gap.source}: {text}"
+    names_source = f" of {repository}" in text or gap.source in text
+    found = text if names_source else f"{gap.source}: {text}"
     return Reason(gap.reason.code, message, expected, found, cause=gap.reason)

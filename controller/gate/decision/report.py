@@ -1,7 +1,7 @@
 """The verdict on an image with its whole explanation: per policy, per requirement and per check.
 
-A `Report` has a `PolicyResult` for each matching policy. That has a `RequirementResult` for each requirement, and that a
-`Check` for each authority and piece of evidence. A requirement's `Outcome` leads to an `Effect`, as the policy says, and the
+A `Report` has a `PolicyResult` per matching policy. A `PolicyResult` has a `RequirementResult` per requirement, which has a
+`Check` per authority and piece of evidence. A requirement's `Outcome` leads to an `Effect`, as the policy says, and the
 strictest effect is the `Verdict`.
 """
 
@@ -44,7 +44,7 @@ class Outcome(StrEnum):
 
 
 class Depth(IntEnum):
-    """How much of an image was read beside the evidence for its digest. A level includes all lower levels."""
+    """How much of an image was read in addition to the evidence for its digest. A level includes all lower levels."""
 
     DIGEST = 0
     MANIFEST = 1
@@ -65,7 +65,7 @@ class Coverage(Struct, frozen=True, gc=False):
         uncovered: The platforms that no document describes, if that fails nothing (`platforms: Index`).
         is_single: Whether the image is known not to be an index.
         needs_all_if_index: Whether a further document could fail the result if the image is an index: it might be the only
-            one about some platform.
+            document about some platform.
     """
 
     sources: tuple[Digest, ...] = ()
@@ -110,7 +110,7 @@ class Check(Struct, frozen=True, gc=False):
         return _VERIFIERS[self.second_opinion.result]
 
 
-class Basis(Struct, frozen=True, gc=False):
+class DecidingEvidence(Struct, frozen=True, gc=False):
     """The statements on which an outcome depends. Caches need this to know when the outcome may be outdated.
 
     Attributes:
@@ -121,8 +121,8 @@ class Basis(Struct, frozen=True, gc=False):
     evidence: frozenset[str] = frozenset()
     needs_all: bool = False
 
-    def __or__(self, other: "Basis") -> "Basis":
-        return Basis(self.evidence | other.evidence, self.needs_all or other.needs_all)
+    def __or__(self, other: "DecidingEvidence") -> "DecidingEvidence":
+        return DecidingEvidence(self.evidence | other.evidence, self.needs_all or other.needs_all)
 
 
 class Evaluation(Struct, frozen=True):
@@ -136,7 +136,7 @@ class Evaluation(Struct, frozen=True):
         facts: The facts that the outcome is based on. For a failure these are verified statements about this image without
             the required content.
         signatures: All signatures that count for a passed requirement, even beyond its threshold.
-        basis: The statements on which the outcome depends.
+        deciding_evidence: The statements on which the outcome depends.
         note: A remark for people.
     """
 
@@ -146,7 +146,7 @@ class Evaluation(Struct, frozen=True):
     checks: tuple[Check, ...] = ()
     facts: tuple[Verified, ...] = ()
     signatures: tuple[Verified, ...] = ()
-    basis: Basis = Basis()
+    deciding_evidence: DecidingEvidence = DecidingEvidence()
     note: str = ""
 
 
@@ -213,7 +213,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
     needs_removal: bool = False
     signed: tuple[SignedBy, ...] = ()
     demand: Demand = Demand()
-    basis: Basis = Basis()
+    basis: DecidingEvidence = DecidingEvidence()
     coverage: Coverage = Coverage()
 
 
@@ -228,7 +228,7 @@ class PolicyResult(Struct, frozen=True, gc=False):
         requirements: The results of the requirements.
         reason: Why the policy failed as a whole: it is invalid, the digest is revoked, or the digest is unknown.
         exception: The TrustException that turned this failure as a whole into a warning.
-        note: Remarks for people: why the policy was applied if its match is uncertain, and what its `unsafeKeepTag` does.
+        note: Remarks for people: why the policy was applied if its match is uncertain, and the effect of `unsafeKeepTag`.
         enforced: The effect if all modes were Enforce.
         revokes: Whether the policy revokes digests, which it denies in every mode.
         help: The policy's own text for refusals.
@@ -291,9 +291,9 @@ class Report(Struct, frozen=True, gc=False):
         cached_until: How long the report may be reused (POSIX seconds); 0 if never.
         labels: The labels of the Pod that the object selectors of policies have read.
         listed: The digests of the possible attestations that the registry has listed. Set only if the report is stale or
-            undecided: in an outage, they show which of two reports knows more evidence.
+            undecided. In an outage, the gate compares them to see whether an earlier report is based on more evidence.
         tag_kept_by: The policies that let Pods keep this image's tag (`unsafeKeepTag`), with their reasons.
-        uncompared: If a cluster policy revokes digests, the error because of which the image's digests are not all known.
+        uncompared: The lookup error that prevented comparing the image with the revoked digests of a cluster policy.
     """
 
     named: NamedImage
@@ -323,20 +323,24 @@ class Report(Struct, frozen=True, gc=False):
     @property
     def undecided_reason(self) -> Reason | None:
         """The first known reason of an undecided part."""
-        return next((part.reason for part in self._undecided_parts() if part.reason), None)
+        for part in self._undecided_parts():
+            if part.reason:
+                return part.reason
+        return None
 
     def _undecided_parts(self) -> list[PolicyResult | RequirementResult]:
         parts: list[PolicyResult | RequirementResult] = []
         for policy in self.policies:
-            parts += policy.requirements
-            parts.append(policy)
-        return [part for part in parts if part.outcome is Outcome.UNDECIDED]
+            parts += [requirement for requirement in policy.requirements if requirement.outcome is Outcome.UNDECIDED]
+            if policy.outcome is Outcome.UNDECIDED:
+                parts.append(policy)
+        return parts
 
     @property
     def unpinned(self) -> bool:
         """Whether a Pod names the image by tag alone, although a policy that can deny has evaluated its digest.
 
-        The tag may move, so the node may pull another image than the one that was verified.
+        The tag may move, so the node may pull an image that was not verified.
         """
         by_tag = self.named.in_pod and self.reference is not None and self.reference.digest is None
         return by_tag and any(policy.mode is Mode.ENFORCE or policy.revokes for policy in self.policies)

@@ -1,6 +1,6 @@
 """The conditions that `signature` puts on each signature: its annotations, the name in it, and its age.
 
-A single signature must meet all of them. So each check takes the result of an authority for one piece of evidence, and
+A single signature must meet all of them. So every check takes the result of an authority for a piece of evidence, and
 returns it without the facts that fail.
 """
 
@@ -22,11 +22,11 @@ from controller.policy.compile.requirements import CompiledSignature
 
 _TOO_NEW: Final = "the signature is too new"
 _NO_TIME: Final = "nothing proves the age of the signature"
-_PROVE_TIME: Final = (
+_ADVICE_PROVE_TIME: Final = (
     "sign again with a log entry or a timestamp, and wait for minAge; "
     "if the authority has neither trustRoot nor stores.tsa, ask the platform team to add one"
 )
-_NEVER_HAS_TIME: Final = "ask the platform team to remove minAge, because an OpenPGP signature has no proven time"
+_ADVICE_REMOVE_MIN_AGE: Final = "ask the platform team to remove minAge, because an OpenPGP signature has no proven time"
 _HOUR: Final = 3600
 _MINUTE: Final = 60
 
@@ -50,22 +50,25 @@ def describe_conditions(rule: CompiledSignature, image: Reference | None) -> str
 
 def check_annotations(result: AuthorityResult, rule: CompiledSignature) -> AuthorityResult:
     """Reject signatures without the required signed annotations."""
+    if not rule.annotations:
+        return result
     signatures = _signatures(result)
-    if not rule.annotations or not signatures:
+    if not signatures:
         return result
     # `<=` tests for a subset: the signature may have further annotations.
     accepted = tuple(fact for fact in signatures if rule.annotations.items() <= fact.annotations.items())
     if accepted:
-        return replace(result, result=accepted)
-    signed = signatures[0].annotations
-    name, value = next((name, value) for name, value in rule.annotations.items() if signed.get(name) != value)
+        return replace(result, verification=accepted)
+    signed_annotations = signatures[0].annotations
+    wrong_names = [name for name, value in rule.annotations.items() if signed_annotations.get(name) != value]
+    name = wrong_names[0]
     error = Refused(
         Code.WRONG_ANNOTATION,
         "the signature is valid, its annotations are not",
-        expected=f"{name}={value}",
-        found=f"{name}={signed[name]}" if name in signed else f"no annotation {name}",
+        expected=f"{name}={rule.annotations[name]}",
+        found=f"{name}={signed_annotations[name]}" if name in signed_annotations else f"no annotation {name}",
     )
-    return replace(result, result=error)
+    return replace(result, verification=error)
 
 
 def check_name(result: AuthorityResult, rule: CompiledSignature, image: Reference | None) -> AuthorityResult:
@@ -74,36 +77,44 @@ def check_name(result: AuthorityResult, rule: CompiledSignature, image: Referenc
     Only the repository is compared here. An OpenPGP signature must also name the right tag, with or without `signedName`;
     `authority_results` has already checked that.
     """
+    if not rule.needs_repository_name:
+        return result
     signatures = _signatures(result)
-    if not rule.needs_repository_name or not signatures:
+    if not signatures:
         return result
     expected = _repository_of(image)
     accepted = [fact for fact in signatures if image and image.repository in fact.named_repositories]
     if accepted:
-        return replace(result, result=tuple(_with_note(fact, f"signed for {expected}") for fact in accepted))
+        return replace(result, verification=tuple(_with_note(fact, f"signed for {expected}") for fact in accepted))
     names = sorted(map(str, signatures[0].named_repositories))
     if not names:
-        return replace(result, result=Refused(Code.NAME_NOT_SIGNED, "the signature names no image", expected=expected))
+        return replace(result, verification=Refused(Code.NAME_NOT_SIGNED, "the signature names no image", expected=expected))
     message = "the signature is for another image name"
-    return replace(result, result=Refused(Code.WRONG_IDENTITY, message, expected=expected, found=reasons.shorten(names)))
+    return replace(
+        result, verification=Refused(Code.WRONG_IDENTITY, message, expected=expected, found=reasons.shorten(names))
+    )
 
 
 def check_age(result: AuthorityResult, rule: CompiledSignature, now: float) -> AuthorityResult:
     """`minAge`: reject signatures that are too new at the time `now` (POSIX seconds), or have no proven time."""
-    signatures = _signatures(result)
-    if rule.min_age is None or not signatures:
+    if rule.min_age is None:
         return result
-    accepted = [fact for fact in signatures if counts_from(fact, rule) <= now]
+    signatures = _signatures(result)
+    if not signatures:
+        return result
+    accepted = [fact for fact in signatures if old_enough_from(fact, rule) <= now]
     if accepted:
-        return replace(result, result=tuple(_with_note(fact, _signed_at(fact)) for fact in accepted))
-    oldest = min(signatures, key=lambda fact: counts_from(fact, rule))
+        return replace(result, verification=tuple(_with_note(fact, _describe_signing_time(fact)) for fact in accepted))
+    oldest = min(signatures, key=lambda fact: old_enough_from(fact, rule))
     if oldest.signed_at is None:
-        return replace(result, result=Refused(Code.TIME_NOT_PROVEN, _NO_TIME, expected="a log entry or a timestamp"))
+        return replace(result, verification=Refused(Code.TIME_NOT_PROVEN, _NO_TIME, expected="a log entry or a timestamp"))
     expected = f"an age of {_format_age(rule.min_age)}"
-    return replace(result, result=Refused(Code.TOO_NEW, _TOO_NEW, expected=expected, found=_signed_at(oldest)))
+    return replace(
+        result, verification=Refused(Code.TOO_NEW, _TOO_NEW, expected=expected, found=_describe_signing_time(oldest))
+    )
 
 
-def counts_from(fact: Verified, rule: CompiledSignature) -> float:
+def old_enough_from(fact: Verified, rule: CompiledSignature) -> float:
     """Return from when a signature is old enough for `minAge` (whole POSIX seconds).
 
     That is minus infinity (always) if the rule has no `minAge`, and infinity (never) if the signature has no proven time.
@@ -118,7 +129,7 @@ def counts_from(fact: Verified, rule: CompiledSignature) -> float:
 def age_reason(
     rule: CompiledSignature, signatures: Sequence[Verified], is_met_at: Callable[[float], bool], expected: str
 ) -> Reason:
-    """Say when a requirement will pass whose signatures lack nothing but their age, or why it never will.
+    """Say when a requirement will pass that fails only because of `minAge`, or why it never will.
 
     Args:
         rule: The requirement.
@@ -126,7 +137,7 @@ def age_reason(
         is_met_at: Whether the signatures that are old enough at a time meet its threshold and roles.
         expected: The description of the requirement.
     """
-    times = sorted({counts_from(fact, rule) for fact in signatures} - {math.inf})
+    times = sorted({old_enough_from(fact, rule) for fact in signatures} - {math.inf})
     # Signatures only get older, so `is_met_at` changes from False to True at most once. Find that time.
     first = bisect_left(times, True, key=is_met_at)  # noqa: FBT003 - the value to search for
     if first < len(times):
@@ -135,22 +146,23 @@ def age_reason(
     without_time = [fact for fact in signatures if fact.signed_at is None]
     authorities = reasons.shorten(sorted({fact.authority for fact in without_time}))
     is_openpgp = all(fact.format is Format.SIMPLE_SIGNING for fact in without_time)
-    advice = _NEVER_HAS_TIME if is_openpgp else _PROVE_TIME
+    advice = _ADVICE_REMOVE_MIN_AGE if is_openpgp else _ADVICE_PROVE_TIME
     return Reason(Code.TIME_NOT_PROVEN, _NO_TIME, expected, f"no proven time for {authorities}", advice)
 
 
 def next_change_by_age(policies: Iterable[CompiledPolicy], findings: Findings) -> float:
     """Return when the next signature becomes old enough for a requirement (POSIX seconds). No report may outlast it."""
-    all_rules = (requirement.rule for policy in policies for requirement in policy.requirements)
+    all_rules = [requirement.rule for policy in policies for requirement in policy.requirements]
     rules = [rule for rule in all_rules if isinstance(rule, CompiledSignature) and rule.min_age is not None]
     if not rules:
         return math.inf
     platforms = [platform.findings for platform in findings.platforms if isinstance(platform.findings, Findings)]
-    changes: list[float] = []
+    future_times: list[float] = []
     for image_findings in (findings, *platforms):
-        times = (counts_from(fact, rule) for fact in image_findings.own_facts() if is_signature(fact) for rule in rules)
-        changes += [time for time in times if time > image_findings.now]
-    return min(changes, default=math.inf)
+        signatures = [fact for fact in image_findings.verified_facts() if is_signature(fact)]
+        times = [old_enough_from(signature, rule) for signature in signatures for rule in rules]
+        future_times += [time for time in times if time > image_findings.now]
+    return min(future_times, default=math.inf)
 
 
 def _signatures(result: AuthorityResult) -> list[Verified]:
@@ -161,7 +173,7 @@ def _with_note(fact: Verified, note: str) -> Verified:
     return replace(fact, note=f"{fact.note}; {note}" if fact.note else note)
 
 
-def _signed_at(fact: Verified) -> str:
+def _describe_signing_time(fact: Verified) -> str:
     return f"signed at {format_time(fact.signed_at or 0.0)}"
 
 

@@ -5,7 +5,9 @@ requirement that does not ask for them.
 
 An example is the SBOM that BuildKit stores in an index. It is trusted if a trusted signer has signed its *holder*: the
 manifest that contains it, or the index. A `DocumentPlace` is one such way to store a document, either inside the index or as
-a referrer. `platforms.py` calls `with_documents`, and then evaluates these documents like attestations.
+a referrer. `platforms.py` calls `add_stored_documents`, and then evaluates these documents like attestations.
+
+A *piece* is a single signature, attestation or document. A *gap* is a failed lookup.
 """
 
 from collections.abc import Sequence
@@ -28,7 +30,7 @@ from controller.policy.api.field_types import Platforms, Select
 from controller.policy.compile.requirements import CompiledAttestation
 
 
-class WithDocuments(Struct, frozen=True):
+class FindingsWithDocuments(Struct, frozen=True):
     """The findings of an image with the documents that a requirement accepts.
 
     Attributes:
@@ -40,9 +42,9 @@ class WithDocuments(Struct, frozen=True):
     describes_platforms: bool
 
 
-def with_documents(
+def add_stored_documents(
     task: Task, rule: CompiledAttestation, findings: Findings, *, with_platform_evidence: bool
-) -> WithDocuments:
+) -> FindingsWithDocuments:
     """Add the documents to the findings.
 
     Args:
@@ -52,56 +54,60 @@ def with_documents(
         with_platform_evidence: Whether evidence that is attached to a platform's own digest counts. It does not under
             `platforms: Index`.
     """
-    # `in_index` are the documents stored inside the index. `index` is the findings with what is attached to its digest.
-    in_index = _evidence(task, rule, findings, [place for place in rule.places if place.is_in_index])
-    index = _with_referrers(task, rule, findings)
-    candidates = list(in_index.pieces)
+    index_documents = _documents_in(task, rule, findings, [place for place in rule.places if place.is_in_index])
+    index_findings = _accepted_attachments(task, rule, findings)
+    movable_pieces = list(index_documents.pieces)
     if task.requirement.platforms is not Platforms.EACH:  # under `Each`, nothing counts that is attached to the index
-        candidates += index.pieces
+        movable_pieces += index_findings.pieces
 
     # Move each document that describes a platform (`holder.subject`) from the index to the evidence of this platform.
     platforms: list[PlatformFindings] = []
     moved_ids: set[str] = set()
     for platform in findings.platforms:
-        platform_findings = platform.findings
         pieces = [
-            piece for piece in candidates if piece.evidence.holder and piece.evidence.holder.subject == platform.digest
+            piece for piece in movable_pieces if piece.evidence.holder and piece.evidence.holder.subject == platform.digest
         ]
         moved_ids.update(piece.evidence.id for piece in pieces)
-        if isinstance(platform_findings, Findings):
-            platform_findings = (
-                _with_referrers(task, rule, platform_findings)
-                if with_platform_evidence
-                else _without_evidence(platform_findings)
-            )
-            # Every platform gets all gaps of `in_index`, because a document that was not read may be about any of them.
-            platform_findings = _adding(platform_findings, replace(in_index, pieces=tuple(pieces)))
+        if not isinstance(platform.findings, Findings):  # the platform's manifest is unreadable
+            platforms.append(platform)
+            continue
+        if with_platform_evidence:
+            platform_findings = _accepted_attachments(task, rule, platform.findings)
+        else:
+            platform_findings = _without_evidence(platform.findings)
+        # Every platform gets all gaps of the index's documents, because an unread document may be about any platform.
+        platform_findings = _add_evidence(platform_findings, replace(index_documents, pieces=tuple(pieces)))
         platforms.append(replace(platform, findings=platform_findings))
 
-    index = replace(
-        index,
-        pieces=tuple(piece for piece in index.pieces if piece.evidence.id not in moved_ids),
-        uncounted=(*index.uncounted, *in_index.uncounted),
+    index_findings = replace(
+        index_findings,
+        pieces=tuple(piece for piece in index_findings.pieces if piece.evidence.id not in moved_ids),
+        uncounted=(*index_findings.uncounted, *index_documents.uncounted),
         platforms=tuple(platforms),
     )
     if not with_platform_evidence and findings.depth >= Depth.PLATFORM_MANIFESTS:
         # The evidence of the platforms does not count here. Mark it as read, so that the gate does not fetch it.
-        index = replace(index, depth=Depth.PLATFORM_EVIDENCE)
-    is_unread = findings.manifest_error is not None or findings.depth < Depth.PLATFORM_MANIFESTS
-    return WithDocuments(index, describes_platforms=bool(moved_ids or in_index.pieces or in_index.gaps) or is_unread)
+        index_findings = replace(index_findings, depth=Depth.PLATFORM_EVIDENCE)
+    has_platform_documents = bool(moved_ids or index_documents.pieces)
+    is_unread = (
+        bool(index_documents.gaps) or findings.manifest_error is not None or findings.depth < Depth.PLATFORM_MANIFESTS
+    )
+    return FindingsWithDocuments(index_findings, describes_platforms=has_platform_documents or is_unread)
 
 
-def _with_referrers(task: Task, rule: CompiledAttestation, findings: Findings) -> Findings:
-    """Return what the requirement accepts of the evidence that is attached to a digest."""
-    referrers = _evidence(task, rule, findings, [place for place in rule.places if not place.is_in_index])
-    return _adding(findings if rule.reads_attestations else _without_evidence(findings), referrers)
+def _accepted_attachments(task: Task, rule: CompiledAttestation, findings: Findings) -> Findings:
+    """Return the findings with the attestations and the referrer documents that the requirement accepts."""
+    referrers = _documents_in(task, rule, findings, [place for place in rule.places if not place.is_in_index])
+    if not rule.reads_attestations:
+        findings = _without_evidence(findings)
+    return _add_evidence(findings, referrers)
 
 
 def _without_evidence(findings: Findings) -> Findings:
     return replace(findings, pieces=(), gaps=(), unreadable=())
 
 
-def _adding(findings: Findings, evidence: RepositoryEvidence) -> Findings:
+def _add_evidence(findings: Findings, evidence: RepositoryEvidence) -> Findings:
     return replace(
         findings,
         pieces=(*findings.pieces, *evidence.pieces),
@@ -110,24 +116,25 @@ def _adding(findings: Findings, evidence: RepositoryEvidence) -> Findings:
     )
 
 
-def _evidence(
+def _documents_in(
     task: Task, rule: CompiledAttestation, findings: Findings, places: Sequence[DocumentPlace]
 ) -> RepositoryEvidence:
-    """Return the documents in these places, from the image's repository and those that the policy names."""
+    """Return the documents in these places, from the image's repository and the policy's further repositories."""
     pieces: dict[str, VerifiedPiece] = {}
     gaps: list[Gap] = []
     uncounted: list[UncountedDocument] = []
     for source, evidence in findings.documents.items():
-        if source.place in places and (source.is_own or source.repository in task.policy.repositories):
+        is_accepted_repository = source.is_own or source.repository in task.policy.repositories
+        if source.place in places and is_accepted_repository:
             pieces.update((piece.evidence.id, piece) for piece in evidence.pieces)
             gaps += evidence.gaps
             uncounted += evidence.uncounted
     documents = replace(findings, pieces=tuple(pieces.values()), gaps=tuple(gaps))
-    return RepositoryEvidence(documents.pieces, _relevant_gaps(task, rule, documents), uncounted=tuple(uncounted))
+    return RepositoryEvidence(documents.pieces, gaps=_relevant_gaps(task, rule, documents), uncounted=tuple(uncounted))
 
 
 def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) -> tuple[Gap, ...]:
-    """Return the gaps without those for further signatures of a holder that already has a trusted signature.
+    """Return the gaps, except failed lookups of further signatures of a holder that already has a trusted signature.
 
     With `select: Any`, a further signature would only prove the same documents again. With `Newest` and `All`, its time or
     its signer may fail the requirement, so all gaps stay.
@@ -136,9 +143,16 @@ def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) ->
         return findings.gaps
     signed_holders = set()
     for piece in findings.pieces:
-        if holder := piece.evidence.holder:
-            single = replace(findings, digest=holder.subject, pieces=(piece,))
-            by_authority = (authority_results(single, authority, task.revoked) for authority in rule.content_verifiers)
-            if any(result.facts for results in by_authority for result in results):
-                signed_holders.add(holder.digest)
+        holder = piece.evidence.holder
+        # A document is verified for the digest that it describes, which may be a platform and not the index.
+        if holder and _has_trusted_fact(task, rule, replace(findings, digest=holder.subject, pieces=(piece,))):
+            signed_holders.add(holder.digest)
     return tuple(gap for gap in findings.gaps if gap.holder not in signed_holders)
+
+
+def _has_trusted_fact(task: Task, rule: CompiledAttestation, findings: Findings) -> bool:
+    """Whether an authority of the rule has verified any piece, with a signer that is not revoked."""
+    for authority in rule.content_verifiers:
+        if any(result.facts for result in authority_results(findings, authority, task.revoked)):
+            return True
+    return False

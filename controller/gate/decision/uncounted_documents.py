@@ -12,31 +12,33 @@ from controller.policy.api.predicate_types import OPENVEX, matches_type
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
 
 
-def with_uncounted(reason: Reason, rule: CompiledAttestation, findings: Findings) -> Reason:
+def mention_uncounted(reason: Reason, rule: CompiledAttestation, findings: Findings) -> Reason:
     """Return `reason`, which says that a document is missing, extended by documents that exist but do not count."""
-    documents = [document for document in findings.uncounted if _has_type(rule, document)]
+    documents = [document for document in findings.uncounted if _may_have_required_type(rule, document)]
     unsigned = [document for document in documents if document.is_unsigned]
-    elsewhere = [document for document in documents if document.place.stored_as not in rule.stored_as]
+    in_unaccepted_storage = [document for document in documents if document.place.stored_as not in rule.stored_as]
     if unsigned:
         example = unsigned[0]
-        found = f"a document in {_holder(example)} without a signature, which storedAs: {example.place.stored_as} needs"
-        reason = _adding(reason, found)
+        found = (
+            f"a document in {_describe_holder(example)} without a signature, which storedAs: {example.place.stored_as} needs"
+        )
+        reason = _append_found(reason, found)
         if reason.code in {Code.NO_EVIDENCE, Code.WRONG_PREDICATE_TYPE}:
             what_to_sign = "the index" if example.place is DocumentPlace.SIGNED_INDEX else "its manifest"
             # The advice says "if it is yours", because everybody who may push can have stored the document.
             holder = f"{example.repository}@{example.holder}"
             advice = f"if the document is yours, sign {what_to_sign} as a signer that the policy trusts: {holder}"
             reason = replace(reason, advice=advice, cause=None)
-    if elsewhere:
-        example = elsewhere[0]
-        reason = _adding(
-            reason, f"a document in {_holder(example)}, which counts only with storedAs: {example.place.stored_as}"
+    if in_unaccepted_storage:
+        example = in_unaccepted_storage[0]
+        reason = _append_found(
+            reason, f"a document in {_describe_holder(example)}, which counts only with storedAs: {example.place.stored_as}"
         )
     return reason
 
 
-def _has_type(rule: CompiledAttestation, document: UncountedDocument) -> bool:
-    """Whether the unverified type of a document suggests that it is what the requirement asks for."""
+def _may_have_required_type(rule: CompiledAttestation, document: UncountedDocument) -> bool:
+    """Whether the unverified type of a document suggests that the requirement asks for it."""
     claimed_type = document.predicate_type
     if not claimed_type:
         return document.is_unsigned  # without a type it may be anything: mention it only if it lacks a signature
@@ -44,12 +46,12 @@ def _has_type(rule: CompiledAttestation, document: UncountedDocument) -> bool:
         # The requirement also accepts CycloneDX as a scan, but such a document is usually an SBOM. So mention only types
         # that are clearly scans, like `https://cosign.sigstore.dev/attestation/vuln/v1`.
         return False
-    return not matches_type(claimed_type, OPENVEX) and any(
-        matches_type(claimed_type, wanted) for wanted in rule.predicate_types
-    )
+    if matches_type(claimed_type, OPENVEX):
+        return False
+    return any(matches_type(claimed_type, required_type) for required_type in rule.predicate_types)
 
 
-def _holder(document: UncountedDocument) -> str:
+def _describe_holder(document: UncountedDocument) -> str:
     """Return the name, for messages, of the index or manifest that holds the document and would have to be signed."""
     if document.place is DocumentPlace.SIGNED_INDEX:
         return "the index"
@@ -57,6 +59,8 @@ def _holder(document: UncountedDocument) -> str:
     return f"{noun} {document.holder.short}"
 
 
-def _adding(reason: Reason, found: str) -> Reason:
-    """Append `found` to the part of a reason that says what was found."""
-    return replace(reason, found=f"only {found}" if reason.found == "none" else f"{reason.found}; {found}")
+def _append_found(reason: Reason, text: str) -> Reason:
+    """Append a text to `reason.found`, which is the word "none" if the registry has no evidence."""
+    if reason.found == "none":
+        return replace(reason, found=f"only {text}")
+    return replace(reason, found=f"{reason.found}; {text}")

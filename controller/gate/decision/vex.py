@@ -5,8 +5,7 @@ is removed, and the scan passes unless another one remains. `statements.py` call
 """
 
 from collections.abc import Sequence
-from itertools import chain
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
 from controller.base.model.evidence import Claim
@@ -14,7 +13,7 @@ from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.gate.decision import reasons
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results, explain_results
-from controller.gate.decision.report import Basis, Check
+from controller.gate.decision.report import Check, DecidingEvidence
 from controller.policy.api.predicate_types import OPENVEX, matches_type
 from controller.policy.compile.requirements import CompiledVulnerabilities
 
@@ -26,6 +25,8 @@ else:
     vex_matching = on_demand.module("controller.policy.predicates.scans.vex_matching")
     vulnerabilities = on_demand.module("controller.policy.predicates.scans.check")
 
+_EVERY_STATEMENT: Final = "every statement"
+
 
 class VexStatements:
     """The OpenVEX statements for an image, by the authorities that the requirement trusts for them.
@@ -35,7 +36,8 @@ class VexStatements:
 
     Attributes:
         results: The results of these authorities for all evidence.
-        is_incomplete: Whether a lookup or a verification without an answer may hide a statement.
+        is_incomplete: Whether a lookup or a verification without an answer may hide a statement. The caller then
+            does not let a scan pass by suppressions.
     """
 
     def __init__(self, rule: CompiledVulnerabilities, findings: Findings, revoked: frozenset[str]) -> None:
@@ -44,43 +46,49 @@ class VexStatements:
             result for authority in rule.vex_verifiers for result in authority_results(findings, authority, revoked)
         ]
         self._facts = [fact for result in self.results for fact in result.facts if _is_vex(fact)]
-        unreadable = next((fact.problem for fact in self._facts if fact.problem), None)
-        # Two ways in which a statement can be missed. `_unread` is lasting (a damaged document, or a limit), and turns off
-        # all suppressions. `is_incomplete` is temporary (no answer), and the caller makes the result undecided. "every
-        # statement" is the text for what was expected.
-        self._unread = unreadable or reasons.too_much_evidence(findings, "every statement")
-        self.is_incomplete = reasons.undecided(findings, self.results, "every statement") is not None
-        statements = [] if self._unread else list(chain.from_iterable(fact.content for fact in self._facts))
+        self._unreadable_facts = [fact for fact in self._facts if fact.problem]
+        self.is_incomplete = reasons.undecided_reason(findings, self.results, expected=_EVERY_STATEMENT) is not None
+
+        # A damaged document or a limit hides statements for good, so no statement may suppress anything.
+        if self._unreadable_facts:
+            self._unreadable_reason = self._unreadable_facts[0].problem
+        else:
+            self._unreadable_reason = reasons.too_much_evidence_reason(findings, expected=_EVERY_STATEMENT)
+        statements = []
+        if self._unreadable_reason is None:
+            statements = [statement for fact in self._facts for statement in fact.content]
+
         # A statement may name this image by the digest of its manifest or configuration, or by that of its index if the
         # index's evidence counts for it. `siblings` are the digests of the index's other platforms.
         index_hash = {findings.index.hex} if findings.index and findings.includes_index else set()
-        image_hashes = findings.own_names | {findings.digest.hex} | index_hash
+        image_hashes = findings.image_hashes | {findings.digest.hex} | index_hash
         self._vex = vex_matching.TrustedVex(statements, image_hashes, frozenset(findings.siblings))
 
     @property
     def checks(self) -> tuple[Check, ...]:
         """The checks of all evidence that claims to be OpenVEX, or claims no type."""
-        hints = (reasons.stated_type(result) for result in self.results)
-        vex_results = [
-            result for result, hint in zip(self.results, hints, strict=True) if hint is None or matches_type(hint, OPENVEX)
-        ]
+        vex_results = []
+        for result in self.results:
+            stated_type = reasons.stated_type(result)
+            if stated_type is None or matches_type(stated_type, OPENVEX):
+                vex_results.append(result)
         return tuple(explain_results(vex_results, _is_vex))
 
-    def basis(self, scans: Sequence[Verified]) -> Basis:
-        """Return the OpenVEX documents on which the suppressions in these scans depend, so that caches know what matters.
+    def deciding_evidence(self, scans: Sequence[Verified]) -> DecidingEvidence:
+        """Return the OpenVEX documents on which the suppressions in these scans depend, for the caches.
 
         If a document is unreadable, nothing is suppressed, and the result depends on this document alone. Once there is any
         document, a further one could withdraw a suppression (`needs_all`).
         """
         # The `content` of a scan is its findings. OpenVEX matters only for a scan that has findings and no other problem.
         if not any(scan.content and scan.problem is None for scan in scans):
-            return Basis()
-        evidence_of = {id(statement): fact.evidence for fact in self._facts for statement in fact.content}
-        deciding = vex_matching.deciding([statement for fact in self._facts for statement in fact.content])
-        unreadable = [fact.evidence for fact in self._facts if fact.problem]
-        return Basis(
-            frozenset(unreadable[:1] or (evidence_of[id(statement)] for statement in deciding)), needs_all=bool(self._facts)
-        )
+            return DecidingEvidence()
+        if self._unreadable_facts:
+            return DecidingEvidence(frozenset({self._unreadable_facts[0].evidence}), needs_all=True)
+        statements = [statement for fact in self._facts for statement in fact.content]
+        evidence_by_statement = {id(statement): fact.evidence for fact in self._facts for statement in fact.content}
+        evidence_ids = [evidence_by_statement[id(statement)] for statement in vex_matching.deciding_statements(statements)]
+        return DecidingEvidence(frozenset(evidence_ids), needs_all=bool(self._facts))
 
     def apply(self, scan: Verified) -> Verified:
         """Return the scan without suppressed findings. It fails if a finding remains."""
@@ -89,9 +97,10 @@ class VexStatements:
         remaining = tuple(finding for finding in scan.content if not self._vex.suppresses(finding))
         if remaining:
             reason = vulnerabilities.vulnerable_reason(remaining, self._expected)
-            if self._unread and self.results:  # `results` is empty if the requirement trusts nobody for OpenVEX
-                reason = replace(reason, message=f"{reason.message} (OpenVEX cannot be read: {self._unread.message})")
-            return replace(scan, problem=vex_explanation.explained(reason, remaining, self._vex))
+            if self._unreadable_reason and self.results:  # `results` is empty if the rule has no authority for OpenVEX
+                message = f"{reason.message} (OpenVEX cannot be read: {self._unreadable_reason.message})"
+                reason = replace(reason, message=message)
+            return replace(scan, problem=vex_explanation.add_explanation(reason, remaining, self._vex))
         # The pass is based on the statements, so their warnings are shown, too.
         warnings = dict.fromkeys(warning for fact in (scan, *self._facts) for warning in fact.warnings)
         return replace(scan, warnings=tuple(warnings))

@@ -40,7 +40,7 @@ class ScriptedGate:
 
     def candidates(self, subject: Subject, snapshot: Snapshot) -> Candidates:
         del subject
-        return Candidates(own=snapshot.policies)
+        return Candidates(namespaced=snapshot.policies)
 
     async def evaluate(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float

@@ -107,7 +107,7 @@ def test_the_index_selects_the_same_policies_as_a_scan() -> None:
         here = (each for each in current.policies if each.scope.namespace in {"", name})
         scanned = tuple(each for each in here if each.scope.matches(reference.repository))
         selector = PolicySelector(Workload(name, {"app": "web"}, kind), current, LIMITS, None)
-        expected = selector.select(Candidates(own=scanned), image, reference)
+        expected = selector.select(Candidates(namespaced=scanned), image, reference)
         assert tuple(found) == scanned
         assert selector.select(found, image, reference) == expected
         different.add(expected.key)

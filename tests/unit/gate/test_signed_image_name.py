@@ -34,8 +34,8 @@ def answer(signed: str, asked: str | None) -> tuple[Verified, ...] | Refused:
         reference=Reference.parse(asked) if asked else None,
     )
     (opinion,) = authority_results(findings, CompiledAuthority(verifier), frozenset())
-    assert not isinstance(opinion.result, Exception) or isinstance(opinion.result, Refused)
-    return opinion.result
+    assert not isinstance(opinion.verification, Exception) or isinstance(opinion.verification, Refused)
+    return opinion.verification
 
 
 @pytest.mark.parametrize(

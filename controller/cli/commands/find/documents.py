@@ -115,7 +115,7 @@ class TrustedSigners:
                 holder = outcome.evidence.holder
                 stored_as = holder.place.stored_as if holder else StoredAs.ATTESTATION
                 trust = DocumentTrust(policy.id, authority.verifier.name, stored_as)
-                result = outcome.result  # a tuple of verified facts, or the error of the verification
+                result = outcome.verification  # a tuple of verified facts, or the error of the verification
                 if not isinstance(result, tuple) and self._may_hide_document(result):
                     yield SearchedDocument(problem=_as_unread(result.reason), trust=trust)
                 for fact in outcome.facts:

@@ -207,7 +207,9 @@ class _Verifier(Struct, frozen=True):
                 findings = Findings(self.image.digest, pieces=(piece,), reference=self.origin)
                 for outcome in authority_results(findings, authority, revoked_signers):
                     signer = ", ".join(sorted({fact.signer.name for fact in outcome.facts}))
-                    yield AttachmentResult(str(policy.id), authority.verifier.name, signer, _failure_reason(outcome.result))
+                    yield AttachmentResult(
+                        str(policy.id), authority.verifier.name, signer, _failure_reason(outcome.verification)
+                    )
 
     def _verify_signature(self, evidence: Evidence, authority: CompiledAuthority) -> VerificationResult:
         """Return the verified facts, or the error."""

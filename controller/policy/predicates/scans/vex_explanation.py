@@ -1,8 +1,8 @@
 """Explain why a trusted OpenVEX statement about a vulnerability does not suppress a finding.
 
-`gate/decision/vex.py` calls `explained` after a scan has failed. Only the message changes, never the verdict. For example, a
-statement covers `pkg:npm/lodash@4.17.20`, but the scan found 4.17.19. Then the message ends with "does not apply: it does
-not name pkg:npm/lodash@4.17.19".
+`gate/decision/vex.py` calls `add_explanation` after a scan has failed. Only the message changes, never the verdict. For
+example, a statement covers `pkg:npm/lodash@4.17.20`, but the scan found 4.17.19. Then the message ends with "does not
+apply: it does not name pkg:npm/lodash@4.17.19".
 
 A statement *suppresses* if its status is `fixed`, or `not_affected` with a reason. Other statements, such as `affected`,
 keep the finding. An `Occurrence` is the vulnerable package within one program that contains it.
@@ -27,7 +27,7 @@ _ADVICE: Final = (
 )
 
 
-def explained(reason: Reason, remaining: Sequence[ScanFinding], vex: TrustedVex) -> Reason:
+def add_explanation(reason: Reason, remaining: Sequence[ScanFinding], vex: TrustedVex) -> Reason:
     """If a statement about a scan's worst findings does not apply, add the cause to the reason against the scan."""
     for finding in remaining[:_MAX_FINDINGS]:
         if why := _explanation(finding, vex):

@@ -243,7 +243,7 @@ def occurrences_of(finding: ScanFinding) -> list[Occurrence]:
     return [Occurrence(package, parse_purl(program)) for program in finding.programs] or [Occurrence(package)]
 
 
-def deciding(statements: Sequence[VexStatement]) -> Iterable[VexStatement]:
+def deciding_statements(statements: Sequence[VexStatement]) -> Iterable[VexStatement]:
     """Return the statements on which the verdict depends. The caller notes the documents that contain them.
 
     These are the statements in force. Among statements with the same content, only the newest is returned. If a document has

@@ -1,0 +1,265 @@
+"""Evaluates the documents (SBOMs, scans, provenance) that are attached to an index, platform by platform.
+
+`Documents` has them sorted by the digests that they contain: into `by_platform` if they name a platform, and otherwise into
+`groups`. A *shared* group covers all platforms; a group is not shared if it names an index entry that is no platform.
+Every platform and every group is evaluated like the evidence of a single image, and all must pass (`combine_results`).
+
+Example: an index has a passing scan of amd64 and a failing scan of arm64. It fails even with `select: Any`.
+
+An image is read only as far as needed (`Depth`). If a result depends on a part that was not read, `task.request_depth` makes
+the gate read more and evaluate the image again.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from controller.base.errors import Code
+from controller.base.structs import replace
+from controller.gate.decision import reasons
+from controller.gate.decision.documents import DocumentGroup, Documents, as_platform_findings, group_documents
+from controller.gate.decision.findings import Findings, PlatformFindings
+from controller.gate.decision.platform_task import Task, combine_results, label_with_platform, with_coverage
+from controller.gate.decision.report import Depth, Outcome, RequirementResult
+from controller.gate.decision.statements import statement_results, unreadable_statement_reason
+from controller.policy.api.field_types import Select
+from controller.policy.compile.requirements import CompiledAttestation
+
+_EVERY_DOCUMENT: Final = "the documents of every platform"
+
+
+def evaluate_index_documents(task: Task, rule: CompiledAttestation, documents: Documents) -> list[RequirementResult]:
+    """`platforms: Index`: only the documents attached to the index count. A platform without a document gets a note."""
+    findings = documents.findings
+    if not documents.facts:
+        # With the manifest, the refusal can say that the image is an index and that its platforms may have documents.
+        return [with_coverage(task.evaluate(findings), explained_at=Depth.MANIFEST)]
+    if not rule.names_images:  # such documents do not say which image they describe, so they cannot be sorted
+        return [task.evaluate(findings)]
+    if findings.depth < Depth.PLATFORM_MANIFESTS:
+        return [_evaluate_before_manifests(task, rule, documents)]
+
+    unread_result = _result_for_unread_evidence(task, rule, documents)
+    if _names_any_platform(documents):
+        results = _evaluate_per_platform(task, documents)
+    elif documents.groups:
+        results = [combine_results([_evaluate_group(task, documents, group) for group in documents.groups])]
+    else:
+        results = [task.evaluate(findings)]
+    results = _make_uncertain_failures_undecided(task, rule, documents, results)
+    return [_withhold_pass_if_unread(result, unread_result) for result in results]
+
+
+def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents: Documents) -> RequirementResult:
+    """Return the result if it does not depend on the image's platforms. Otherwise ask for the manifests."""
+    findings = documents.findings
+    if documents.names_unknown_image:
+        return task.request_depth(Depth.PLATFORM_MANIFESTS)
+    result = task.evaluate(findings)
+    passes = result.outcome is Outcome.PASS
+    group_results = []
+    if len(documents.groups) > 1:
+        group_results = [task.evaluate(documents.findings_with_only(group.evidence_ids)) for group in documents.groups]
+
+    # A group that does not pass might turn out to be the only documents of a platform, and then it fails the image.
+    for group_result in group_results:
+        if group_result.outcome is not Outcome.PASS or _has_new_signer(group_result):
+            return task.request_depth(Depth.PLATFORM_MANIFESTS)
+    # An OpenVEX statement for an unknown digest might turn out to be for a platform.
+    vex_may_rescue = bool(documents.vex_suppression_hashes) and not passes
+    if vex_may_rescue or documents.vex_withdrawal_hashes:
+        return task.request_depth(Depth.PLATFORM_MANIFESTS)
+    unread_result = _result_for_unread_evidence(task, rule, documents)
+    # Unread evidence spoils this pass only if the image is an index, and the manifest tells whether it is.
+    if unread_result and passes and not findings.is_index:
+        return task.request_depth(Depth.MANIFEST)
+
+    # The result is certain. Reading the image to the depth `explained_at` would only improve its explanation.
+    if any(group.hashes for group in documents.groups):
+        explained_at = Depth.PLATFORM_MANIFESTS
+    elif passes:
+        explained_at = Depth.DIGEST
+    else:
+        explained_at = Depth.MANIFEST  # the advice in a refusal is different for an index
+    deciding_evidence = combine_results([result, *group_results]).basis
+    result = _withhold_pass_if_unread(replace(result, basis=deciding_evidence), unread_result)
+    return with_coverage(result, explained_at=explained_at)
+
+
+def _has_new_signer(result: RequirementResult) -> bool:
+    return result.reason is not None and result.reason.code is Code.NEW_SIGNER
+
+
+def _names_any_platform(documents: Documents) -> bool:
+    """Whether a document or an OpenVEX statement contains the digest of a platform."""
+    if documents.by_platform:
+        return True
+    hashes_in_vex = documents.vex_suppression_hashes | documents.vex_withdrawal_hashes
+    return any(hashes_in_vex & platform.image_hashes for platform in documents.findings.platforms)
+
+
+def _evaluate_per_platform(task: Task, documents: Documents) -> list[RequirementResult]:
+    """Return a result for every platform that a document covers, and a note about the remaining platforms."""
+    results = []
+    # A group that is not shared belongs to no platform, so it needs a separate result.
+    unshared_results = [_evaluate_group(task, documents, group) for group in documents.groups if not group.is_shared]
+    if unshared_results:
+        results.append(combine_results(unshared_results))
+
+    uncovered_platforms = []
+    for platform in documents.findings.platforms:
+        platform_results = _evaluate_shared_groups(task, documents, platform)
+        if evidence_ids := documents.by_platform.get(platform.name):
+            index_evidence = documents.findings_with_only(evidence_ids | documents.about_other_images)
+            platform_results.append(task.evaluate(as_platform_findings(platform, index_evidence)))
+        if platform_results:
+            results.append(label_with_platform(combine_results(platform_results), platform, with_digest=False))
+        else:
+            uncovered_platforms.append(platform.name)
+    if not results:
+        results = [task.evaluate(documents.findings)]
+    if uncovered_platforms:
+        results[-1] = _note_uncovered_platforms(results[-1], uncovered_platforms)
+    return results
+
+
+def _note_uncovered_platforms(result: RequirementResult, platform_names: Sequence[str]) -> RequirementResult:
+    note = f"no document describes {', '.join(platform_names)}"
+    if result.note:
+        note = f"{result.note}; {note}"
+    return with_coverage(replace(result, note=note), uncovered=tuple(platform_names))
+
+
+def _evaluate_group(task: Task, documents: Documents, group: DocumentGroup) -> RequirementResult:
+    """Evaluate a group for the index as a whole. The result applies to all platforms."""
+    index_evidence = documents.findings_with_only(group.evidence_ids | documents.about_other_images)
+    return with_coverage(task.evaluate(index_evidence), is_shared=True)
+
+
+def _evaluate_shared_groups(
+    task: Task, documents: Documents, platform: PlatformFindings, platform_vex: Findings | None = None
+) -> list[RequirementResult]:
+    """Evaluate the shared groups for a platform. `platform_vex` has the OpenVEX statements attached to the platform."""
+    results = []
+    for group in documents.groups:
+        if group.is_shared:
+            index_evidence = documents.findings_with_only(group.evidence_ids | documents.about_other_images)
+            result = task.evaluate(as_platform_findings(platform, index_evidence, platform_vex))
+            results.append(with_coverage(result, is_shared=True))
+    return results
+
+
+def _make_uncertain_failures_undecided(
+    task: Task, rule: CompiledAttestation, documents: Documents, results: list[RequirementResult]
+) -> list[RequirementResult]:
+    """Make failures undecided if a manifest without an answer may put a passing document into their group.
+
+    Example: a failing scan names the manifest of arm64, and a passing scan names an unknown digest. If the manifest of arm64
+    could not be fetched, this digest may be its configuration. Then both scans would be in the same group, and might pass.
+    """
+    findings = documents.findings
+    error = findings.unanswered_manifest
+    groups_with_unknown_digests = [group for group in documents.groups if group.hashes]
+    if error is None or not groups_with_unknown_digests or rule.select is Select.ALL:
+        return results
+    if task.evaluate(findings).outcome is Outcome.FAILED:  # all documents together fail, too, so no regrouping helps
+        return results
+
+    # Collect the sets of documents that might join the group of a failure. A failure is certain unless such a set passes.
+    if any(result.outcome is Outcome.FAILED and result.coverage.is_shared for result in results):
+        # The failing group names no known platform, so it might belong together with any documents.
+        joining_sets = [group.evidence_ids for group in documents.groups] + list(documents.by_platform.values())
+    else:
+        joining_sets = [group.evidence_ids for group in groups_with_unknown_digests]
+    if not any(task.evaluate(documents.findings_with_only(ids)).outcome is Outcome.PASS for ids in joining_sets):
+        return results
+
+    read_platforms = {platform.name for platform in findings.platforms if isinstance(platform.findings, Findings)}
+    final_results = []
+    for result in results:
+        is_group_complete = result.platform in read_platforms and not result.coverage.is_shared
+        if result.outcome is Outcome.FAILED and not is_group_complete:
+            final_results.append(replace(task.unreadable_result(error), platform=result.platform))
+        else:
+            final_results.append(result)
+    return final_results
+
+
+def evaluate_index_and_platform_documents(
+    task: Task, rule: CompiledAttestation, documents: Documents
+) -> list[RequirementResult]:
+    """`platforms: IndexOrEach`: the `documents` of the index and the documents attached to a platform count together."""
+    findings = documents.findings
+    if result := task.result_if_no_platforms(findings, Depth.PLATFORM_EVIDENCE):
+        if findings.manifest_error and documents.facts:
+            # A failing document of the index must not hide behind a manifest without an answer.
+            return [combine_results([result, *evaluate_index_documents(task, rule, documents)])]
+        return [result]
+
+    unread_result = _result_for_unread_evidence(task, rule, documents)
+    results = []
+    # A group that is not shared belongs to no platform. Report the first such group that does not pass.
+    for group in documents.groups:
+        if not group.is_shared:
+            result = task.evaluate(documents.findings_with_only(group.evidence_ids))
+            if result.outcome is not Outcome.PASS:
+                results.append(with_coverage(result, is_shared=True))
+                break
+    for platform in findings.platforms:
+        result = _withhold_pass_if_unread(_evaluate_platform(task, rule, documents, platform), unread_result)
+        results.append(label_with_platform(result, platform, with_digest=True))
+    return results
+
+
+def _evaluate_platform(
+    task: Task, rule: CompiledAttestation, index_documents: Documents, platform: PlatformFindings
+) -> RequirementResult:
+    """Evaluate the documents that describe a platform, and the documents that cover all platforms."""
+    ids_naming_platform = index_documents.by_platform.get(platform.name, frozenset())
+    if not isinstance(platform.findings, Findings):
+        results = [task.unreadable_result(error=platform.findings)]
+        if ids_naming_platform:
+            results.append(task.evaluate(index_documents.findings_with_only(ids_naming_platform)))
+        results += _evaluate_shared_groups(task, index_documents, platform)
+        return combine_results(results)
+
+    platform_documents = group_documents(task, rule, platform.findings)
+    platform_vex = platform_documents.findings_with_only(evidence_ids=())  # without documents, OpenVEX remains
+    results = _evaluate_shared_groups(task, index_documents, platform, platform_vex)
+    has_specific_documents = bool(ids_naming_platform or platform_documents.facts)
+    if results and not has_specific_documents:
+        # The shared groups suffice, unless evidence that is attached to the platform is unread.
+        if unread_result := _result_for_unread_evidence(task, rule, platform_documents):
+            results.append(unread_result)
+    else:
+        # If there is no document at all, this gives the outcome Missing.
+        index_evidence = index_documents.findings_with_only(ids_naming_platform | index_documents.about_other_images)
+        results.append(task.evaluate(as_platform_findings(platform, index_evidence, platform.findings)))
+    return combine_results(results)
+
+
+def _result_for_unread_evidence(task: Task, rule: CompiledAttestation, documents: Documents) -> RequirementResult | None:
+    """Return the result that replaces a pass if evidence is unread or unreadable; None if all evidence was read.
+
+    That evidence may be the only document about a platform, and may fail.
+    """
+    findings = documents.findings
+    results = statement_results(task.policy, rule, findings, task.revoked)
+    if reason := reasons.undecided_reason(findings, results, _EVERY_DOCUMENT):
+        return with_coverage(task.unevaluated_result(Outcome.UNDECIDED, reason), sources=(findings.digest,))
+    reason = reasons.too_much_evidence_reason(findings, _EVERY_DOCUMENT)
+    # An unreadable statement is treated like a document without digests. If a group of such documents exists, the statement
+    # belongs to it, and the evaluation of that group decides.
+    has_group_without_digests = any(not group.hashes for group in documents.groups)
+    if reason is None and not has_group_without_digests:
+        reason = unreadable_statement_reason(rule, results)
+    if reason is None:
+        return None
+    return with_coverage(task.unevaluated_result(Outcome.FAILED, reason), sources=(findings.digest,))
+
+
+def _withhold_pass_if_unread(result: RequirementResult, unread_result: RequirementResult | None) -> RequirementResult:
+    """Replace a pass by the result for unread evidence, if there is any."""
+    if unread_result and result.outcome is Outcome.PASS:
+        return replace(unread_result, platform=result.platform, checks=result.checks)
+    # Record that a further document could fail this result if the image is an index. The gate needs that in an outage.
+    return with_coverage(result, needs_all_if_index=True)

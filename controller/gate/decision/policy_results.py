@@ -1,0 +1,147 @@
+"""Computes the result of a single policy for an image. `verdict.py` combines the results of all policies.
+
+There are three cases: the evidence was verified (`evaluate_policy`), the image's digest or manifest could not be read
+(`evaluate_without_digest`), or the policy fails whatever the evidence is (`fail_policy`).
+
+A result has two effects. `effect` is the real effect, and `enforced` is the effect if all modes were Enforce.
+"""
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.gate.decision.effects import NO_EFFECTS, Effects, effects_of, outcome_effects, stricter, undecided_effects
+from controller.gate.decision.findings import Findings
+from controller.gate.decision.platform_task import Task
+from controller.gate.decision.platforms import evaluate_platforms
+from controller.gate.decision.report import Outcome, PolicyResult, RequirementResult
+from controller.gate.decision.requirements import allow_unsigned
+from controller.gate.decision.revoked_digests import check_revoked, is_treated_as_revoked, revocation_effect
+from controller.policy.api.field_types import Platforms
+from controller.policy.compile.compiled import CompiledPolicy
+from controller.policy.compile.effect import CEILING, Effect
+from controller.policy.compile.requirements import CompiledAllowUnsigned
+
+_WORST_FIRST: Final = (Outcome.FAILED, Outcome.MISSING, Outcome.UNDECIDED)
+_BEFORE_PLATFORMS: Final = -1
+"""The sort position of a result for the whole image."""
+
+
+def evaluate_policy(
+    policy: CompiledPolicy, findings: Findings, revoked_signers: frozenset[str], revoked_by_namespace: frozenset[str]
+) -> PolicyResult:
+    """Evaluate the requirements of a policy. For an index, a requirement may have a result per platform.
+
+    Args:
+        policy: The policy.
+        findings: The verified evidence of the image.
+        revoked_signers: The signers that this policy or a cluster policy revokes.
+        revoked_by_namespace: The signers that the enforcing policies of the namespace revoke.
+    """
+    if policy.revoked.digests:
+        revoked_result = check_revoked(policy, (findings.digest, *findings.aliases), findings.child_digests)
+        if revoked_result is not None:
+            return revoked_result
+
+    policy_findings = findings.with_repositories(policy.repositories)
+    requirement_results: list[RequirementResult] = []
+    for requirement in policy.requirements:
+        task = Task(policy, requirement, revoked_signers, revoked_by_namespace)
+        requirement_results += evaluate_platforms(task, policy_findings)
+    if findings.platforms:
+        positions = {platform.name: position for position, platform in enumerate(findings.platforms)}
+        requirement_results.sort(key=lambda result: positions.get(result.platform, _BEFORE_PLATFORMS))
+
+    # A platform with an unreadable manifest might be a revoked image. That fails the policy as a whole.
+    unreadable_results = _unreadable_platform_results(policy, findings, requirement_results)
+    all_results: list[RequirementResult | PolicyResult] = [*requirement_results, *unreadable_results]
+    effect = enforced = Effect.IGNORE
+    for result in all_results:
+        effect = max(effect, result.effect)
+        enforced = max(enforced, result.enforced)
+    return PolicyResult(
+        policy.id,
+        policy.mode,
+        effect=effect,
+        outcome=_worst_outcome(all_results),
+        requirements=tuple(requirement_results),
+        reason=unreadable_results[0].reason if unreadable_results else None,
+        enforced=enforced,
+    )
+
+
+def _unreadable_platform_results(
+    policy: CompiledPolicy, findings: Findings, requirement_results: Iterable[RequirementResult]
+) -> list[PolicyResult]:
+    """Return a result for every evaluated platform with an unreadable manifest, if the policy revokes digests.
+
+    The index states a single digest of a platform, say its SHA-512. Without the manifest, its SHA-256 cannot be computed,
+    and the policy may revoke that digest.
+    """
+    if not policy.revoked.digests:
+        return []
+    evaluated_platforms = {
+        result.platform for result in requirement_results if result.coverage.platforms is not Platforms.INDEX
+    }
+    results = []
+    for platform in findings.platforms:
+        is_evaluated = policy.each_platform or platform.name in evaluated_platforms
+        if is_evaluated and not isinstance(platform.findings, Findings):
+            results.append(evaluate_without_digest(policy, error=platform.findings))
+    return results
+
+
+def _worst_outcome(results: Sequence[RequirementResult | PolicyResult]) -> Outcome:
+    for outcome in _WORST_FIRST:
+        for result in results:
+            if result.outcome is outcome:
+                return outcome
+    return Outcome.PASS
+
+
+def evaluate_without_digest(policy: CompiledPolicy, error: Refused | Undecided) -> PolicyResult:
+    """Return the result of a policy if `error` has left the digest unknown. Only `unsafeAllowUnsigned` passes."""
+    error_outcome = Outcome.UNDECIDED if isinstance(error, Undecided) else Outcome.FAILED
+    needs_digest = False
+    effects = NO_EFFECTS
+    passed_results: list[RequirementResult] = []
+    for requirement in policy.requirements:
+        if isinstance(requirement.rule, CompiledAllowUnsigned):
+            result = allow_unsigned(requirement, requirement.rule)
+            passed_results.append(result)
+            effects = stricter(effects, effects_of(result))
+        else:
+            needs_digest = True
+            effects = stricter(effects, outcome_effects(policy, requirement, error_outcome, error.reason))
+    if policy.revoked.digests:
+        needs_digest = True
+        if is_treated_as_revoked(policy, error):
+            effects = stricter(effects, Effects(effect=revocation_effect(policy), enforced=Effect.DENY))
+        else:  # the registry is unavailable
+            effects = stricter(effects, undecided_effects(policy, error.reason))
+    return PolicyResult(
+        policy.id,
+        policy.mode,
+        effect=effects.effect,
+        outcome=error_outcome if needs_digest else Outcome.PASS,
+        requirements=tuple(passed_results),
+        reason=error.reason if needs_digest else None,
+        enforced=effects.enforced,
+    )
+
+
+def fail_policy(policy: CompiledPolicy, reason: Reason, manifest_error: Refused | Undecided | None) -> PolicyResult:
+    """Return the result of a policy that is invalid, or that selects by the labels of an unknown namespace.
+
+    It denies within its mode; `onUnavailable` never applies. `manifest_error` says why the image's digest or manifest could
+    not be read, if that is so.
+    """
+    effect = CEILING[policy.mode]
+    outcome = Outcome.UNDECIDED if reason.code is Code.NAMESPACE_UNKNOWN else Outcome.FAILED
+    # An invalid cluster policy in mode Warn only warns, but it still denies an image that might have a revoked digest.
+    revokes_beyond_mode = bool(policy.revoked.digests) and revocation_effect(policy) > effect
+    if revokes_beyond_mode and manifest_error is not None and is_treated_as_revoked(policy, manifest_error):
+        effect = revocation_effect(policy)
+        outcome = Outcome.UNDECIDED if isinstance(manifest_error, Undecided) else Outcome.FAILED
+        reason = manifest_error.reason
+    return PolicyResult(policy.id, policy.mode, effect, outcome, reason=reason, enforced=Effect.DENY)

@@ -1,0 +1,133 @@
+"""The field `select` of a requirement: which of several verified statements decide whether it passes.
+
+A statement is a *fact* (`Verified`). It passes if its `problem` is None.
+
+Example: an old scan passes and a new scan has a forbidden vulnerability. The requirement passes with `select: Any`, and
+fails with `Newest` and with `All`.
+"""
+
+import math
+from collections.abc import Sequence
+from typing import Final, assert_never
+
+from msgspec import Struct
+
+from controller.base.errors import Code, Reason
+from controller.base.model.verified import Verified
+from controller.base.structs import replace
+from controller.policy.api.field_types import Select
+from controller.policy.compile.requirements import CompiledAttestation, CompiledSbom
+from controller.policy.predicates.markers import EMPTY
+
+NO_PROVEN_TIME: Final = Reason(Code.TIME_NOT_PROVEN, "nothing proves which is the newest", expected="a proven time of each")
+_COMPONENT_PROBLEMS: Final = frozenset(
+    {Code.PACKAGE_DENIED, Code.LICENSE_DENIED, Code.SUPPLIER_MISSING, Code.SBOM_INCOMPLETE, Code.LIMIT_EXCEEDED}
+)
+"""The problems of an SBOM that are about its components, and not about its age or its format."""
+
+
+class Selection(Struct, frozen=True):
+    """The statements that `select` has chosen. At most one of `passing` and `failing` has entries.
+
+    Attributes:
+        passing: The statements with which the requirement passes.
+        failing: The statements with which it fails.
+        deciding: The statements that a cache must watch: if the registry deletes any of them, the outcome may change.
+        needs_all: Whether a further statement could turn a pass into a failure.
+    """
+
+    passing: tuple[Verified, ...] = ()
+    failing: tuple[Verified, ...] = ()
+    deciding: tuple[Verified, ...] = ()
+    needs_all: bool = True
+
+
+def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> Selection:
+    """Choose the statements that decide, as the rule's `select` says.
+
+    An SBOM tool that was pointed at the wrong target writes an empty SBOM, which passes. So an empty SBOM never outvotes or
+    replaces an SBOM with a problem in its components, such as a denied package.
+    """
+    is_sbom = isinstance(rule, CompiledSbom)
+    match rule.select:
+        case Select.ANY:
+            if is_sbom and _only_empty_sboms_pass(facts):
+                return _select_all([fact for fact in facts if fact.problem is None or _has_component_problem(fact)])
+            return _select_any(facts)
+        case Select.ALL:
+            return _select_all(facts)
+        case Select.NEWEST:
+            newest = _select_newest(facts)
+            if is_sbom and _only_empty_sboms_pass(newest.passing):
+                failing = tuple(fact for fact in facts if _has_component_problem(fact))
+                if failing:
+                    return Selection(failing=failing, deciding=failing)
+            return newest
+        case _:
+            assert_never(rule.select)
+
+
+def _only_empty_sboms_pass(sboms: Sequence[Verified]) -> bool:
+    """Whether an SBOM passes, and no passing SBOM lists components."""
+    return {fact.content for fact in sboms if fact.problem is None} == {EMPTY}
+
+
+def _has_component_problem(sbom: Verified) -> bool:
+    return sbom.problem is not None and sbom.problem.code in _COMPONENT_PROBLEMS
+
+
+def _select_any(facts: Sequence[Verified]) -> Selection:
+    passing = tuple(fact for fact in facts if fact.problem is None)
+    if not passing:
+        return Selection(failing=tuple(facts), needs_all=False)
+    # An empty SBOM cannot decide: it does not outvote a failing SBOM once the passing SBOMs with components are deleted.
+    not_empty = tuple(fact for fact in passing if fact.content != EMPTY)
+    return Selection(passing=passing[:1], deciding=not_empty[:1], needs_all=False)
+
+
+def _select_all(facts: Sequence[Verified]) -> Selection:
+    failing = tuple(fact for fact in facts if fact.problem is not None)
+    if failing:
+        return Selection(failing=failing, deciding=failing[:1])
+    passing = tuple(facts)
+    return Selection(passing=passing, deciding=passing[:1])
+
+
+def _select_newest(facts: Sequence[Verified]) -> Selection:
+    dated_facts = _backdate_passing_statements(facts)
+    without_time = [fact for fact in dated_facts if fact.signed_at is None]
+    if without_time:  # any of them may be the newest
+        failing = tuple(replace(fact, problem=fact.problem or NO_PROVEN_TIME) for fact in without_time)
+        return Selection(failing=failing, deciding=failing)
+    newest_time = max((fact.signed_at for fact in dated_facts if fact.signed_at is not None), default=None)
+    newest = tuple(fact for fact in dated_facts if fact.signed_at == newest_time)
+    failing = tuple(fact for fact in newest if fact.problem is not None)
+    if failing:
+        return Selection(failing=failing, deciding=failing)
+    return Selection(passing=newest, deciding=newest)
+
+
+def _backdate_passing_statements(facts: Sequence[Verified]) -> list[Verified]:
+    """Date a passing statement by the earliest proven time of the same payload by the same signer.
+
+    A timestamp proves that a signature existed by then, and an attacker can have an old signature stamped again. So a new
+    timestamp does not make a passing statement newer. A failing statement keeps its time, because a signer may withdraw an
+    image twice with the same payload.
+    """
+    earliest_times: dict[tuple[str, str], float] = {}
+    for fact in facts:
+        if fact.signed_at is not None:
+            key = _signer_and_payload(fact)
+            earliest_times[key] = min(fact.signed_at, earliest_times.get(key, math.inf))
+    dated_facts = []
+    for fact in facts:
+        if fact.problem:
+            dated_facts.append(fact)
+        else:
+            dated_facts.append(replace(fact, signed_at=earliest_times.get(_signer_and_payload(fact))))
+    return dated_facts
+
+
+def _signer_and_payload(fact: Verified) -> tuple[str, str]:
+    # Prefer the signer's key, because the ID of a certificate's signer depends on the chain pushed with the signature.
+    return fact.signer.key or fact.signer.id, fact.payload_sha256
