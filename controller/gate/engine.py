@@ -1,4 +1,4 @@
-"""Compiles policies and evaluates images with them. The webhook and the operator each have one engine.
+"""Compiles policies and evaluates images with them. The webhook and the operator both have an engine.
 
 The engine connects the long-lived parts: the registry client, the gate with its caches, and the background refresh of
 trusted roots and KMS keys. `compile` turns documents into a `Snapshot` of the policies, and `use` announces that this
@@ -10,6 +10,8 @@ import itertools
 import logging
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
+
+from msgspec import Struct
 
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.reference import DEFAULT_REGISTRY
@@ -45,11 +47,18 @@ class CurrentPolicies(Protocol):
     current: Snapshot | None
 
     def put(self, snapshot: Snapshot) -> None:
-        """Replace the snapshot by another one of the same policies."""
+        """Replace the snapshot by a new compilation of the same policies."""
+
+
+class _RecompilationInput(Struct, frozen=True):
+    """The documents to compile again when a trusted root or KMS key changes, and the version of the roots that they have."""
+
+    documents: Sequence[Document]
+    roots_version: object
 
 
 class Engine:
-    """Compiles policies and evaluates images. Create one per process.
+    """Compiles policies and evaluates images. A process needs only one engine.
 
     Args:
         settings: Registries, trusted roots and limits.
@@ -77,48 +86,60 @@ class Engine:
         is_replica: bool = False,
     ) -> None:
         settings = settings.without_opinion_reports() if is_replica else settings
-        self._shared = _shared_cache(settings, telemetry, clock) if is_replica else None
+        self._shared = _create_shared_cache(settings, telemetry, clock) if is_replica else None
         self._settings = settings
         self._telemetry = telemetry
-        self._numbers = itertools.count(1)
-        self._named_registries: frozenset[str] = frozenset()
-        self._named_hosts: frozenset[str] = frozenset()
-        # The documents that may have to be compiled again, and the `_stamp` at their last compilation.
-        self._compiled: tuple[Sequence[Document], object] = ((), ())
-        self._memory = CompilationCache()
+
+        # Compilation.
+        self._snapshot_numbers = itertools.count(1)
+        self._recompilation_input = _RecompilationInput(documents=(), roots_version=None)
+        self._compilation_cache = CompilationCache()
         self._roots = RefreshedRoots(settings.roots, settings.limits, telemetry, clock, settings.proxy)
         self._kms_keys = RefreshedKmsKeys(settings, telemetry, clock)
-        # A private address is only allowed for hosts that the settings or a cluster policy name.
-        hosts = all_hosts(settings.registries)
-        resolver = SystemResolver(settings.limits, lambda host: host in hosts or host in self._named_hosts)
-        silent_hosts = SilentHosts(settings, self._is_named)
+
+        # Registries. A host may have a private address only if the settings or a cluster policy name it.
+        self._configured_hosts = all_hosts(settings.registries)
+        self._policy_registries: frozenset[str] = frozenset()  # the registries that cluster policies name; set by `use`
+        self._policy_hosts: frozenset[str] = frozenset()  # their API hosts
+        resolver = SystemResolver(settings.limits, self._may_have_private_address)
+        silent_hosts = SilentHosts(settings, self._is_policy_registry)
         self._transport = RegistryTransport(
             settings,
-            private_allowed=self._is_named,
+            private_allowed=self._is_policy_registry,
             resolver=resolver,
             report_quota=self._export_quota,
             on_answer=silent_hosts.note_answer,
         )
         self.credentials: Credentials = DockerConfigFile(settings.docker_config) if settings.docker_config else Anonymous()
         self.source = self.source_with(self.credentials)
-        count, observe = telemetry.count_cache_lookup, telemetry.observe_stage
-        pings = RegistryPings(settings, self._is_named)
+
+        # Evaluation.
         self.gate = SilenceAwareGate(
-            settings, clock, count, observe, pings, self._shared, hosts=silent_hosts, is_replica=is_replica
+            settings,
+            clock,
+            count=telemetry.count_cache_lookup,
+            observe=telemetry.observe_stage,
+            pings=RegistryPings(settings, self._is_policy_registry),
+            shared=self._shared,
+            hosts=silent_hosts,
+            is_replica=is_replica,
         )
         shares_evidence = in_cluster and settings.cache.shared_secrets and settings.cache.max_stale
         self.outage_gate = self.gate if shares_evidence else None
 
-    def _is_named(self, registry: str) -> bool:
+    def _may_have_private_address(self, host: str) -> bool:
+        return host in self._configured_hosts or host in self._policy_hosts
+
+    def _is_policy_registry(self, registry: str) -> bool:
         """Whether a cluster policy names the registry literally."""
-        return registry in self._named_registries
+        return registry in self._policy_registries
 
     def _export_quota(self, registry: str, login: str, part: str, value: int) -> None:
         """Export a registry's rate limit as a metric, if it is Docker Hub or the settings or a cluster policy name it.
 
-        Pods can name any number of other registries, and each would add a time series.
+        Pods can name any number of further registries, and every registry would add a time series.
         """
-        if registry in {DEFAULT_REGISTRY, *self._named_registries, *self._settings.registries}:
+        if registry in {DEFAULT_REGISTRY, *self._policy_registries, *self._settings.registries}:
             self._telemetry.set_rate_limit(registry, login, part, value)
 
     def source_with(self, credentials: Credentials) -> Source:
@@ -130,30 +151,33 @@ class Engine:
 
         Args:
             documents: Policies, trust roots, exceptions, and the objects that they name.
-            empty: The error message if there is no policy. A folder without policies is more likely a failed mount than
-                intended.
+            empty: If this is given, documents without a policy are an error, and this is its message. A folder without
+                policies is more likely a failed mount than intended.
 
         Raises:
             Invalid: `InvalidPolicy`: `empty` is given and there is no policy.
         """
-        stamp = self._stamp()  # taken first, so that a root that changes during the compilation causes another one
+        # The version is taken first. If a root changes during the compilation, the documents are then compiled again.
+        roots_version = self._roots_version()
         snapshot = self._compile(documents)
         if not snapshot.policies and empty:
             raise Invalid(Code.INVALID_POLICY, empty)
         # Keep the documents only if they name a root or key that is refreshed. Otherwise they never need to be compiled
         # again.
-        is_refreshed = snapshot.built_in_roots or snapshot.tuf_repositories or snapshot.kms_keys
-        self._compiled = (documents if is_refreshed else (), stamp)
+        names_refreshed_roots = bool(snapshot.built_in_roots or snapshot.tuf_repositories or snapshot.kms_keys)
+        self._recompilation_input = _RecompilationInput(documents if names_refreshed_roots else (), roots_version)
         return snapshot
 
-    def _stamp(self) -> object:
+    def _roots_version(self) -> object:
         """Return a value that changes with the refreshed roots and keys."""
         return self._roots.changes(), self._kms_keys.answers()
 
     def _compile(self, documents: Sequence[Document]) -> Snapshot:
         limits = self._settings.limits
         documents = [*documents, *kms_documents(self._kms_keys.answers())]
-        return compile_policies(documents, next(self._numbers), limits, self._roots.find, self.mirrored, memory=self._memory)
+        return compile_policies(
+            documents, next(self._snapshot_numbers), limits, self._roots.find, self.mirrored, memory=self._compilation_cache
+        )
 
     def mirrored(self, name: str, source: Tuf) -> TrustedRoot | Reason:
         """Return the current trusted root of a TUF repository, or the reason why there is none."""
@@ -165,11 +189,13 @@ class Engine:
 
     async def recompile_if_roots_changed(self, policies: CurrentPolicies) -> None:
         """Compile the policies in force again if a trusted root or a KMS key that they name has changed."""
-        documents, compiled_stamp = self._compiled
-        stamp, in_force = self._stamp(), policies.current
-        if not documents or stamp == compiled_stamp:
+        recompilation_input = self._recompilation_input
+        documents = recompilation_input.documents
+        roots_version = self._roots_version()
+        snapshot_before = policies.current
+        if not documents or roots_version == recompilation_input.roots_version:
             return
-        self._compiled = (documents, stamp)
+        self._recompilation_input = _RecompilationInput(documents, roots_version)
         try:
             snapshot = await asyncio.to_thread(self._compile, documents)
         except Exception:  # noqa: BLE001 - the next change must still be noticed
@@ -177,31 +203,22 @@ class Engine:
             return
         # Install the result only if the same policies are still in force. If newer ones were loaded meanwhile, they were
         # already compiled with the new roots, and must not be overwritten.
-        if policies.current and in_force and policies.current.number == in_force.number:
+        if policies.current and snapshot_before and policies.current.number == snapshot_before.number:
             policies.put(snapshot)
             self.use(snapshot)
 
     def use(self, snapshot: Snapshot) -> None:
         """Allow the registries and refresh the trusted roots and keys that a new snapshot names, and log its errors."""
-        self._named_registries = snapshot.named_registries
-        self._named_hosts = frozenset(map(api_host, snapshot.named_registries))
-        broken = [policy for policy in snapshot.policies if policy.invalid_reason]
-        for policy in broken:
-            origin = f" ({policy.origin})" if policy.origin else ""
-            _LOG.error(
-                "policy %s%s is invalid and denies all images that it matches: %s", policy.id, origin, policy.invalid_reason
-            )
-        for name, reason in snapshot.invalid_exceptions:
-            _LOG.error("exception %s is invalid and has no effect: %s", name, reason)
-        for name, root in snapshot.built_in_roots.items():
-            if isinstance(root, Reason):
-                _LOG.error("trusted root %s is unavailable, and policies that name it are undecided: %s", name, root)
-        mirrored = (RootSource(name, source.url, source.root) for name, source in snapshot.tuf_repositories.items())
-        self._roots.set_refreshed(snapshot.built_in_roots, mirrored)
+        self._policy_registries = snapshot.named_registries
+        self._policy_hosts = frozenset(map(api_host, snapshot.named_registries))
+        _log_errors(snapshot)
+        tuf_roots = (RootSource(name, source.url, source.root) for name, source in snapshot.tuf_repositories.items())
+        self._roots.set_refreshed(snapshot.built_in_roots, tuf_roots)
         self._kms_keys.set_refreshed(snapshot.kms_keys)
-        ready = len(snapshot.policies) - len(broken)
-        self._telemetry.set_policies(snapshot.number, snapshot.fingerprint, ready, len(broken))
-        fields = {"number": snapshot.number, "fingerprint": snapshot.fingerprint, "ready": ready, "broken": len(broken)}
+        broken = len([policy for policy in snapshot.policies if policy.invalid_reason])
+        ready = len(snapshot.policies) - broken
+        self._telemetry.set_policies(snapshot.number, snapshot.fingerprint, ready, broken)
+        fields = {"number": snapshot.number, "fingerprint": snapshot.fingerprint, "ready": ready, "broken": broken}
         _LOG.info("policies loaded", extra={"fields": fields})
 
     async def close(self) -> None:
@@ -214,7 +231,22 @@ class Engine:
         await self._transport.close()
 
 
-def _shared_cache(settings: Settings, telemetry: Telemetry, clock: Callable[[], float]) -> SharedCache | None:
+def _log_errors(snapshot: Snapshot) -> None:
+    for policy in snapshot.policies:
+        if not policy.invalid_reason:
+            continue
+        origin = f" ({policy.origin})" if policy.origin else ""
+        _LOG.error(
+            "policy %s%s is invalid and denies all images that it matches: %s", policy.id, origin, policy.invalid_reason
+        )
+    for name, reason in snapshot.invalid_exceptions:
+        _LOG.error("exception %s is invalid and has no effect: %s", name, reason)
+    for name, root in snapshot.built_in_roots.items():
+        if isinstance(root, Reason):
+            _LOG.error("trusted root %s is unavailable, and policies that name it are undecided: %s", name, root)
+
+
+def _create_shared_cache(settings: Settings, telemetry: Telemetry, clock: Callable[[], float]) -> SharedCache | None:
     if settings.shared_cache is None:
         return None
     try:

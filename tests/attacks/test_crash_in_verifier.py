@@ -17,8 +17,8 @@ from controller.base.model.evidence import Evidence
 from controller.base.model.verified import EvidenceVerifier, NeedsStatus
 from controller.base.settings import CacheSettings, Limits
 from controller.gate.decision.findings import VerificationResult
-from controller.gate.pipeline import evidence, verification
-from controller.gate.pipeline.check_threads import run_check
+from controller.gate.pipeline import evidence_parser, verification
+from controller.gate.pipeline.check_threads import CheckKey, run_check
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.content_check import ContentAuthority
 from controller.policy.predicates.licenses.check import LicenseLists
@@ -67,7 +67,7 @@ class VerifierCall:
 
     def __call__(self) -> VerificationResult | NeedsStatus:
         """As the pipeline asks."""
-        key = (self.evidence.id, self.verifier.fingerprint, IMAGE)
+        key = CheckKey(self.evidence.id, self.verifier.fingerprint, IMAGE)
         answer = run_check(lambda: self.verifier.verify(self.evidence, IMAGE, self.now), self.verifier.name, key)
         if isinstance(answer, NeedsStatus):
             more = dict.fromkeys(answer.requests, self.answer)
@@ -169,7 +169,7 @@ async def test_a_crash_while_reading_one_piece_of_evidence_does_not_affect_the_o
             raise fault
         return formats.read(attachment, limits)
 
-    monkeypatch.setattr(evidence, "read", read)
+    monkeypatch.setattr(evidence_parser, "read", read)
     settings = local(registry.host, limits=Limits(lame_duck=0), cache=CacheSettings(tag_ttl=0, refusal_ttl=0))
     async with Webhook(tmp_path / "app", {"corp": policy(authorities=[authority("release", KEY)])}, settings) as webhook:
         signer.attest(image, KEY, predicate_type=SPDX, predicate={})

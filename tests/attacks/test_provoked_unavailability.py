@@ -140,7 +140,7 @@ async def test_evidence_that_is_slow_to_parse_is_denied(registry: EmbeddedRegist
         return formats.read(attachment, limits)
 
     image = attested(registry)
-    monkeypatch.setattr("controller.gate.pipeline.evidence.read", read)
+    monkeypatch.setattr("controller.gate.pipeline.evidence_parser.read", read)
     async with RunningGate(local(registry.host, limits=Limits(large_payload_bytes=1000, **PATIENT))) as running_gate:
         try:
             for _ in range(2):

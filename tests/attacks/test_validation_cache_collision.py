@@ -144,7 +144,7 @@ async def test_slow_validations_of_one_namespace_do_not_delay_another() -> None:
     greedy = [asyncio.ensure_future(ask("greedy", number)) for number in range(12)]
     await until(lambda: order)
     shop = asyncio.ensure_future(ask("shop", 0))
-    await until(lambda: verification._namespaced_rules.queue.held == 2)
+    await until(lambda: verification._namespaced_rule_pool.queue.held == 2)
     waits.set()
     await shop
     assert order.index("shop") <= 2

@@ -1,4 +1,4 @@
-"""The images that their registries have blocked. A block stands until the registry serves the image again.
+"""The images that their registries have blocked. A block is valid until the registry serves the image again.
 
 A registry *blocks* an image if it refuses to serve it by a rule of its own, for example because of vulnerabilities.
 `digests.py` records the blocks and looks them up.
@@ -32,7 +32,9 @@ class BlockedImages:
 
     def find(self, source: Source, reference: Reference) -> Refused | None:
         """Return the block if it was the registry's last answer about the image."""
-        reason = self._reasons.get(_key(source, reference)) if self._reasons else None
+        if not self._reasons:  # the usual case, which needs no key
+            return None
+        reason = self._reasons.get(_key(source, reference))
         return Refused(reason.code, reason.message, found=reason.found) if reason else None
 
 

@@ -10,6 +10,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
+from msgspec import Struct
+
 from controller.base.concurrency.budgets import Budget, Share
 from controller.base.concurrency.cache import SharedLookups, current_requesters
 from controller.base.errors import STOP_EXCEPTIONS, Code, Refused, Undecided
@@ -21,17 +23,20 @@ from controller.base.model.verified import (
     Verified,
 )
 from controller.base.settings import Limits
-from controller.gate.decision.findings import (
-    VerificationResult,
-)
+from controller.gate.decision.findings import VerificationResult
 from controller.verify.keys.public import limit_work
-
-Key = tuple[str, str, Digest]
-"""Evidence ID, authority fingerprint and image digest."""
 
 Check = Callable[[], tuple[Verified, ...]]
 
 _LOG: Final = logging.getLogger("controller.pipeline.verification")
+
+
+class CheckKey(Struct, frozen=True, gc=False):
+    """Identifies the verification of a piece of evidence under an authority, for the digest of an image."""
+
+    evidence_id: str
+    authority_fingerprint: str
+    digest: Digest
 
 
 class CheckThreads:
@@ -44,48 +49,54 @@ class CheckThreads:
         threads: The threads.
     """
 
-    def __init__(self, threads: int, name: str, limit: int, what: str, limits: Limits, huge: asyncio.Semaphore) -> None:
-        share = Share.of(limit, limits.namespace_share, "limits.namespaceShare")
-        self.checks: SharedLookups[Key, VerificationResult] = SharedLookups(
-            limit, limits.lookup_timeout, namespace=share, what="verifications", waiting=limits.lookups_waiting
+    def __init__(
+        self, limits: Limits, huge_payload_lock: asyncio.Semaphore, *, threads: int, name: str, max_checks: int, work: str
+    ) -> None:
+        """Create `threads` threads called `name`. `work` describes the checks in the error message for a full queue."""
+        namespace_share = Share.of(max_checks, limits.namespace_share, "limits.namespaceShare")
+        self.checks: SharedLookups[CheckKey, VerificationResult] = SharedLookups(
+            max_checks,
+            limits.lookup_timeout,
+            namespace=namespace_share,
+            what="verifications",
+            waiting=limits.lookups_waiting,
         )
-        self.queue = Budget(limit, what, namespace=Share(threads, ""))  # "": no setting defines this share
+        self.queue = Budget(max_checks, work, namespace=Share(threads, setting=""))  # no setting defines this share
         self.threads = ThreadPoolExecutor(threads, thread_name_prefix=name)
-        self._verifications = limits.verifications
-        self._huge = huge
+        self._max_verifications = limits.verifications
+        self._huge_payload_lock = huge_payload_lock
 
     async def run(
-        self, check: Check, authority: EvidenceVerifier, key: Key, *, is_huge: bool = False
+        self, check: Check, authority: EvidenceVerifier, key: CheckKey, *, is_huge: bool = False
     ) -> VerificationResult | NeedsStatus:
-        """Run a check in a thread. Checks of huge payloads run one at a time, because they need much memory."""
+        """Run a check in a thread. Checks of huge payloads never run in parallel, because they need much memory."""
 
-        def run() -> VerificationResult | NeedsStatus:
-            with limit_work(self._verifications):
+        def run_with_work_limit() -> VerificationResult | NeedsStatus:
+            with limit_work(self._max_verifications):
                 return run_check(check, authority.name, key)
 
         with await self.queue.reserve(1, requesters=current_requesters()):
-            async with self._huge if is_huge else contextlib.nullcontext():
-                return await asyncio.get_running_loop().run_in_executor(self.threads, run)
+            async with self._huge_payload_lock if is_huge else contextlib.nullcontext():
+                return await asyncio.get_running_loop().run_in_executor(self.threads, run_with_work_limit)
 
 
-def run_check(check: Check, authority: str, key: Key) -> VerificationResult | NeedsStatus:
+def run_check(check: Check, authority_name: str, key: CheckKey) -> VerificationResult | NeedsStatus:
     """Run a check. If it fails in any way, nothing is verified: the error is returned as its result."""
-    evidence, _, digest = key
     try:
         facts = check()
     except NeedsStatus as needs:
         return needs
     except UnreadableStatement as error:
-        facts = (error.fact,)
+        facts = (error.fact,)  # the signature is valid, and this fact records that its statement is unreadable
     except (Refused, Undecided) as error:
-        # The error is cached for minutes, and its frames and those of its causes would stay in memory.
+        # The error is cached for minutes. Its traceback and its causes would keep their stack frames in memory.
         error.__traceback__ = error.__context__ = error.__cause__ = None
         return error
     except STOP_EXCEPTIONS:
         raise
     except BaseException:  # noqa: BLE001 - includes panics of native code
-        _LOG.exception("authority %s failed to verify evidence %s", authority, evidence)
+        _LOG.exception("authority %s failed to verify evidence %s", authority_name, key.evidence_id)
         return Refused(Code.INTERNAL, "the verification failed with an internal error; see the controller's log")
-    if not facts or any(fact.digest != digest for fact in facts):
+    if not facts or any(fact.digest != key.digest for fact in facts):
         return Refused(Code.INTERNAL, "the verification returned facts about another image")
     return facts

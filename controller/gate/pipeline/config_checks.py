@@ -1,7 +1,7 @@
 """Step 5 of `gate.py` for the requirement `config`: evaluate its rules for every configuration, and cache the results.
 
-Rules may be slow, so they run in threads: one for cluster policies, and one in which the namespaces take turns. They run
-after the evidence was fetched. Otherwise a slow rule could use up the time, and make a registry seem unavailable.
+Rules may be slow, so they run in threads. Cluster policies have a thread, and the namespaces take turns in a second thread.
+Rules run after the evidence was fetched. Otherwise a slow rule could use up the time, and make a registry seem unavailable.
 """
 
 import asyncio
@@ -43,8 +43,8 @@ class ConfigChecks:
             return findings
         configs = await layout.configs
         all_rules = [rules for policy in layout.policies.evaluated for rules in config_rules(policy.requirements)]
-        of_cluster = [rules for rules in all_rules if not rules.is_namespaced]
-        of_namespace = [rules for rules in all_rules if rules.is_namespaced]
+        cluster_rules = [rules for rules in all_rules if not rules.is_namespaced]
+        namespaced_rules = [rules for rules in all_rules if rules.is_namespaced]
         results: _Results = {manifest: {} for manifest in configs}
 
         async def check_all(group: Sequence[ConfigRules]) -> None:
@@ -55,7 +55,7 @@ class ConfigChecks:
                     results[manifest][rules.fingerprint] = config
 
         # Each group has its own thread, so both run at the same time.
-        await gather(map(check_all, (of_cluster, of_namespace)))
+        await gather([check_all(cluster_rules), check_all(namespaced_rules)])
 
         # Give each platform of an index, and then the image itself, the results for its own manifest.
         platforms = []
@@ -74,7 +74,7 @@ class ConfigChecks:
     async def _check(
         self, rules: ConfigRules, config: ImageConfig, image: Digest, caller: Caller
     ) -> ConfigResult | Undecided:
-        """Return the result of the rules for one configuration: from the cache, or from the thread for such rules."""
+        """Return the result of the rules for a configuration: from the cache, or from the thread for such rules."""
         key = (rules.fingerprint, config.digest, image)
         cached = self._results.get(key)
         if cached and self._clock() < cached.value.valid_until:
@@ -84,7 +84,8 @@ class ConfigChecks:
         async def check() -> ConfigResult:
             now = self._clock()
             result = await thread.run(partial(rules.evaluate, config, image, now, self._limits))
-            return self._results.put(key, result, now).value
+            self._results.put(key, result, now)
+            return result
 
         # Running out of time is reported as `Busy`, here and in the `except` below, because no registry is involved. If we
         # reported it as an outage, a policy with `onUnavailable: Warn` would admit the image without its rules being
@@ -109,8 +110,8 @@ class _RuleThread:
             limit, limits.lookup_timeout, namespace=share, what="validations", waiting=limits.lookups_waiting
         )
         # `_queue` decides the order. The executor serves first come, first served, so a namespace may hand it only one check
-        # at a time, and the namespaces take turns. The empty string means that no setting defines this share of 1.
-        self._queue = Budget(limit, "validations", namespace=Share(1, ""))
+        # at a time, and the namespaces take turns.
+        self._queue = Budget(limit, "validations", namespace=Share(1, setting=""))  # no setting defines this share
         self._thread = ThreadPoolExecutor(1, thread_name_prefix="rules")
 
     async def run(self, check: Callable[[], ConfigResult]) -> ConfigResult:

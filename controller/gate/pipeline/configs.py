@@ -1,4 +1,4 @@
-"""Step 4 of `gate.py` for the requirement `config`: fetch the configuration of an image, or of each of its platforms.
+"""Step 4 of `gate.py` for the requirement `config`: fetch the configuration of an image, or of all its platforms.
 
 A configuration is fetched only if a policy has this requirement. It is read from the repository that the workload names, by
 the digest in the manifest. The bytes of a digest never change, so it is cached without a time limit.
@@ -19,14 +19,14 @@ from controller.base.model.reference import Reference, Repository
 from controller.base.model.source import Descriptor, Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
-from controller.gate.pipeline.digests import Resolved
 from controller.gate.pipeline.layout import Configs, Layout, reads_configs
 from controller.gate.pipeline.lookups import AcceptedAnswers, Caller, SharedCache, registry_lookups
+from controller.gate.pipeline.resolved import Resolved
 from controller.policy.predicates.image_config import ImageConfig
 
-_CACHE_PART: Final = 4
+_CACHE_SIZE_DIVISOR: Final = 4
 """The configurations may use a quarter of the memory that evidence may use."""
-_RENEWALS: Final = 4
+_RENEWALS_PER_MAX_STALE: Final = 4
 """How often within `cache.maxStale` the operator renews the stored manifest of an image without evidence."""
 
 
@@ -38,9 +38,9 @@ class ImageConfigs:
         self._clock = clock
         self._shared = shared
         cache = settings.cache
-        self._configs: LruCache[Hashable, ImageConfig] = LruCache(cache.entries, cache.bytes // _CACHE_PART)
+        self._configs: LruCache[Hashable, ImageConfig] = LruCache(cache.entries, cache.bytes // _CACHE_SIZE_DIVISOR)
         # When `keep_stored` last requested each manifest. Only the time of an entry matters, so its value is None.
-        self._renewed: LruCache[Hashable, None] = LruCache(cache.entries, cache.entries * 1024)
+        self._last_renewals: LruCache[Hashable, None] = LruCache(cache.entries, cache.entries * 1024)
         self._lookups: SharedLookups[Hashable, ImageConfig] = registry_lookups(settings.limits)
         self._renewals: SharedLookups[Hashable, None] = registry_lookups(settings.limits)
         self._parser = ThreadPoolExecutor(1, thread_name_prefix="configs")
@@ -48,18 +48,18 @@ class ImageConfigs:
     def start_fetching(self, layout: Layout, caller: Caller) -> Layout:
         """Return the layout with its `configs`, if a policy needs them.
 
-        They are fetched at the same time as the evidence, so that neither uses up the time of the other. The task ends by
+        They are fetched at the same time as the evidence, so that both have the full time. The task ends by
         the caller's deadline.
         """
         if not reads_configs(layout.policies) or layout.error:
             return layout
-        return replace(layout, configs=asyncio.create_task(self._all_configs(layout, caller)))
+        return replace(layout, configs=asyncio.create_task(self._get_all_configs(layout, caller)))
 
     def report_expires(self, layout: Layout, *, passed: bool) -> float:
         """Return until when a report may be cached (POSIX seconds), as far as configurations are concerned.
 
-        A configuration never changes, but one that is missing may still be pushed. So the report expires like one on
-        evidence.
+        A configuration never changes, but a missing configuration may still be pushed. So the report gets the same time to
+        live as evidence.
         """
         if not reads_configs(layout.policies):
             return math.inf
@@ -72,19 +72,19 @@ class ImageConfigs:
         For outages, the operator stores the answers that it gets from registries (`outage.py`). A stored configuration is
         dropped unless the registry has recently answered some request about its image. Usually the regular lookup of
         evidence is that request. If the policies need no evidence, there is none, because manifests and configurations are
-        cached without a time limit. So this method sends one.
+        cached without a time limit. So this method sends the request.
         """
         if layout.configs is None or any(policy.evidence_kinds for policy in layout.policies.evaluated):
             return
-        reference = Reference(layout.reference.repository, None, layout.manifest.digest)
+        reference = Reference(layout.reference.repository, digest=layout.manifest.digest)
         key, now = (caller.source.scope, reference), self._clock()
-        renewed = self._renewed.get(key)
-        if renewed and renewed.is_fresh(now, self._settings.cache.max_stale / _RENEWALS):
+        renewed = self._last_renewals.get(key)
+        if renewed and renewed.is_fresh(now, self._settings.cache.max_stale / _RENEWALS_PER_MAX_STALE):
             return
 
         async def renew() -> None:
             await caller.source.resolve(reference)
-            self._renewed.put(key, None, now)
+            self._last_renewals.put(key, None, now)
 
         with suppress(Refused, Undecided):
             registry = reference.repository.registry
@@ -96,22 +96,26 @@ class ImageConfigs:
         await self._renewals.close()
         self._parser.shutdown(wait=False, cancel_futures=True)
 
-    async def _all_configs(self, layout: Layout, caller: Caller) -> Configs:
-        manifests = [layout.manifest]
+    async def _get_all_configs(self, layout: Layout, caller: Caller) -> Configs:
         if layout.manifest.is_index:
             manifests = [platform.manifest for platform in layout.platforms if isinstance(platform.manifest, Resolved)]
-        configs = await gather(self._config(caller, layout.reference.repository, manifest) for manifest in manifests)
+        else:
+            manifests = [layout.manifest]
+        configs = await gather(self._get_config(caller, layout.reference.repository, manifest) for manifest in manifests)
         return {manifest.digest: config for manifest, config in zip(manifests, configs, strict=True)}
 
-    async def _config(self, caller: Caller, repository: Repository, manifest: Resolved) -> ImageConfig | Refused | Undecided:
+    async def _get_config(
+        self, caller: Caller, repository: Repository, manifest: Resolved
+    ) -> ImageConfig | Refused | Undecided:
         """Return the configuration that a manifest names, from the cache if possible. An error is returned, not raised."""
         if manifest.config is None:
             return Refused(Code.MALFORMED, "the manifest names no configuration", found=str(manifest.digest))
         key = (caller.source.scope, repository, manifest.config, manifest.config_size)
         if cached := self._configs.get(key):
             return cached.value
-        # A blob is fetched by its digest and size, so the media type of the descriptor is left empty.
-        lookup = partial(self._read, caller, repository, Descriptor("", manifest.config, manifest.config_size), key)
+        # A blob is fetched by its digest and size, so its media type is not needed.
+        descriptor = Descriptor(media_type="", digest=manifest.config, size=manifest.config_size)
+        lookup = partial(self._fetch_and_parse, caller, repository, descriptor, key)
         try:
             return await self._lookups.join(
                 key, lookup, caller.deadline, registry=repository.registry, namespace=caller.namespace
@@ -119,8 +123,10 @@ class ImageConfigs:
         except (Refused, Undecided) as error:
             return error
 
-    async def _read(self, caller: Caller, repository: Repository, descriptor: Descriptor, key: Hashable) -> ImageConfig:
-        """Fetch, parse and cache a configuration. A long one is parsed in a thread, to keep the event loop free."""
+    async def _fetch_and_parse(
+        self, caller: Caller, repository: Repository, descriptor: Descriptor, key: Hashable
+    ) -> ImageConfig:
+        """Fetch, parse and cache a configuration. A long configuration is parsed in a thread."""
         limits = self._settings.limits
         content = await self._fetch(caller, repository, descriptor)
         parse = partial(ImageConfig.parse, content, descriptor.digest, limits)
@@ -129,10 +135,11 @@ class ImageConfigs:
         else:
             with current_requesters().waiting(InternalDelay("a long configuration is being read")):
                 config = await asyncio.get_running_loop().run_in_executor(self._parser, parse)
-        return self._configs.put(key, config, self._clock(), config.weight).value
+        self._configs.put(key, config, self._clock(), config.weight)
+        return config
 
     async def _fetch(self, caller: Caller, repository: Repository, descriptor: Descriptor) -> bytes:
-        """Return the bytes of a configuration, through the cache that replicas share if there is one."""
+        """Return the bytes of a configuration, through the cache that replicas share if configured."""
 
         async def fetch(source: Source) -> bytes:
             return await source.blob(repository, descriptor, limit=self._settings.limits.manifest_bytes)

@@ -5,114 +5,31 @@ without a time limit. Failed lookups are never cached.
 
 A digest is *announced* if the registry only stated it in a header, and *read* if Sigward fetched the manifest and hashed it.
 An announced digest is enough for a Pod that is pinned to it, because then the node runs exactly the digest that was
-verified. An *alias* is the digest of the same bytes by another algorithm.
+verified.
+
+A registry *blocks* an image if it refuses to serve it by a rule of its own, for example because of vulnerabilities.
 """
 
 import asyncio
 import math
-from collections.abc import Awaitable, Callable, Hashable, Sequence
+from collections.abc import Awaitable, Callable, Hashable
 from contextlib import suppress
 from functools import partial
-from typing import Final, NamedTuple, Self
-
-from msgspec import Struct
 
 from controller.base.concurrency.cache import LruCache, SharedLookups
 from controller.base.errors import UNAVAILABLE, Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import Descriptor, Manifest, Source
+from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.pipeline import runnable
 from controller.gate.pipeline.blocked_images import BlockedImages
 from controller.gate.pipeline.lookups import AcceptedAnswers, Caller, CountCacheLookup, SharedCache, registry_lookups
+from controller.gate.pipeline.resolved import PlatformManifest, Resolved
 from controller.registry.blocks import is_block
-from controller.registry.document_layers import document_layers
 from controller.registry.manifests import over_limit, unsupported_digest
 from controller.registry.nested_indexes import nested_indexes
-from controller.verify.formats import buildkit
-
-_ALGORITHMS: Final = ("sha256", "sha512")
-_TYPES: Final = 8
-_TYPE_CHARACTERS: Final = 100
-"""`Resolved.document_types` keeps at most 8 predicate types of 100 characters each. They only appear in messages."""
-
-
-class Resolved(Struct, frozen=True, gc=False):
-    """The digest of an image or index. All further fields are empty if only the digest is known.
-
-    Attributes:
-        digest: The digest.
-        children: The manifests that an index lists, on all levels.
-        stale: The registry is unavailable, and this is its last known answer.
-        is_index: Whether the digest names an index.
-        platforms: The children that a runtime can select, by platform name.
-        aliases: Digests of the same bytes by further algorithms.
-        config: The digest of an image's configuration.
-        config_size: Its size in bytes, according to the manifest.
-        artifact_config: The configuration, if the manifest has the media types of an artifact.
-        nested_aliases: The aliases of the indexes inside an index.
-        unsupported: The digests of further children, whose algorithm Sigward cannot compute.
-        is_read: Whether the manifest was fetched and hashed.
-        lacks_nested: Whether it lists indexes that were not read. `DigestResolver.with_children` reads them.
-        attestation_manifests: The children that hold BuildKit's documents.
-        document_types: If this is itself one of BuildKit's attestation manifests, the predicate types of its layers.
-    """
-
-    digest: Digest
-    children: tuple[Digest, ...] = ()
-    stale: bool = False
-    is_index: bool = False
-    platforms: tuple[tuple[str, Digest], ...] = ()
-    aliases: tuple[Digest, ...] = ()
-    config: Digest | None = None
-    config_size: int = 0
-    artifact_config: Descriptor | None = None
-    nested_aliases: tuple[Digest, ...] = ()
-    unsupported: tuple[str, ...] = ()
-    is_read: bool = False
-    lacks_nested: bool = False
-    attestation_manifests: tuple[Digest, ...] = ()
-    document_types: tuple[str, ...] = ()
-
-    @classmethod
-    def of(cls, manifest: Manifest, nested: Sequence[Manifest] = ()) -> Self:
-        """Read the fields from a manifest, and from the indexes inside it."""
-        entries = list(manifest.manifests)
-        unsupported = list(manifest.unsupported)
-        nested_aliases: list[Digest] = []
-        for index in nested:
-            entries += index.manifests
-            unsupported += index.unsupported
-            nested_aliases += cls.of(index).aliases
-
-        digests = [Digest.of(manifest.raw, algorithm) for algorithm in _ALGORITHMS]
-        lists_indexes = any(entry.media_type in media_types.INDEXES for entry in entries)
-        return cls(
-            manifest.digest,
-            children=tuple(child.digest for child in entries),
-            is_index=manifest.is_index,
-            platforms=buildkit.platforms(entries) if manifest.is_index else (),
-            aliases=tuple(digest for digest in digests if digest != manifest.digest),
-            config=manifest.config.digest if manifest.config else None,
-            config_size=manifest.config.size if manifest.config else 0,
-            artifact_config=runnable.artifact_config(manifest),
-            nested_aliases=tuple(nested_aliases),
-            unsupported=tuple(unsupported),
-            is_read=True,
-            attestation_manifests=tuple(entry.digest for entry in entries if buildkit.is_attestation(entry)),
-            document_types=tuple(layer.predicate_type[:_TYPE_CHARACTERS] for layer in document_layers(manifest)[:_TYPES]),
-            lacks_nested=lists_indexes and not nested,
-        )
-
-
-class PlatformManifest(NamedTuple):
-    """A platform of an index, with its manifest or the reason why the manifest cannot be verified."""
-
-    name: str
-    manifest: Resolved | Refused | Undecided
-    digest: Digest | None = None
 
 
 class DigestResolver:
@@ -139,7 +56,7 @@ class DigestResolver:
     async def resolve(self, caller: Caller, reference: Reference, *, allow_stale: bool, will_be_pinned: bool) -> Resolved:
         """Return the digest in `reference`, or the digest that its tag names.
 
-        The digest that the registry announces counts only for an image that `will_be_pinned` to it.
+        An announced digest is accepted only for an image that `will_be_pinned` to it.
 
         While the registry is unavailable, the last known digest of the tag is used for up to `cache.maxStale`, but only with
         `allow_stale` and if Pods are pinned to digests (setting `mutate`).
@@ -149,82 +66,87 @@ class DigestResolver:
             Undecided: No answer in time.
         """
         lookup = self._resolve(caller, reference, allow_stale=allow_stale, will_be_pinned=will_be_pinned)
-        resolved = await self._unless_blocked(caller, reference, lookup)
-        by_digest = Reference(reference.repository, None, resolved.digest)
+        resolved = await self._await_or_raise_block(caller, reference, lookup)
+        by_digest = Reference(reference.repository, digest=resolved.digest)
         if self._blocked.find(caller.source, by_digest):
-            # This digest was blocked earlier. Ask for it again: that raises if the block stands, and forgets it otherwise.
+            # This digest was blocked earlier. Ask for it again: that raises if it is still blocked, or forgets the block.
             await self.manifest(caller, by_digest)
         return resolved
 
-    async def _unless_blocked(self, caller: Caller, reference: Reference, lookup: Awaitable[Resolved]) -> Resolved:
-        """Return the result of a lookup. Without an answer, an earlier block of the image stands."""
+    async def _await_or_raise_block(self, caller: Caller, reference: Reference, lookup: Awaitable[Resolved]) -> Resolved:
+        """Return the result of a lookup. If the registry does not answer and has blocked the image earlier, raise that."""
         try:
             return await lookup
         except Undecided as error:
-            raise self._blocked.find(caller.source, reference) or error from None
+            if block := self._blocked.find(caller.source, reference):
+                raise block from None
+            raise error from None
 
     async def _resolve(self, caller: Caller, reference: Reference, *, allow_stale: bool, will_be_pinned: bool) -> Resolved:
         """Return the cached digest, or ask the registry. If that is unavailable, fall back to an outdated cache entry."""
-        if known := self.known(caller.source, reference, will_be_pinned=will_be_pinned):
-            return known
-        cache, key = self._settings.cache, (caller.source.scope, reference.repository, reference.wanted_tag)
-        entry = self._tags.get(key)
-        # `entry` is the outdated answer for an outage. An announced digest may serve as that only if the image will be
-        # pinned.
-        if entry and not (will_be_pinned or entry.value.is_read):
-            entry = None
+        if cached := self.find_cached(caller.source, reference, will_be_pinned=will_be_pinned):
+            return cached
+        key = _tag_key(caller.source, reference)
+        outdated = self._tags.get(key)
         self._count("tag", "miss")
         try:
-            lookup = partial(self._read, caller, reference, self._tags, key, digest_suffices=will_be_pinned)
+            lookup = partial(self._fetch_into_cache, caller, reference, self._tags, key, digest_suffices=will_be_pinned)
             registry = reference.repository.registry
             return await self._lookups.join(
                 (key, will_be_pinned), lookup, caller.deadline, registry=registry, namespace=caller.namespace
             )
         except Undecided as error:
-            may_use_stale = allow_stale and self._settings.mutate and error.reason.code in UNAVAILABLE
-            # Look into the cache again: `_withdraw` may have removed the entry during the lookup, if the tag was deleted.
-            if not entry or not self._tags.get(key):
+            if outdated is None or not _is_sufficient(outdated.value, will_be_pinned=will_be_pinned):
                 raise
-            if not may_use_stale or not entry.is_fresh(self._clock(), cache.max_stale):
+            if self._tags.get(key) is None:  # the tag was deleted or blocked during the lookup (`_forget_image`)
+                raise
+            may_use_stale = allow_stale and self._settings.mutate and error.reason.code in UNAVAILABLE
+            if not may_use_stale or not outdated.is_fresh(self._clock(), self._settings.cache.max_stale):
                 raise
             self._count("tag", "stale")
-            return replace(entry.value, stale=True)
+            return replace(outdated.value, stale=True)
 
     async def resolve_now(self, caller: Caller, reference: Reference) -> Resolved:
-        """Return the digest of the manifest that the tag names at this moment. No cached or shared answer counts."""
+        """Return the digest of the manifest that the tag names at this moment. No cache is read."""
         if reference.digest:
             return Resolved(reference.digest)
-        key = (caller.source.scope, reference.repository, reference.wanted_tag)
+        key = _tag_key(caller.source, reference)
         self._count("tag", "miss")
 
-        async def read() -> Resolved:
+        async def fetch() -> Resolved:
             since = self._clock()
-            return self._tags.put(key, await self._fetch(reference, caller.source, digest_suffices=False), since).value
+            resolved = await self._fetch(reference, caller.source, digest_suffices=False)
+            self._tags.put(key, resolved, since)
+            return resolved
 
         registry = reference.repository.registry
-        lookup = self._lookups.join((key, "now"), read, caller.deadline, registry=registry, namespace=caller.namespace)
-        return await self._unless_blocked(caller, reference, lookup)
+        lookup = self._lookups.join((key, "now"), fetch, caller.deadline, registry=registry, namespace=caller.namespace)
+        return await self._await_or_raise_block(caller, reference, lookup)
 
-    def known(self, source: Source, reference: Reference, *, will_be_pinned: bool) -> Resolved | None:
+    def find_cached(self, source: Source, reference: Reference, *, will_be_pinned: bool) -> Resolved | None:
         """Return the result of `resolve` if it needs no request, else None."""
         if reference.digest:
             return Resolved(reference.digest)
-        entry = self._tags.get((source.scope, reference.repository, reference.wanted_tag))
+        entry = self._tags.get(_tag_key(source, reference))
         if entry is None or entry.since < self._expired_at:
             return None
-        if (will_be_pinned or entry.value.is_read) and entry.is_fresh(self._clock(), self._settings.cache.tag_ttl):
-            self._count("tag", "hit")
-            return entry.value
-        return None
+        if not _is_sufficient(entry.value, will_be_pinned=will_be_pinned):
+            return None
+        if not entry.is_fresh(self._clock(), self._settings.cache.tag_ttl):
+            return None
+        self._count("tag", "hit")
+        return entry.value
 
     def tag_expires(self, source: Source, reference: Reference, digest: Digest, *, in_pod: bool) -> float:
         """Return until when `reference` is known to name `digest` (POSIX seconds); 0 if the tag has moved since."""
         if reference.digest:
-            return float("inf")
-        entry = self._tags.get((source.scope, reference.repository, reference.wanted_tag))
-        if entry and in_pod and not entry.value.is_read:  # a Pod's report must not rest on an announced digest
+            return math.inf
+        entry = self._tags.get(_tag_key(source, reference))
+        if entry is None or entry.value.digest != digest:
             return 0.0
-        return entry.since + self._settings.cache.tag_ttl if entry and entry.value.digest == digest else 0.0
+        if in_pod and not entry.value.is_read:  # a Pod's report must not rest on an announced digest
+            return 0.0
+        return entry.since + self._settings.cache.tag_ttl
 
     async def manifest(self, caller: Caller, reference: Reference) -> Resolved:
         """Read the manifest that `reference` names by its digest.
@@ -237,10 +159,10 @@ class DigestResolver:
         entry = self._manifests.get(key)
         if entry:
             return entry.value
-        lookup = partial(self._read, caller, reference, self._manifests, key)
+        lookup = partial(self._fetch_into_cache, caller, reference, self._manifests, key)
         registry = reference.repository.registry
         joined = self._lookups.join(key, lookup, caller.deadline, registry=registry, namespace=caller.namespace)
-        return await self._unless_blocked(caller, reference, joined)
+        return await self._await_or_raise_block(caller, reference, joined)
 
     async def with_children(self, caller: Caller, reference: Reference, resolved: Resolved, *, revocable: bool) -> Resolved:
         """Complete a result of `resolve`: read its manifest and the indexes inside it, unless that was done already.
@@ -269,57 +191,67 @@ class DigestResolver:
             error = over_limit("the index", "limits.platformsPerIndex", limit, len(index.platforms))
             return (PlatformManifest("index", error),)
 
-        async def read(name: str, digest: Digest) -> PlatformManifest | None:
-            reference = Reference(repository, None, digest)
-            try:
-                manifest = await self.manifest(caller, reference)
-                if not is_volume and await self._is_artifact(caller, reference, manifest):
-                    return None
-            except (Refused, Undecided) as error:
-                return PlatformManifest(name, error, digest)
-            if manifest.is_index:
-                ambiguous = Refused(Code.AMBIGUOUS, "the index lists an index as an image", found=str(digest))
-                return PlatformManifest(name, ambiguous, digest)
-            return PlatformManifest(name, manifest, digest)
+        lookups = [
+            self._read_platform(caller, repository, name, digest, is_volume=is_volume) for name, digest in index.platforms
+        ]
+        platforms = [platform for platform in await asyncio.gather(*lookups) if platform is not None]
+        if index.unsupported:
+            # A child with an unsupported digest algorithm is reported as a failed platform. The first such child is enough.
+            child = index.unsupported[0]
+            platforms.append(PlatformManifest(name=child, manifest=unsupported_digest(child)))
+        return tuple(platforms)
 
-        # A child whose digest has an unsupported algorithm becomes a failed platform. The first is enough to report the
-        # problem.
-        unsupported = [PlatformManifest(digest, unsupported_digest(digest)) for digest in index.unsupported[:1]]
-        return (*filter(None, await asyncio.gather(*(read(*platform) for platform in index.platforms))), *unsupported)
+    async def _read_platform(
+        self, caller: Caller, repository: Repository, name: str, digest: Digest, *, is_volume: bool
+    ) -> PlatformManifest | None:
+        """Return a platform with its manifest or error; None for an artifact, which no node can start."""
+        reference = Reference(repository, digest=digest)
+        try:
+            manifest = await self.manifest(caller, reference)
+            if not is_volume and await self._is_artifact(caller, repository, manifest):
+                return None
+        except (Refused, Undecided) as error:
+            return PlatformManifest(name, error, digest)
+        if manifest.is_index:
+            ambiguous = Refused(Code.AMBIGUOUS, "the index lists an index as an image", found=str(digest))
+            return PlatformManifest(name, ambiguous, digest)
+        return PlatformManifest(name, manifest, digest)
 
-    async def _is_artifact(self, caller: Caller, reference: Reference, manifest: Resolved) -> bool:
+    async def _is_artifact(self, caller: Caller, repository: Repository, manifest: Resolved) -> bool:
         """Whether no runtime would start this manifest.
 
         That needs two things: the media types of an artifact (then `artifact_config` is set), and a configuration without a
-        platform or file system. The answer is cached as a copy of the manifest, whose `artifact_config` is None if it may
-        start.
+        platform or file system. The answer is cached as a copy of the manifest, with `artifact_config` cleared if a runtime
+        may start it.
 
         Raises:
             Undecided: Its configuration was not read in time.
         """
-        config, repository = manifest.artifact_config, reference.repository
-        # Two cases need no request: the media types of an image (False), and an artifact with an empty configuration (True).
-        if config is None or runnable.is_empty(config):
-            return config is not None
+        config = manifest.artifact_config
+        if config is None:
+            return False
+        if runnable.is_empty(config):
+            return True
         key = (caller.source.scope, repository, manifest.digest, "config")
 
-        async def read() -> Resolved:
+        async def classify() -> Resolved:
             try:
                 content = await caller.source.blob(repository, config, limit=self._settings.limits.manifest_bytes)
                 may_start = runnable.may_configure_image(content)
             except Refused:
                 may_start = True
             classified = replace(manifest, artifact_config=None) if may_start else manifest
-            return self._manifests.put(key, classified, self._clock()).value
+            self._manifests.put(key, classified, self._clock())
+            return classified
 
         if entry := self._manifests.get(key):
             return entry.value.artifact_config is not None
         classified = await self._lookups.join(
-            key, read, caller.deadline, registry=repository.registry, namespace=caller.namespace
+            key, classify, caller.deadline, registry=repository.registry, namespace=caller.namespace
         )
         return classified.artifact_config is not None
 
-    async def _read(
+    async def _fetch_into_cache(
         self,
         caller: Caller,
         reference: Reference,
@@ -328,11 +260,13 @@ class DigestResolver:
         *,
         digest_suffices: bool = False,
     ) -> Resolved:
-        """Fetch a manifest or digest, through the cache that replicas share if there is one, and store it in `cache`."""
+        """Fetch a manifest or digest, through the cache that replicas share if configured, and store it in `cache`."""
         since = self._clock()  # before the request: the answer may be as old as the request
-        fetch = partial(self._fetch, reference, digest_suffices=digest_suffices)
         if self._shared is None:
-            return cache.put(key, await fetch(caller.source), since).value
+            resolved = await self._fetch(reference, caller.source, digest_suffices=digest_suffices)
+            cache.put(key, resolved, since)
+            return resolved
+
         kind = "digest" if digest_suffices else "manifest"
         name = (kind, str(reference.repository), str(reference.digest or reference.wanted_tag))
         ttl = self._settings.cache.evidence_ttl if reference.digest else self._settings.cache.tag_ttl
@@ -342,18 +276,20 @@ class DigestResolver:
         not_before = earlier.since if earlier else 0.0
         if self._blocked.find(caller.source, reference):
             not_before = math.inf  # accept no shared answer: only the registry can lift its block
-        resolved, shared_at = await self._shared.run(caller, AcceptedAnswers(name, ttl, not_before), fetch)
-        return cache.put(key, resolved, since if shared_at is None else shared_at).value
+        fetch_from_source = partial(self._fetch, reference, digest_suffices=digest_suffices)
+        resolved, shared_at = await self._shared.run(caller, AcceptedAnswers(name, ttl, not_before), fetch_from_source)
+        cache.put(key, resolved, since if shared_at is None else shared_at)
+        return resolved
 
     async def _fetch(self, reference: Reference, source: Source, *, digest_suffices: bool) -> Resolved:
         """Ask the registry, and record whether it blocks the image. With `digest_suffices`, an announced digest will do."""
         try:
             manifest = await (source.resolve_tag(reference) if digest_suffices else source.resolve(reference))
         except Refused as error:
-            await self._withdraw(reference, source, error)
+            await self._forget_image(reference, source, error)
             raise
         self._blocked.remove(source, reference)
-        if isinstance(manifest, Digest):
+        if isinstance(manifest, Digest):  # only announced
             return Resolved(manifest)
         if manifest.media_type == media_types.OCI_ARTIFACT:
             raise Refused(Code.WRONG_FORMAT, "manifest is neither an image nor an index", found=manifest.media_type)
@@ -364,7 +300,7 @@ class DigestResolver:
             resolved = Resolved.of(manifest, nested)
         return resolved
 
-    async def _withdraw(self, reference: Reference, source: Source, error: Refused) -> None:
+    async def _forget_image(self, reference: Reference, source: Source, error: Refused) -> None:
         """Forget an image that the registry has blocked or deleted, so that an outage cannot bring it back."""
         if not is_block(error) and error.reason.code is not Code.NOT_FOUND:
             return
@@ -378,9 +314,18 @@ class DigestResolver:
             # digest: `_fetch` records the block if there is one.
             if earlier and not reference.digest:
                 with suppress(Refused, Undecided):
-                    by_digest = Reference(reference.repository, None, earlier.value.digest)
+                    by_digest = Reference(reference.repository, digest=earlier.value.digest)
                     await self._fetch(by_digest, source, digest_suffices=False)
 
     async def close(self) -> None:
         """Cancel all lookups."""
         await self._lookups.close()
+
+
+def _tag_key(source: Source, reference: Reference) -> Hashable:
+    return source.scope, reference.repository, reference.wanted_tag
+
+
+def _is_sufficient(resolved: Resolved, *, will_be_pinned: bool) -> bool:
+    """Whether a cached digest may be used: an announced digest is enough only for an image that will be pinned to it."""
+    return will_be_pinned or resolved.is_read

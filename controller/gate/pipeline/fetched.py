@@ -1,10 +1,10 @@
-"""Where the evidence of a digest may be stored, and what a lookup has found there.
+"""The locations that may store the evidence of a digest, and the evidence that a lookup has fetched from a location.
 
 - A *listing* is an answer of the registry that names evidence, such as the referrers of a digest.
-- An *entry* is one item of a listing. It holds *pieces*: single signatures or attestations.
+- An *entry* is an item of a listing. It holds *pieces*: single signatures or attestations.
 - A *gap* is a failed lookup. It is *final* if the next lookup would fail in the same way, for example at a limit.
-- Evidence is *settled* if it has no gaps other than final ones. Only then is it cached.
-- A *further* repository is one that a policy names for evidence, beside the image's own.
+- Evidence is *settled* if all its gaps are final. Only then is it cached.
+- A *signature repository* is a repository from a policy's `signatureRepositories`, as opposed to the image's repository.
 """
 
 from collections.abc import Container, Iterable, Mapping, Sequence
@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import UNAVAILABLE
+from controller.base.errors import UNAVAILABLE, Code, Reason
 from controller.base.model.attachments import EvidenceKind, Gap, Listed
 from controller.base.model.document_places import DocumentPlace, UncountedDocument
 from controller.base.model.evidence import Evidence
@@ -26,62 +26,72 @@ from controller.registry.stored_documents import DocumentQuery
 _DIGEST_BYTES: Final = 256
 """The memory of a digest in a set."""
 
+EntryAndPieceId = tuple[Listed | None, str]
+"""An entry of a listing, and the ID of a piece that it holds. The entry is None if no listing has named the piece."""
+
 
 class Location(Struct, frozen=True, gc=False):
     """A repository that may store evidence for a digest, and the kinds of evidence to fetch.
 
-    `image_repository` stores the image itself. It differs from `repository` if a policy names a further repository.
-
-    Usually `place` is None. If it is set, the lookup is for *documents*, such as SBOMs, that have no signature of their own
-    (`storedAs`). A document counts if its *holder*, the manifest or index that contains it, is signed. `place` says where
-    the documents are, and `wants` names the kinds of signatures to fetch for their holders.
+    Attributes:
+        repository: The repository to search.
+        digest: The digest of the image, or of a platform.
+        wants: The kinds of evidence to fetch.
+        image_repository: The repository of the image. It differs from `repository` if that is a signature repository.
+        document_place: Usually None. If it is set, the lookup is for *documents*, such as SBOMs, that are not signed
+            themselves (`storedAs`), and this field says where they are. A document is trusted if its *holder*, the manifest
+            or index that contains it, is signed. `wants` then names the kinds of signatures to fetch for the holders.
     """
 
     repository: Repository
     digest: Digest
     wants: frozenset[EvidenceKind]
     image_repository: Repository
-    place: DocumentPlace | None = None
+    document_place: DocumentPlace | None = None
 
     @property
     def query(self) -> DocumentQuery | None:
-        """The search for its documents, if it has a `place`."""
-        if self.place is None:
+        """The search for its documents, if it has a `document_place`."""
+        if self.document_place is None:
             return None
-        return DocumentQuery(self.place, self.digest, self.image_repository, self.repository, self.wants)
+        return DocumentQuery(self.document_place, self.digest, self.image_repository, self.repository, self.wants)
 
     @property
     def document_source(self) -> DocumentSource | None:
-        """The key of its documents in `Findings.documents`, if it has a `place`."""
-        if self.place is None:
+        """The key of its documents in `Findings.documents`, if it has a `document_place`."""
+        if self.document_place is None:
             return None
-        return DocumentSource(self.place, self.repository, is_own=not self.is_further)
+        return DocumentSource(self.document_place, self.repository, is_own=not self.is_signature_repository)
 
     @property
-    def is_further(self) -> bool:
-        """Whether only the policies that name this repository use its evidence."""
+    def is_signature_repository(self) -> bool:
+        """Whether this is a signature repository. Only the policies that name it use its evidence."""
         return self.repository != self.image_repository
 
     @property
-    def name(self) -> tuple[str, ...]:
+    def shared_cache_name(self) -> tuple[str, ...]:
         """All fields as text, equal in every process."""
         name = str(self.repository), str(self.digest), ",".join(sorted(self.wants)), str(self.image_repository)
-        return (*name, self.place) if self.place else name
+        return (*name, self.document_place) if self.document_place else name
 
 
-def find_locations(policies: Sequence[CompiledPolicy], image_repository: Repository, digest: Digest) -> tuple[Location, ...]:
-    """Return where evidence for a digest may be stored: the image's own repository, and the repositories that policies name.
+def find_locations(policies: Sequence[CompiledPolicy], image_repository: Repository, digest: Digest) -> list[Location]:
+    """Return where evidence for a digest may be stored: the image's repository, and then the signature repositories.
 
-    Every location is fetched and cached separately, and its evidence is only given to the policies that name it
-    (`Findings.with_repositories`). So a further repository that is unavailable or too full affects no other policy.
+    Every location is fetched and cached separately, and its evidence is only given to the policies that name it. So a
+    signature repository that is unavailable or too full affects only these policies.
     """
-    wants = {image_repository: frozenset(want for policy in policies for want in policy.evidence_kinds)}
+    kinds_by_repository: dict[Repository, frozenset[EvidenceKind]] = {image_repository: frozenset()}
     for policy in policies:
-        for repository in policy.repositories:
-            if repository != image_repository and policy.evidence_kinds:
-                wants[repository] = wants.get(repository, frozenset()) | policy.evidence_kinds
+        kinds = policy.evidence_kinds
+        if not kinds:
+            continue
+        for repository in (image_repository, *policy.repositories):
+            kinds_by_repository[repository] = kinds_by_repository.get(repository, frozenset()) | kinds
     # `shared` returns one common object for equal sets, which saves memory in the caches.
-    return tuple(Location(repository, digest, shared(wanted), image_repository) for repository, wanted in wants.items())
+    return [
+        Location(repository, digest, shared(kinds), image_repository) for repository, kinds in kinds_by_repository.items()
+    ]
 
 
 def document_locations(
@@ -102,18 +112,18 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
 
     Attributes:
         pieces: Signatures and attestations, not verified.
-        gaps: Failed lookups. If a gap `is_final`, the next lookup would fail, too. Otherwise it may succeed.
+        gaps: Failed lookups.
         unreadable: Attachments that are not in a known format.
-        stripped: The IDs of pieces without their payload, which was dropped after verification to save memory.
-        listed: The digests of the listed entries that may hold attestations, except those in `listed_later`.
-        listed_later: Such entries whose content is missing: the registry failed to send it, or only a later lookup has
-            listed them. In an outage they show that the cached evidence is incomplete.
+        ids_without_payload: The IDs of the pieces that lost their payload after verification, to save memory.
+        listed: The digests of the listed entries that may hold attestations, except the digests in `listed_unfetched`.
+        listed_unfetched: The digests of such entries that were not fetched: the registry failed to send them, or only a
+            later lookup has listed them. In an outage they show that the cached evidence is incomplete.
         shared_at: When the registry was asked, if the answers are from the shared cache.
-        entries: The entries that were read, each with the ID of a piece in it.
-        signature_entries: For documents, the entries with a signature of their holder, each with the ID of a piece.
-        unlisted: The entries that a later lookup did not find in their listing any more. If that lookup fails, this
+        entries: The entries that the pieces came from.
+        signature_entries: For documents, the entries that hold a signature of the document's holder.
+        removed_entries: The entries that a later lookup did not find in their listing any more. If that lookup fails, this
             evidence stays cached, and must be used without them.
-        uncounted: Documents that were seen and not read.
+        uncounted: Documents that were seen, but not used as evidence.
         is_partial: Whether only the `.sig` tag or only the referrers were asked for signatures. Such evidence can admit an
             image, but never deny it.
     """
@@ -121,13 +131,13 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
     pieces: tuple[Evidence, ...] = ()
     gaps: tuple[Gap, ...] = ()
     unreadable: tuple[Gap, ...] = ()
-    stripped: frozenset[str] = frozenset()
+    ids_without_payload: frozenset[str] = frozenset()
     listed: frozenset[Digest] = frozenset()
-    listed_later: frozenset[Digest] = frozenset()
+    listed_unfetched: frozenset[Digest] = frozenset()
     shared_at: float | None = None
-    entries: tuple[tuple[Listed | None, str], ...] = ()
-    signature_entries: tuple[tuple[Listed | None, str], ...] = ()
-    unlisted: frozenset[Listed] = frozenset()
+    entries: tuple[EntryAndPieceId, ...] = ()
+    signature_entries: tuple[EntryAndPieceId, ...] = ()
+    removed_entries: frozenset[Listed] = frozenset()
     uncounted: tuple[UncountedDocument, ...] = ()
     is_partial: bool = False
 
@@ -142,25 +152,42 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         return all(gap.is_final or gap.reason.code in UNAVAILABLE for gap in self.gaps)
 
     @property
+    def has_unread_entries(self) -> bool:
+        """Whether the registry has listed more entries than the lookup was allowed to fetch."""
+        return bool(self.gaps) and any(gap.unread for gap in self.gaps)
+
+    @property
     def weight(self) -> int:
         """The size of all payloads and entries in bytes."""
-        payloads = sum(piece.size for piece in self.pieces if piece.id not in self.stripped)
-        entries = len(self.entries) + len(self.signature_entries)
-        digests = (len(self.listed) + len(self.listed_later) + entries + len(self.uncounted)) * _DIGEST_BYTES
-        return payloads + digests + sum(gap.weight for gap in self.gaps)
+        payload_bytes = sum(piece.size for piece in self.pieces if piece.id not in self.ids_without_payload)
+        digest_count = len(self.listed) + len(self.listed_unfetched)
+        digest_count += len(self.entries) + len(self.signature_entries) + len(self.uncounted)
+        return payload_bytes + digest_count * _DIGEST_BYTES + sum(gap.weight for gap in self.gaps)
 
     def all_entries(self) -> set[Listed]:
-        """Return the entries that were read, and those that were listed but left unread, which the gaps record."""
+        """Return the entries that were read, and the entries that the gaps record as listed but unread."""
         entries = {entry for entry, _ in (*self.entries, *self.signature_entries) if entry}
         for gap in self.gaps:
             entries.update(unread.listed for unread in gap.unread)
         return entries
 
+    def with_listed_digests(self, digests: set[Digest]) -> "FetchedEvidence":
+        """Return a copy with the digests that the lookup has seen, divided into `listed` and `listed_unfetched`."""
+        unfetched: set[Digest] = set()
+        for gap in self.gaps:
+            if not gap.is_final:
+                unfetched.update(gap.unfetched)
+        return replace(self, listed=frozenset(digests - unfetched), listed_unfetched=frozenset(digests & unfetched))
+
     def with_listing(self, listing: str, present: Iterable[Listed]) -> "FetchedEvidence":
-        """Return a copy whose `unlisted` is up to date for one listing. `present` is its complete current content."""
-        missing = {entry for entry in self.all_entries() if entry.listing == listing}.difference(present)
-        in_other_listings = frozenset(entry for entry in self.unlisted if entry.listing != listing)
-        return replace(self, unlisted=in_other_listings | missing)
+        """Return a copy with `removed_entries` updated for a listing. `present` is its complete current content."""
+        earlier_content = {entry for entry in self.all_entries() if entry.listing == listing}
+        removed_from_other_listings = frozenset(entry for entry in self.removed_entries if entry.listing != listing)
+        return replace(self, removed_entries=removed_from_other_listings | earlier_content.difference(present))
+
+    def without_removed_entries(self) -> "FetchedEvidence":
+        """Return a copy without the entries that the registry has stopped listing."""
+        return self.without(self.removed_entries)
 
     def without(self, deleted: Container[Listed | None]) -> "FetchedEvidence":
         """Return a copy without the deleted entries, and without the pieces that only they held.
@@ -168,25 +195,46 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         A document is also removed if all entries with a signature of its holder are deleted.
         """
         entries = tuple((entry, piece_id) for entry, piece_id in self.entries if entry not in deleted)
-        kept_ids = {piece_id for _, piece_id in entries}
+        remaining_ids = {piece_id for _, piece_id in entries}
         signatures = tuple((entry, piece_id) for entry, piece_id in self.signature_entries if entry not in deleted)
         if self.signature_entries:
-            kept_ids &= {piece_id for _, piece_id in signatures}
-        pieces = tuple(piece for piece in self.pieces if piece.id in kept_ids)
-        deleted_unread: set[str] = set()
+            remaining_ids &= {piece_id for _, piece_id in signatures}
+        pieces = tuple(piece for piece in self.pieces if piece.id in remaining_ids)
+        deleted_unread_ids: set[str] = set()
         for gap in self.gaps:
-            deleted_unread.update(unread.id for unread in gap.unread if unread.listed in deleted)
-        gaps = tuple(remaining_gaps(self.gaps, deleted_unread))
+            deleted_unread_ids.update(unread.id for unread in gap.unread if unread.listed in deleted)
+        gaps = tuple(remaining_gaps(self.gaps, deleted_unread_ids))
         return replace(self, pieces=pieces, gaps=gaps, entries=entries, signature_entries=signatures)
+
+    def without_long_payloads(self, max_bytes: int) -> "FetchedEvidence":
+        """Return a copy without the payloads that are longer than `max_bytes`; the same object if it has none."""
+        long_ids = {piece.id for piece in self.pieces if piece.size > max_bytes} - self.ids_without_payload
+        if not long_ids:
+            return self
+        pieces = tuple(piece.without_payload() if piece.id in long_ids else piece for piece in self.pieces)
+        return replace(self, pieces=pieces, ids_without_payload=self.ids_without_payload | long_ids)
 
     def with_earlier(self, earlier: "FetchedEvidence") -> "FetchedEvidence":
         """Add the pieces and gaps of an earlier lookup, so that a failed request hides no statement."""
-        own_ids = {piece.id for piece in self.pieces}
-        pieces = (*self.pieces, *(piece for piece in earlier.pieces if piece.id not in own_ids))
-        gaps = (*self.gaps, *(gap for gap in earlier.gaps if gap not in self.gaps))
-        return replace(self, pieces=pieces, gaps=gaps, stripped=self.stripped | (earlier.stripped - own_ids))
+        current_ids = {piece.id for piece in self.pieces}
+        earlier_pieces = [piece for piece in earlier.pieces if piece.id not in current_ids]
+        earlier_gaps = [gap for gap in earlier.gaps if gap not in self.gaps]
+        return replace(
+            self,
+            pieces=(*self.pieces, *earlier_pieces),
+            gaps=(*self.gaps, *earlier_gaps),
+            ids_without_payload=self.ids_without_payload | (earlier.ids_without_payload - current_ids),
+        )
 
 
 def listed_entries(evidence: Mapping[Location, FetchedEvidence]) -> frozenset[Digest]:
     """Return the entries of all locations that may hold attestations, whether they were read or not."""
-    return frozenset(digest for fetched in evidence.values() for digest in fetched.listed | fetched.listed_later)
+    digests: set[Digest] = set()
+    for fetched in evidence.values():
+        digests.update(fetched.listed, fetched.listed_unfetched)
+    return frozenset(digests)
+
+
+def replace_timeouts(gaps: tuple[Gap, ...], reason: Reason) -> tuple[Gap, ...]:
+    """Return the gaps, with `reason` instead of every timeout."""
+    return tuple(replace(gap, reason=reason) if gap.reason.code is Code.DEADLINE else gap for gap in gaps)

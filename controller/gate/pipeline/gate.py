@@ -1,21 +1,21 @@
 """The path of a request from its images to their verdicts.
 
     1. Images        parse the image names                                   base/model/reference.py
-    2. Policies      select the policies that match each image               gate/decision/matching.py
+    2. Policies      select the policies that match the image                gate/decision/matching.py
     3. Digest        resolve the tag to a digest                             gate/pipeline/digests.py
     4. Evidence      fetch the signatures and attestations of the digest     gate/pipeline/evidence.py
     5. Verification  verify them under every authority of the policies       gate/pipeline/verification.py
     6. Verdict       evaluate the requirements of the policies               gate/decision/verdict.py
 
 The webhook, the commands and the re-verification of running images all call `Gate.evaluate`. It does steps 1 to 3, and
-`image.py` does steps 4 to 6 for each image. The comments in both files have the same numbers.
+`image.py` does steps 4 to 6 for every image. The comments in both files have the same numbers.
 """
 
 import time
 from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
-from contextlib import suppress
 
 from cachetools import LRUCache
+from msgspec import Struct
 
 from controller.base.concurrency.cache import gather
 from controller.base.errors import Invalid, Refused, Undecided
@@ -25,17 +25,41 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision import verdict
-from controller.gate.decision.matching import Candidates, PolicyIndex, PolicySelector
+from controller.gate.decision.matching import Candidates, MatchedPolicies, PolicyIndex, PolicySelector
 from controller.gate.decision.report import NamedImage, Report
-from controller.gate.pipeline.digests import DigestResolver, Resolved
+from controller.gate.pipeline.digests import DigestResolver
 from controller.gate.pipeline.image import ImageEvaluator, PendingImage
 from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
+from controller.gate.pipeline.resolved import Resolved
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.certificate_status import StatusSource
 
 
+class _ReportKey(Struct, frozen=True, gc=False):
+    """The inputs of a cached report.
+
+    Attributes:
+        image: The image's name.
+        is_tag_in_pod: Whether a Pod names the image without a digest. Such a Pod must not get the report of a template (in
+            a Deployment, say), because an older digest of the tag is good enough only for the template.
+        is_volume: Whether the image is mounted, and not started.
+        credentials: Identifies the registry credentials.
+        snapshot_number: The number of the snapshot of policies.
+        snapshot_fingerprint: Its fingerprint.
+        policies: Identifies the policies that match the image in its workload.
+    """
+
+    image: str
+    is_tag_in_pod: bool
+    is_volume: bool
+    credentials: Hashable
+    snapshot_number: int
+    snapshot_fingerprint: str
+    policies: Hashable
+
+
 class Gate:
-    """Evaluates images under a snapshot of policies. Create one per process: its caches serve all requests."""
+    """Evaluates images under a snapshot of policies. A process needs only one gate: its caches serve all requests."""
 
     def __init__(
         self,
@@ -63,10 +87,10 @@ class Gate:
             shared: Shares lookups with other replicas.
             explains: Whether to read manifests that change no verdict, so that the reports name the platforms of an index.
             uses_hints: Whether to look for signatures first where the repository usually has them (`.sig` tag or referrers),
-                and to stop if the image passes. A report then lacks the signatures in the other place.
+                and to stop if the image passes. A report then lacks the signatures in the second place.
             uses_worker: Whether to parse a burst of long statements in a second process (`gate/statement_worker/`).
         """
-        self._pins = pins
+        self._pins_pods = pins
         self._settings = settings
         self._clock = clock
         self._count = count
@@ -86,8 +110,8 @@ class Gate:
             reads_manifests=self._reads_manifests,
         )
         self._reports: LRUCache[Hashable, Report] = LRUCache(settings.cache.entries)
-        self._snapshot: tuple[int, str] = (0, "")
         self._index = PolicyIndex()
+        self._indexed_snapshot: tuple[int, str] = (0, "")  # the number and fingerprint of the snapshot in `_index`
 
     async def evaluate(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
@@ -98,19 +122,19 @@ class Gate:
         """
         index = self._index_of(snapshot)
         selector: PolicySelector | None = None
+        # Every int is the position of an image in `subjects`.
         reports: dict[int, Report] = {}
-        # The images that need a registry, grouped by reference. Here and in `reports`, the int is the position in
-        # `subjects`.
-        remaining: dict[Reference, dict[int, PendingImage]] = {}
-        for number, subject in enumerate(subjects):
+        pending_by_reference: dict[Reference, dict[int, PendingImage]] = {}
+        for position, subject in enumerate(subjects):
             workload = subject.workload
-            named = NamedImage(subject.image, subject.pointer, subject.container, workload.kind == "Pod", workload.namespace)
+            in_pod = workload.kind == "Pod"
+            named_image = NamedImage(subject.image, subject.pointer, subject.container, in_pod, workload.namespace)
 
             # 1. Images.
             try:
                 reference, candidates = index.match(subject.image, workload.namespace)
             except Invalid as error:
-                reports[number] = verdict.invalid(named, error.reason)
+                reports[position] = verdict.invalid(named_image, error.reason)
                 continue
 
             # 2. Policies. If no policy needs the digest or evidence, the verdict is already known.
@@ -118,76 +142,75 @@ class Gate:
                 selector = PolicySelector(workload, snapshot, self._settings.limits, self._clock())
             policies = selector.select(candidates, subject.image, reference)
             if not policies.evaluated and not policies.revokes_digests:
-                reports[number] = verdict.without_evidence(named, reference, policies, self._settings.unmatched_images)
+                unmatched = self._settings.unmatched_images
+                reports[position] = verdict.without_evidence(named_image, reference, policies, unmatched)
                 continue
 
-            # `keeps_tag` is part of the cache key, so that a Pod that names a tag never gets the cached report of a template
-            # (in a Deployment, say) with the same tag. For a template, an older digest of the tag is good enough, but not
-            # for a Pod.
-            keeps_tag = named.in_pod and not reference.digest
-            is_volume = subject.volume is not None
-            cache_key = (
-                subject.image,
-                keeps_tag,
-                is_volume,
-                source.scope,
-                snapshot.number,
-                snapshot.fingerprint,
-                policies.key,
-            )
-            # With `unsafeKeepTag`, the node pulls whatever the tag names at that moment, so no cached report counts.
-            cached = None if keeps_tag and policies.tag_kept_by else self._reports.get(cache_key)
-            if cached and self._clock() < cached.cached_until:
-                self._count("report", "hit")
-                reports[number] = cached if cached.named == named else replace(cached, named=named)
+            # A cached report saves steps 3 to 6.
+            key = _report_key(subject, reference, policies, snapshot, source, in_pod=in_pod)
+            if cached := self._find_cached_report(key, named_image, policies):
+                reports[position] = cached
                 continue
-            self._count("report", "miss")
             origin = self._settings.origin(reference)
-            image = PendingImage(named, reference, origin, policies, cache_key, workload.namespace, is_volume)
-            remaining.setdefault(reference, {})[number] = image
+            image = PendingImage(named_image, reference, origin, policies, key, workload.namespace, key.is_volume)
+            pending_by_reference.setdefault(reference, {})[position] = image
 
-        # Steps 3 to 6, for all references at the same time.
-        evaluated = (self._evaluate_reference(images, source, deadline) for images in remaining.values())
-        for finished in await gather(evaluated):
-            reports |= finished
-        return tuple(reports[number] for number in range(len(subjects)))
+        # 3. to 6. Digest, evidence, verification and verdict, for all references at the same time.
+        if pending_by_reference:
+            evaluations = [self._evaluate_reference(images, source, deadline) for images in pending_by_reference.values()]
+            for new_reports in await gather(evaluations):
+                reports |= new_reports
+        return tuple([reports[position] for position in range(len(subjects))])
+
+    def _find_cached_report(self, key: _ReportKey, named_image: NamedImage, policies: MatchedPolicies) -> Report | None:
+        """Return the cached report, adapted to the container that names the image; None if it is missing or expired."""
+        # With `unsafeKeepTag`, the node pulls whatever the tag names at that moment, so no cached report may be used.
+        is_pulled_by_tag = key.is_tag_in_pod and bool(policies.tag_kept_by)
+        cached = None if is_pulled_by_tag else self._reports.get(key)
+        if cached and self._clock() < cached.cached_until:
+            self._count("report", "hit")
+            return cached if cached.named == named_image else replace(cached, named=named_image)
+        self._count("report", "miss")
+        return None
 
     async def _evaluate_reference(
         self, images: Mapping[int, PendingImage], source: Source, deadline: float
     ) -> dict[int, Report]:
-        """Steps 3 to 6 for images with the same reference."""
-        first = next(iter(images.values()))
-        caller = Caller(source, first.namespace, deadline)
+        """Steps 3 to 6 for images with the same reference. Images and reports are keyed by their position."""
+        first_image = next(iter(images.values()))
+        caller = Caller(source, first_image.namespace, deadline)
 
         # 3. Digest.
         try:
-            resolved = await self._resolve(images.values(), first.reference, caller)
+            resolved = await self._resolve(images.values(), first_image.reference, caller)
         except (Refused, Undecided) as error:
-            return {number: self._images.without_digest(image, error) for number, image in images.items()}
+            return {position: self._images.report_failed_lookup(image, error) for position, image in images.items()}
 
         # 4. to 6. Evidence, verification and verdict.
         reports = {}
-        for number, image in images.items():
-            report = reports[number] = await self._images.evaluate(image, resolved, caller)
+        for position, image in images.items():
+            report = await self._images.evaluate(image, resolved, caller)
             if report.cached_until:
                 self._reports[image.cache_key] = report
+            reports[position] = report
         return reports
 
     async def _resolve(self, images: Collection[PendingImage], reference: Reference, caller: Caller) -> Resolved:
         """Step 3. Resolve the tag once, so that all containers that name it are evaluated with the same digest."""
-        # The images whose tag is not replaced by a digest, because a policy has `unsafeKeepTag`.
-        with_kept_tag = [image for image in images if image.policies.tag_kept_by]
         started = time.perf_counter()
         try:
-            if any(image.named.in_pod for image in with_kept_tag):
-                # The node pulls by this tag, so neither a cached digest nor one that the registry only states in a header
-                # will do.
-                return await self._digests.resolve_now(caller, reference)
-            # Typically the images are in a template such as a Deployment. Its Pods are pinned and verified when they are
+            # Usually the images are in a template such as a Deployment. Its Pods are pinned and verified when they are
             # created, so the last known digest of the tag is good enough here during an outage.
-            pinned_later = not with_kept_tag and not any(image.needs_present_digest for image in images)
+            is_pinned_later = True
+            for image in images:
+                keeps_tag = bool(image.policies.tag_kept_by)  # a policy has `unsafeKeepTag`, so no digest replaces the tag
+                if keeps_tag and image.named.in_pod:
+                    # The node pulls by this tag, so the manifest that the tag names at this moment must be read.
+                    return await self._digests.resolve_now(caller, reference)
+                if keeps_tag or image.needs_present_digest:
+                    is_pinned_later = False
             return await self._digests.resolve(
-                caller, reference, allow_stale=pinned_later, will_be_pinned=pinned_later and self._pins
+                caller, reference, allow_stale=is_pinned_later, will_be_pinned=is_pinned_later and self._pins_pods
             )
         finally:
             self._observe("digest", time.perf_counter() - started)
@@ -202,8 +225,9 @@ class Gate:
         if repository is None:
             self._images.expire(None)
         else:
-            # With the setting `remap`, the evidence is stored in another repository than the one that the workload names.
-            for affected in {repository, self._settings.origin(Reference(repository, None, None)).repository}:
+            # With the setting `remap`, the evidence is not stored in the repository that the workload names.
+            origin = self._settings.origin(Reference(repository))
+            for affected in {repository, origin.repository}:
                 self._images.expire(affected)
 
     def has_policy_for(self, subjects: Sequence[Subject], snapshot: Snapshot) -> bool:
@@ -212,11 +236,12 @@ class Gate:
         return any(index.has_match(subject.image, subject.workload.namespace) for subject in subjects)
 
     def candidates(self, subject: Subject, snapshot: Snapshot) -> Candidates:
-        """Return the policies whose image patterns match; none for an invalid name."""
+        """Return the policies with an image pattern that matches; none for an invalid name."""
         try:
-            return self._index_of(snapshot).match(subject.image, subject.workload.namespace)[1]
+            _, candidates = self._index_of(snapshot).match(subject.image, subject.workload.namespace)
         except Invalid:
             return Candidates()
+        return candidates
 
     async def pin(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
@@ -228,29 +253,36 @@ class Gate:
         """
         index = self._index_of(snapshot)
         digests: list[Digest | None] = [None] * len(subjects)
-
-        async def resolve(number: int, reference: Reference) -> None:
-            caller = Caller(source, subjects[number].workload.namespace, deadline)
-            with suppress(Invalid, Refused, Undecided):
-                digests[number] = (await self.resolve_for_pinning(caller, reference)).digest
-
-        remaining: dict[int, Reference] = {}
-        for number, subject in enumerate(subjects):
+        unresolved: dict[int, Reference] = {}  # by the position in `subjects`
+        for position, subject in enumerate(subjects):
             try:
-                reference, policies = index.match(subject.image, subject.workload.namespace)
+                reference, candidates = index.match(subject.image, subject.workload.namespace)
             except Invalid:
                 continue
-            if not policies:
+            if not candidates:
                 continue
-            if known := self._digests.known(source, reference, will_be_pinned=True):
-                digests[number] = known.digest
+            if cached := self._digests.find_cached(source, reference, will_be_pinned=True):
+                digests[position] = cached.digest
             else:
-                remaining[number] = reference
-        await gather(resolve(number, reference) for number, reference in remaining.items())
+                unresolved[position] = reference
+
+        lookups = []
+        for position, reference in unresolved.items():
+            caller = Caller(source, subjects[position].workload.namespace, deadline)
+            lookups.append(self._try_resolve_for_pinning(caller, reference))
+        for position, digest in zip(unresolved, await gather(lookups), strict=True):
+            digests[position] = digest
         return tuple(digests)
 
+    async def _try_resolve_for_pinning(self, caller: Caller, reference: Reference) -> Digest | None:
+        try:
+            resolved = await self.resolve_for_pinning(caller, reference)
+        except (Invalid, Refused, Undecided):
+            return None
+        return resolved.digest
+
     async def resolve_for_pinning(self, caller: Caller, reference: Reference) -> Resolved:
-        """Return the digest of a tag; in an outage the last known one. That is safe because the Pod is pinned to it."""
+        """Return the digest of a tag; in an outage its last known digest. That is safe: the Pod is pinned to it."""
         return await self._digests.resolve(caller, reference, allow_stale=True, will_be_pinned=True)
 
     def _reads_manifests(self) -> bool:
@@ -260,8 +292,8 @@ class Gate:
     def _index_of(self, snapshot: Snapshot) -> PolicyIndex:
         """Return the index of the policies. A new snapshot clears the caches, so that old policies do not stay in memory."""
         current = (snapshot.number, snapshot.fingerprint)
-        if self._snapshot != current:
-            self._snapshot = current
+        if self._indexed_snapshot != current:
+            self._indexed_snapshot = current
             self._index = PolicyIndex(snapshot.policies, self._settings.cache.entries)
             self._reports.clear()
         return self._index
@@ -270,3 +302,17 @@ class Gate:
         """Cancel everything in progress."""
         await self._digests.close()
         await self._images.close()
+
+
+def _report_key(
+    subject: Subject, reference: Reference, policies: MatchedPolicies, snapshot: Snapshot, source: Source, *, in_pod: bool
+) -> _ReportKey:
+    return _ReportKey(
+        image=subject.image,
+        is_tag_in_pod=in_pod and not reference.digest,
+        is_volume=subject.volume is not None,
+        credentials=source.scope,
+        snapshot_number=snapshot.number,
+        snapshot_fingerprint=snapshot.fingerprint,
+        policies=policies.key,
+    )

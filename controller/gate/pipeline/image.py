@@ -1,6 +1,6 @@
-"""Steps 4 to 6 of `gate.py` for one image whose digest is known: evidence, verification and verdict.
+"""Steps 4 to 6 of `gate.py` for an image with a known digest: evidence, verification and verdict.
 
-An image is read only as deep as its policies need: first its own digest, then its manifest, then the platforms of an index.
+An image is read only as deep as its policies need: first its digest, then its manifest, then the platforms of an index.
 The part that has been read is its `Layout`. The steps are repeated whenever a result needs more.
 """
 
@@ -19,22 +19,21 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.decision import verdict
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.decision.report import NamedImage, Report
-from controller.gate.pipeline.absent_images import why_absent
+from controller.gate.decision.report import NamedImage, Report, Verdict
+from controller.gate.pipeline.absent_images import find_absence_error
 from controller.gate.pipeline.config_checks import ConfigChecks
 from controller.gate.pipeline.configs import ImageConfigs
-from controller.gate.pipeline.digests import DigestResolver, Resolved
+from controller.gate.pipeline.digests import DigestResolver
 from controller.gate.pipeline.evidence import EvidenceStore
-from controller.gate.pipeline.fetched import FetchedEvidence, Location, listed_entries
-from controller.gate.pipeline.layout import Layout, Layouts, evaluates_each, needed_depth
+from controller.gate.pipeline.fetched import FetchedEvidence, Location, listed_entries, replace_timeouts
+from controller.gate.pipeline.layout import Layout, Layouts, evaluates_each_platform, needed_depth
 from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
-from controller.gate.pipeline.older_evidence import OlderEvidence, Question
+from controller.gate.pipeline.older_evidence import OlderEvidence, PendingVerdict
 from controller.gate.pipeline.place_hints import PlaceHints, is_pass_final
+from controller.gate.pipeline.resolved import Resolved
 from controller.gate.pipeline.verification import PayloadDropped, Verification
 from controller.registry.certificate_status import StatusSource
 
-_LATE: Final = 1 / 4
-"""If a registry is first asked after this fraction of the request's time, its timeout is not counted as an outage."""
 _ASKED_LATE: Final = Reason(Code.BUSY, "no time was left to look for further signatures; the next attempt continues")
 """Replaces the timeout of a registry that was asked late. If we reported that as an outage, a tenant could use up the time
 with a slow policy, and `onUnavailable: Warn` would admit the image."""
@@ -69,7 +68,7 @@ class PendingImage(Struct, frozen=True):
         """Whether the image is in a Pod, and a policy that does more than audit depends on its digest.
 
         Then the tag must be resolved to a manifest that Sigward has fetched and hashed. A digest that the registry only
-        states in a header, or that is left from before an outage, will not do.
+        states in a header, or that is left from before an outage, is not enough.
         """
         return self.named.in_pod and any(policy.would_pin for policy in self.policies.all)
 
@@ -100,7 +99,7 @@ class ImageEvaluator:
         self._layouts = Layouts(digests, settings.cache.entries, explains=explains)
         self._evidence = EvidenceStore(settings, clock, count, observe, shared)
         # Hints say where a repository usually keeps its signatures, and so change which requests a lookup sends. They are
-        # off with a shared cache, because replicas with different hints could not reuse each other's answers.
+        # off with a shared cache, because a replica could not reuse answers that were fetched with different hints.
         self._hints = PlaceHints(settings.cache.entries) if uses_hints and shared is None else None
         self._verification = Verification(settings, clock, statuses, uses_worker=uses_worker)
         self._configs = ImageConfigs(settings, clock, shared)
@@ -109,75 +108,47 @@ class ImageEvaluator:
 
     async def evaluate(self, image: PendingImage, resolved: Resolved, caller: Caller) -> Report:
         """Return the report of an image. It may be cached until its `cached_until`."""
-        try:
-            resolved = await self._with_platform_digests(image, resolved, caller)
-        except (Refused, Undecided) as error:
-            return self._with_unreadable_index(image, resolved.digest, error)
-        report = await self._evaluate_until_complete(image, resolved, caller)
-        return await self._name_missing_image(image, report, caller)
-
-    def without_digest(self, image: PendingImage, error: Refused | Undecided) -> Report:
-        """Return the report of an image that could not be looked up."""
-        return verdict.unresolved(image.named, image.reference, image.policies, error, self._settings.unmatched_images)
-
-    def expire(self, repository: Repository | None) -> None:
-        """Fetch the evidence of a repository anew when it is needed next; None stands for all."""
-        self._evidence.expire(repository)
-
-    async def close(self) -> None:
-        """Cancel everything in progress."""
-        await self._older.close()
-        await self._configs.close()
-        await self._config_checks.close()
-        await self._evidence.close()
-        await self._verification.close()
-
-    async def _with_platform_digests(self, image: PendingImage, resolved: Resolved, caller: Caller) -> Resolved:
-        """Read the entries of an index, if a policy evaluates every platform or may revoke the digest of one."""
         policies = image.policies
-        if not evaluates_each(policies) and not policies.revokes_digests:
-            return resolved
-        return await self._digests.with_children(caller, image.reference, resolved, revocable=policies.revokes_digests)
 
-    def _with_unreadable_index(self, image: PendingImage, digest: Digest, error: Refused | Undecided) -> Report:
-        """Report an index whose entries are unknown. Its own digest is known, and may be revoked."""
-        # Put the digest into the name, so that it is compared with the revoked digests. The report shows the original name.
-        pinned = Reference(image.reference.repository, image.reference.tag, digest)
-        report = self.without_digest(replace(image, reference=pinned), error)
-        return replace(report, reference=image.reference)
+        # Read the entries of an index, if a policy evaluates every platform or may revoke the digest of a platform.
+        if evaluates_each_platform(policies) or policies.revokes_digests:
+            try:
+                resolved = await self._digests.with_children(
+                    caller, image.reference, resolved, revocable=policies.revokes_digests
+                )
+            except (Refused, Undecided) as error:
+                return self._report_unreadable_index(image, resolved.digest, error)
 
-    async def _name_missing_image(self, image: PendingImage, report: Report, caller: Caller) -> Report:
-        """If the registry lacks or blocks a denied digest, give this as the reason. The verdict stays the same."""
-        error = await why_absent(self._digests, caller, report, image.origin, image.policies.evaluated)
-        if error is None:
-            return report
-        absent = self.without_digest(image, error)
-        if absent.verdict != report.verdict:
-            return report
-        return replace(absent, cached_until=report.cached_until)
-
-    async def _evaluate_until_complete(self, image: PendingImage, resolved: Resolved, caller: Caller) -> Report:
-        """Evaluate the image, and read more of it until no result needs more."""
-        layout = await self._layouts.first(caller, image.reference, resolved, image.policies, is_volume=image.is_volume)
+        # Read the manifests and configurations that the policies need in any case.
+        layout = await self._layouts.read_initial(caller, image.reference, resolved, policies, is_volume=image.is_volume)
         layout = self._configs.start_fetching(layout, caller)
-        if self._reads_manifests():
-            layout = await self._layouts.with_manifest(caller, layout)
+        if self._reads_manifests():  # for the answers that are stored for outages of the registry (`outage.py`)
+            layout = await self._layouts.read_manifest_for_outage(caller, layout)
             await self._configs.keep_stored(layout, caller)
+
+        # 4. to 6. Evidence, verification and verdict.
+        report = await self._evaluate_until_complete(image, layout, caller)
+
+        if report.verdict is Verdict.DENY:
+            return await self._explain_absent_image(image, report, caller)
+        return report
+
+    async def _evaluate_until_complete(self, image: PendingImage, layout: Layout, caller: Caller) -> Report:
+        """Evaluate the image, and read more of it until no result needs more."""
         evidence: dict[Location, FetchedEvidence] = {}
         started = asyncio.get_running_loop().time()
         while True:
             report, evidence = await self._evaluate_layout(image, layout, evidence, caller, started)
-            # If every registry has answered and much time is gone all the same, a timeout at the next depth is not the
-            # registry's fault. If one has not answered, the delay is its own, and further timeouts remain an outage.
-            is_late = _is_settled(evidence) and _is_late(caller, started)
-            # None means that the report is complete. Otherwise the loop runs again with more of the image.
-            deeper_layout = await self._layouts.deeper(caller, layout, report)
+            # If all registries have answered, Sigward has used up the time itself, and a timeout at the next depth is no
+            # outage. If a registry has not answered, that registry caused the delay, and further timeouts remain an outage.
+            is_late = _is_settled(evidence) and caller.is_late(started)
+            deeper_layout = await self._layouts.read_deeper(caller, layout, report)  # None if the report is complete
 
             # If a registry did not answer, evidence that passed before may still admit the image.
             if deeper_layout is None and not report.passed:
                 outage_report = await self._evaluate_in_outage(image, layout, evidence, caller)
                 if outage_report is not None:
-                    deeper_layout = await self._layouts.deeper(caller, layout, outage_report, explains=False)
+                    deeper_layout = await self._layouts.read_deeper(caller, layout, outage_report, for_messages=False)
                     if deeper_layout is None and outage_report.passed:
                         self._count("evidence", "stale")
                         return outage_report
@@ -187,39 +158,87 @@ class ImageEvaluator:
             layout = replace(deeper_layout, is_late=is_late or layout.is_late)
 
     async def _evaluate_layout(
-        self, image: PendingImage, layout: Layout, known: EvidenceByLocation, caller: Caller, started: float
+        self, image: PendingImage, layout: Layout, earlier_evidence: EvidenceByLocation, caller: Caller, started: float
     ) -> tuple[Report, dict[Location, FetchedEvidence]]:
-        """Steps 4 to 6. Return the report and its evidence, of which `known` is not fetched again."""
-        # 4. Evidence.
-        missing = [location for location in layout.locations(image.origin.repository) if location not in known]
+        """Steps 4 to 6 at the depth of `layout`. Return the report and its evidence, which includes `earlier_evidence`."""
+        # 4. Evidence. A hint may be used only if no further signature could overturn a pass.
+        locations = layout.locations(image.origin.repository)
+        new_locations = [location for location in locations if location not in earlier_evidence]
         hints = self._hints if self._hints and is_pass_final(image.policies.evaluated) else None
-        evidence = {**known, **await self._evidence.fetch(caller, missing, hints=hints)}
+        new_evidence = await self._evidence.fetch(caller, new_locations, hints=hints)
+        evidence = {**earlier_evidence, **new_evidence}
 
-        # 5. and 6. Verification and verdict. If only the usual place of signatures was asked, a failure is not final.
+        # 5. and 6. Verification and verdict.
         report, evidence = await self._verify_with_payloads(image, layout, evidence, caller)
-        if not report.passed and (remaining := await self._fetch_remaining_places(evidence, caller, started)):
-            report, evidence = await self._verify_with_payloads(image, layout, evidence | remaining, caller)
-        if hints and report.passed:
-            hints.learn(report, evidence)
-        is_final = needed_depth(report) <= layout.depth  # if not, the caller reads deeper and evaluates again
-        if report.passed or not is_final:
-            return report, evidence
-        # Evidence from another replica may lack a signature that was just added. So ask the registry before failing.
-        confirmed = await self._evidence.confirm(caller, evidence, started)
-        if not confirmed:
-            return report, evidence
-        return await self._verify_with_payloads(image, layout, evidence | confirmed, caller)
 
-    async def _fetch_remaining_places(
+        # With a hint, only the `.sig` tag or only the referrers were asked. Ask both before the image fails.
+        if not report.passed:
+            completed = await self._complete_partial_evidence(evidence, caller, started)
+            if completed:
+                report, evidence = await self._verify_with_payloads(image, layout, evidence | completed, caller)
+        if report.passed:
+            if hints:
+                hints.learn(report, evidence)
+            return report, evidence
+        if needed_depth(report) > layout.depth:  # not a failure yet: the caller reads deeper and evaluates again
+            return report, evidence
+
+        # Evidence from another replica may lack a signature that was just added. Ask the registry before the image fails.
+        refetched = await self._evidence.refetch_shared(caller, evidence, started)
+        if not refetched:
+            return report, evidence
+        return await self._verify_with_payloads(image, layout, evidence | refetched, caller)
+
+    async def _verify_with_payloads(
+        self, image: PendingImage, layout: Layout, evidence: dict[Location, FetchedEvidence], caller: Caller
+    ) -> tuple[Report, dict[Location, FetchedEvidence]]:
+        """Steps 5 and 6. Fetch the evidence again if a new policy needs payloads that were dropped from the cache."""
+        try:
+            report = await self._verify_and_decide(image, layout, evidence, caller)
+        except PayloadDropped:
+            evidence = await self._evidence.fetch(caller, list(evidence), refresh=True)
+            report = await self._verify_and_decide(image, layout, evidence, caller)
+        return report, evidence
+
+    async def _verify_and_decide(
+        self, image: PendingImage, layout: Layout, evidence: EvidenceByLocation, caller: Caller
+    ) -> Report:
+        """Steps 5 and 6 with the given evidence.
+
+        Raises:
+            PayloadDropped: The evidence must be fetched again.
+        """
+        # 5. Verification, for the digest itself and for the platforms of an index.
+        authorities = [authority for policy in image.policies.evaluated for authority in policy.verifiers]
+        started = time.perf_counter()
+        findings = await layout.verify(self._verification, evidence, authorities, image.origin, caller)
+        findings = await self._config_checks.add_to(findings, layout, caller)
+        self._observe("verification", time.perf_counter() - started)
+
+        # 6. Verdict.
+        unmatched = self._settings.unmatched_images
+        unread_locations = [location for location, fetched in evidence.items() if fetched.has_unread_entries]
+        if not unread_locations:
+            return verdict.decide(image.named, image.reference, image.policies, findings, unmatched=unmatched)
+
+        # The registry lists more evidence than was fetched. Repeat steps 4 to 6 for it while it may change the verdict.
+        decide = partial(verdict.decide, image.named, image.reference, image.policies, unmatched=unmatched)
+        pending = PendingVerdict(caller, image.policies.evaluated, unread_locations, decide)
+        return await self._older.decide(pending, findings)
+
+    async def _complete_partial_evidence(
         self, evidence: EvidenceByLocation, caller: Caller, started: float
     ) -> dict[Location, FetchedEvidence]:
-        """Ask both places of signatures where only one was asked (`place_hints.py`). An image fails only on all evidence."""
+        """Fetch the locations with partial evidence again, from both the `.sig` tag and the referrers."""
         locations = [location for location, fetched in evidence.items() if fetched.is_partial]
         if not locations:
             return {}
-        is_late = _is_late(caller, started)
-        complete = await self._evidence.fetch(caller, locations)
-        return {location: _without_timeouts(fetched) if is_late else fetched for location, fetched in complete.items()}
+        is_late = caller.is_late(started)
+        completed = await self._evidence.fetch(caller, locations)
+        if is_late:
+            for location, fetched in completed.items():
+                completed[location] = replace(fetched, gaps=replace_timeouts(fetched.gaps, _ASKED_LATE))
+        return completed
 
     async def _evaluate_in_outage(
         self, image: PendingImage, layout: Layout, evidence: EvidenceByLocation, caller: Caller
@@ -227,72 +246,70 @@ class ImageEvaluator:
         """Evaluate evidence that passed before its registry became unavailable. Return None if there is none."""
         if _is_settled(evidence):
             return None
-        earlier = self._evidence.bridge_outage(caller.source, evidence)
-        if not earlier:
+        bridged_evidence = self._evidence.cache.bridge_outage(caller.source, evidence)
+        if not bridged_evidence:
             return None
-        stale = replace(layout, manifest=replace(layout.manifest, stale=True))
+        stale_layout = replace(layout, manifest=replace(layout.manifest, stale=True))
         try:
-            report = await self._verify(image, stale, earlier, caller)
+            report = await self._verify_and_decide(image, stale_layout, bridged_evidence, caller)
         except PayloadDropped:
             return None
-        return replace(report, cached_until=0.0, listed=listed_entries(earlier))
+        return _as_uncached(report, bridged_evidence)
 
     def _with_expiry(
         self, image: PendingImage, layout: Layout, report: Report, evidence: EvidenceByLocation, source: Source
     ) -> Report:
         """Set how long the report may be cached: until the tag, the evidence or a verified signature expires."""
         if not _is_settled(evidence):
-            return replace(report, cached_until=0.0, listed=listed_entries(evidence))
+            return _as_uncached(report, evidence)
 
         # `record_result` also notes the result in the cache of evidence, so it must run even if the report is not cached.
-        expiries = [self._evidence.record_result(source, location, passed=report.passed) for location in evidence]
+        passed = report.passed
+        expiries = [self._evidence.cache.record_result(source, location, passed=passed) for location in evidence]
         if layout.manifest.stale or report.undecided:
-            return replace(report, cached_until=0.0, listed=listed_entries(evidence))
+            return _as_uncached(report, evidence)
 
         # Evidence from another replica is valid for `evidenceTtl` after that replica fetched it (`shared_at`). A failure on
-        # such evidence gets 0 seconds, and so is not cached: `confirm` may have fetched newer evidence meanwhile.
-        shared_for = self._settings.cache.evidence_ttl if report.passed else 0.0
-        expiries += [fetched.shared_at + shared_for for fetched in evidence.values() if fetched.shared_at is not None]
-        expiries.append(self._configs.report_expires(layout, passed=report.passed))
+        # such evidence gets 0 seconds, and so is not cached: `refetch_shared` may have fetched newer evidence meanwhile.
+        shared_ttl = self._settings.cache.evidence_ttl if passed else 0.0
+        expiries += [fetched.shared_at + shared_ttl for fetched in evidence.values() if fetched.shared_at is not None]
+        expiries.append(self._configs.report_expires(layout, passed=passed))
         digest = layout.manifest.digest
         expiries.append(self._digests.tag_expires(source, image.reference, digest, in_pod=image.needs_present_digest))
         return replace(report, cached_until=min(report.cached_until, *expiries))
 
-    async def _verify_with_payloads(
-        self, image: PendingImage, layout: Layout, evidence: dict[Location, FetchedEvidence], caller: Caller
-    ) -> tuple[Report, dict[Location, FetchedEvidence]]:
-        """Verify, and fetch the evidence again if a new policy needs payloads that were dropped from the cache."""
-        try:
-            return await self._verify(image, layout, evidence, caller), evidence
-        except PayloadDropped:
-            evidence = await self._evidence.fetch(caller, list(evidence), refresh=True)
-            return await self._verify(image, layout, evidence, caller), evidence
+    async def _explain_absent_image(self, image: PendingImage, report: Report, caller: Caller) -> Report:
+        """If the registry lacks or blocks a denied digest, give this as the reason. The verdict stays the same."""
+        error = await find_absence_error(self._digests, caller, report, image.origin, image.policies.evaluated)
+        if error is None:
+            return report
+        absence_report = self.report_failed_lookup(image, error)
+        if absence_report.verdict != report.verdict:
+            return report
+        return replace(absence_report, cached_until=report.cached_until)
 
-    async def _verify(self, image: PendingImage, layout: Layout, evidence: EvidenceByLocation, caller: Caller) -> Report:
-        """Steps 5 and 6 with the given evidence.
+    def _report_unreadable_index(self, image: PendingImage, digest: Digest, error: Refused | Undecided) -> Report:
+        """Report an index with unknown entries. The digest of the index itself is known, and may be revoked."""
+        # Put the digest into the name, so that it is compared with the revoked digests. The report shows the original name.
+        with_digest = Reference(image.reference.repository, image.reference.tag, digest)
+        report = self.report_failed_lookup(replace(image, reference=with_digest), error)
+        return replace(report, reference=image.reference)
 
-        Raises:
-            PayloadDropped: The evidence must be fetched again.
-        """
-        authorities = [authority for policy in image.policies.evaluated for authority in policy.verifiers]
+    def report_failed_lookup(self, image: PendingImage, error: Refused | Undecided) -> Report:
+        """Return the report of an image that could not be looked up."""
+        return verdict.unresolved(image.named, image.reference, image.policies, error, self._settings.unmatched_images)
 
-        # 5. Verification, for the digest itself and for the platforms of an index.
-        started = time.perf_counter()
-        findings = await layout.findings(
-            lambda manifest, index: self._verification.findings(manifest, evidence, authorities, image.origin, caller, index)
-        )
-        findings = await self._config_checks.add_to(findings, layout, caller)
-        self._observe("verification", time.perf_counter() - started)
+    def expire(self, repository: Repository | None) -> None:
+        """Fetch the evidence of a repository anew when it is needed next; None stands for all."""
+        self._evidence.cache.expire(repository)
 
-        # 6. Verdict. If evidence is still unread and may change the verdict, steps 4 to 6 are repeated for it.
-        unmatched = self._settings.unmatched_images
-        decide = partial(verdict.decide, image.named, image.reference, image.policies, unmatched=unmatched)
-        with_unread_entries = [location for location, fetched in evidence.items() if any(gap.unread for gap in fetched.gaps)]
-        if with_unread_entries:
-            return await self._older.decide(
-                Question(caller, image.policies.evaluated, with_unread_entries, decide), findings
-            )
-        return decide(findings)
+    async def close(self) -> None:
+        """Cancel everything in progress."""
+        await self._older.close()
+        await self._configs.close()
+        await self._config_checks.close()
+        await self._evidence.close()
+        await self._verification.close()
 
 
 def _is_settled(evidence: EvidenceByLocation) -> bool:
@@ -300,13 +317,9 @@ def _is_settled(evidence: EvidenceByLocation) -> bool:
     return all(fetched.is_settled for fetched in evidence.values())
 
 
-def _without_timeouts(fetched: FetchedEvidence) -> FetchedEvidence:
-    """Turn timeouts into `Busy`: the registry was asked too late to be blamed for them."""
-    gaps = tuple(replace(gap, reason=_ASKED_LATE) if gap.reason.code is Code.DEADLINE else gap for gap in fetched.gaps)
-    return replace(fetched, gaps=gaps)
+def _as_uncached(report: Report, evidence: EvidenceByLocation) -> Report:
+    """Mark a report as not cacheable, and add the attestations that the registry has listed.
 
-
-def _is_late(caller: Caller, started: float) -> bool:
-    """Whether so much of the request's time is used that a registry which is asked next cannot count as unavailable."""
-    used = asyncio.get_running_loop().time() - started
-    return used > (caller.deadline - started) * _LATE
+    During an outage, `outage.py` compares this list with the attestations that the operator has seen.
+    """
+    return replace(report, cached_until=0.0, listed=listed_entries(evidence))

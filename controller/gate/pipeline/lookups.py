@@ -1,12 +1,13 @@
-"""What the lookups of digests, evidence and configurations have in common: their caller, their limits and the shared cache.
+"""The common parts of the lookups of digests, evidence and configurations: the caller, the limits and the shared cache.
 
 A *lookup* is a question to a registry, which may take several HTTP requests. Admission requests that need the same lookup at
-the same time share it (`SharedLookups`). A registry and a namespace may each use only a part of the lookups in flight, so
-that a slow registry or a busy tenant cannot block the others.
+the same time share it (`SharedLookups`). A registry or a namespace may use only a part of the lookups in flight, so that a
+slow registry or a busy tenant cannot block all lookups.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable, Hashable
-from typing import NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeVar
 
 from controller.base.concurrency.budgets import Share
 from controller.base.concurrency.cache import SharedLookups
@@ -14,6 +15,8 @@ from controller.base.model.source import Source
 from controller.base.settings import Limits
 
 T = TypeVar("T")
+
+_LATE_AFTER_TIME_SHARE: Final = 1 / 4
 
 CountCacheLookup = Callable[[str, str], None]
 """Counts a cache lookup: the cache (`report`, `tag`, `evidence`) and the result (`hit`, `miss`, `stale`)."""
@@ -34,6 +37,19 @@ class Caller(NamedTuple):
     source: Source
     namespace: str
     deadline: float
+
+    def with_time_share(self, fraction: float) -> "Caller":
+        """Return the caller with an earlier deadline, which leaves this fraction of the remaining time."""
+        now = asyncio.get_running_loop().time()
+        return self._replace(deadline=now + (self.deadline - now) * fraction)
+
+    def is_late(self, started: float) -> bool:
+        """Whether more than a quarter of the time from `started` (event loop time) to the deadline has passed.
+
+        A registry that is asked so late has too little time, so its timeout must not be reported as an outage.
+        """
+        elapsed = asyncio.get_running_loop().time() - started
+        return elapsed > (self.deadline - started) * _LATE_AFTER_TIME_SHARE
 
 
 class AcceptedAnswers(NamedTuple):
@@ -57,7 +73,7 @@ class SharedCache(Protocol):
     async def run(
         self, caller: Caller, wanted: AcceptedAnswers, lookup: Callable[[Source], Awaitable[T]]
     ) -> tuple[T, float | None]:
-        """Run `lookup` on the answers of another replica if there are acceptable ones, or else on the registry.
+        """Run `lookup` on the answers of another replica if these are acceptable, or else on the registry.
 
         Return its result, and the time of the answers if they were another replica's (None if not). If the shared answers
         turn out to be unusable, `lookup` runs a second time, on the registry.
@@ -68,14 +84,16 @@ class SharedCache(Protocol):
 
 
 def registry_lookups(limits: Limits) -> SharedLookups[Hashable, T]:
-    """Return shared lookups of which a registry and a namespace each have a limited share."""
-    shares = registry_and_namespace_share(limits.lookups_in_flight, limits)
-    return SharedLookups(limits.lookups_in_flight, limits.lookup_timeout, *shares, waiting=limits.lookups_waiting)
+    """Return shared lookups with a limited share per registry and per namespace."""
+    registry_share, namespace_share = registry_and_namespace_share(limits.lookups_in_flight, limits)
+    return SharedLookups(
+        limits.lookups_in_flight, limits.lookup_timeout, registry_share, namespace_share, waiting=limits.lookups_waiting
+    )
 
 
-def registry_and_namespace_share(total: int, limits: Limits, least: int = 1) -> tuple[Share, Share]:
-    """Return how much of `total` a registry and a namespace may use: at least `least`, which a single lookup may need."""
+def registry_and_namespace_share(total: int, limits: Limits, minimum: int = 1) -> tuple[Share, Share]:
+    """Return how much of `total` a registry and a namespace may use. `minimum` is the amount that a single lookup needs."""
     return (
-        Share.of(total, limits.registry_share, "limits.registryShare", least),
-        Share.of(total, limits.namespace_share, "limits.namespaceShare", least),
+        Share.of(total, limits.registry_share, "limits.registryShare", minimum),
+        Share.of(total, limits.namespace_share, "limits.namespaceShare", minimum),
     )

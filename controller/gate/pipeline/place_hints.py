@@ -1,7 +1,7 @@
-"""Remember where publishers store their signatures, so that the other place need not be asked (ADR 0056).
+"""Remember where publishers store their signatures, so that a lookup needs fewer requests (ADR 0056).
 
 A signature is stored in one of two *places*: under the tag `sha256-….sig`, or among the referrers of the digest. Most
-publishers use only one of them. A *hint* names the place to ask first.
+publishers use only a single place. A *hint* names the place to ask first.
 
 A hint never changes a verdict. The second place is skipped only if the image passes, and no further signature could change
 that (`is_pass_final`). An image that does not pass is evaluated again with both places.
@@ -21,7 +21,7 @@ from controller.registry.first_place import SignaturePlace
 
 
 class PlaceHints:
-    """The place of the last passing signatures in each repository and registry. None stands for both places."""
+    """The place of the last passing signatures per repository and per registry. None stands for both places."""
 
     def __init__(self, entries: int) -> None:
         self._by_repository: LRUCache[Hashable, SignaturePlace | None] = LRUCache(entries)
@@ -29,9 +29,10 @@ class PlaceHints:
 
     def first_place(self, location: Location) -> SignaturePlace | None:
         """Return the place to ask first; None if all places must be asked at once."""
-        has_two_places = location.wants == {EvidenceKind.SIGNATURES} and location.digest.algorithm == "sha256"
-        # `location.place` is something else than a `SignaturePlace`: if it is set, the lookup is for unsigned documents.
-        if not has_two_places or location.place is not None:
+        if location.document_place is not None:  # a lookup of unsigned documents
+            return None
+        # Hints are only for signatures, and the `.sig` tag exists only for SHA-256 digests.
+        if location.wants != {EvidenceKind.SIGNATURES} or location.digest.algorithm != "sha256":
             return None
         if location.repository in self._by_repository:
             return self._by_repository[location.repository]
@@ -39,18 +40,25 @@ class PlaceHints:
 
     def learn(self, report: Report, evidence: Mapping[Location, FetchedEvidence]) -> None:
         """Remember the places of the signatures with which an image has passed."""
-        # A report names its evidence by origin. Follow that to the ID of the piece, and from there to the entry that listed
-        # it.
-        passing_origins: set[str] = set()
-        for policy in report.policies:
-            for result in policy.requirements:
-                passing_origins.update(check.evidence for check in result.checks if check.signer and check.reason is None)
+        passing_origins = _passing_origins(report)
         for location, fetched in evidence.items():
             passing_ids = {piece.id for piece in fetched.pieces if str(piece.origin) in passing_origins}
-            places = {SignaturePlace.of(entry) for entry, piece in fetched.entries if entry and piece in passing_ids}
+            places = {SignaturePlace.of(entry) for entry, piece_id in fetched.entries if entry and piece_id in passing_ids}
             if places:
                 only_place = places.pop() if len(places) == 1 else None
-                self._by_repository[location.repository] = self._by_registry[location.repository.registry] = only_place
+                self._by_repository[location.repository] = only_place
+                self._by_registry[location.repository.registry] = only_place
+
+
+def _passing_origins(report: Report) -> set[str]:
+    """Return the signatures that have passed. A report names a signature by its origin in the registry, and not by ID."""
+    origins = set()
+    for policy in report.policies:
+        for result in policy.requirements:
+            for check in result.checks:
+                if check.signer and check.reason is None:
+                    origins.add(check.evidence)
+    return origins
 
 
 def is_pass_final(policies: Iterable[CompiledPolicy]) -> bool:
@@ -64,14 +72,15 @@ def is_pass_final(policies: Iterable[CompiledPolicy]) -> bool:
             if isinstance(rule, CompiledSignature):
                 if not _is_signature_final(policy, rule):
                     return False
-            # A further attestation can be newer, describe another platform, or withdraw a VEX statement.
             elif not isinstance(rule, CompiledDigests | CompiledConfig | CompiledAllowUnsigned):
+                # All remaining rules need attestations. A further attestation can be newer, describe another platform, or
+                # withdraw a VEX statement.
                 return False
     return True
 
 
 def _is_signature_final(policy: CompiledPolicy, rule: CompiledSignature) -> bool:
-    """Whether a passed requirement for signatures stays a pass, without a warning, whatever further signatures exist."""
+    """Whether a passed requirement for signatures stays a pass, without a warning, with any further signatures."""
     authorities = [policy.authorities[index] for index in rule.of]
     if any(authority.may_warn for authority in authorities):
         return False

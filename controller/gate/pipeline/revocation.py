@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterable
+from functools import partial
 from urllib.parse import urlsplit
 
 from controller.base.concurrency.cache import LruCache, SharedLookups
@@ -25,26 +26,26 @@ class CertificateStatuses:
         self._timeout = limits.lookup_timeout
         # The values are a response and the time at which it expires.
         self._cache: LruCache[StatusRequest, tuple[bytes, float]] = LruCache(cache.entries, cache.status_bytes)
-        self._flights: SharedLookups[StatusRequest, bytes] = SharedLookups(limits.lookups_in_flight, limits.lookup_timeout)
+        self._lookups: SharedLookups[StatusRequest, bytes] = SharedLookups(limits.lookups_in_flight, limits.lookup_timeout)
 
     async def fetch(self, requests: Iterable[StatusRequest]) -> StatusResponses:
         """Fetch all statuses at the same time. A failed lookup is returned as its error."""
-
-        async def fetch(request: StatusRequest) -> bytes | Undecided:
-            entry = self._cache.get(request)
-            if entry:
-                response, expires = entry.value
-                if entry.since <= self._clock() < expires:
-                    return response
-            deadline = asyncio.get_running_loop().time() + self._timeout
-            servers = server_names((request,))
-            try:
-                return await self._flights.join(request, lambda: self._source.fetch(request), deadline, servers)
-            except Undecided as error:
-                return error
-
         requests = tuple(requests)
-        return dict(zip(requests, await asyncio.gather(*map(fetch, requests)), strict=True))
+        responses = await asyncio.gather(*(self._fetch_status(request) for request in requests))
+        return dict(zip(requests, responses, strict=True))
+
+    async def _fetch_status(self, request: StatusRequest) -> bytes | Undecided:
+        entry = self._cache.get(request)
+        if entry:
+            response, expires = entry.value
+            if entry.since <= self._clock() < expires:
+                return response
+        deadline = asyncio.get_running_loop().time() + self._timeout
+        server = server_names([request])
+        try:
+            return await self._lookups.join(request, partial(self._source.fetch, request), deadline, server)
+        except Undecided as error:
+            return error
 
     def remember(self, answers: StatusResponses, expires: float) -> None:
         """Cache verified responses until `expires` (POSIX seconds), when the first of them becomes outdated.
@@ -58,7 +59,7 @@ class CertificateStatuses:
 
     async def close(self) -> None:
         """Cancel all lookups."""
-        await self._flights.close()
+        await self._lookups.close()
         await self._source.close()
 
 

@@ -20,28 +20,31 @@ from typing import Final
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, Manifest
 
-_IMAGE_CONFIGS: Final = frozenset(
+_IMAGE_CONFIG_TYPES: Final = frozenset(
     {"application/vnd.oci.image.config.v1+json", "application/vnd.docker.container.image.v1+json"}
 )
-_FILE_SYSTEMS: Final = ("application/vnd.oci.image.layer.", "application/vnd.docker.image.rootfs.")
-_IMAGE_MEMBERS: Final = frozenset({"rootfs", "os", "architecture"})
-_EMPTY: Final = frozenset({Digest.of(b"{}"), Digest.of(b"")})
+_IMAGE_LAYER_PREFIXES: Final = ("application/vnd.oci.image.layer.", "application/vnd.docker.image.rootfs.")
+_IMAGE_CONFIG_MEMBERS: Final = frozenset({"rootfs", "os", "architecture"})
+_EMPTY_CONFIG_DIGESTS: Final = frozenset({Digest.of(b"{}"), Digest.of(b"")})
 
 
 def artifact_config(manifest: Manifest) -> Descriptor | None:
-    """Return the manifest's configuration if its media types are those of an artifact; None if it may be an image.
+    """Return the manifest's configuration if its media types indicate an artifact; None if it may be an image.
 
     It may be an image if the configuration or any layer has the media type of an image. Otherwise the caller must still
     check the content of the configuration, with `is_empty` or `may_configure_image`.
     """
-    if manifest.config is None or manifest.config.media_type in _IMAGE_CONFIGS:
+    if manifest.config is None or manifest.config.media_type in _IMAGE_CONFIG_TYPES:
         return None
-    return None if any(layer.media_type.startswith(_FILE_SYSTEMS) for layer in manifest.layers) else manifest.config
+    for layer in manifest.layers:
+        if layer.media_type.startswith(_IMAGE_LAYER_PREFIXES):
+            return None
+    return manifest.config
 
 
 def is_empty(config: Descriptor) -> bool:
     """Whether the digest of a configuration proves that it has no members."""
-    return config.digest in _EMPTY
+    return config.digest in _EMPTY_CONFIG_DIGESTS
 
 
 def may_configure_image(content: bytes) -> bool:
@@ -53,4 +56,4 @@ def may_configure_image(content: bytes) -> bool:
         document = json.loads(content)
     except (ValueError, RecursionError):
         return True  # Go's parser may accept what Python's rejects, so assume that it is an image
-    return isinstance(document, dict) and any(name.casefold() in _IMAGE_MEMBERS for name in document)
+    return isinstance(document, dict) and any(name.casefold() in _IMAGE_CONFIG_MEMBERS for name in document)

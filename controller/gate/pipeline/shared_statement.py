@@ -1,10 +1,10 @@
 """Verify and parse a statement once for all requirements that trust the same signer.
 
-A policy that requires a signature, an SBOM and provenance has three verifiers for each of its authorities: the authority
-itself, and a `ContentAuthority` around it for each kind of content. Separately, each of them would parse every statement.
+A policy that requires a signature, an SBOM and provenance has three verifiers per authority: the authority itself, and
+two `ContentAuthority` objects that wrap it and check the content. Separately, all three would parse every statement.
 
-So the first of these verifiers, the *leader*, checks the signature and parses the statement. The others, its *followers*,
-only check the content of the parsed statement. `verification.py` forms the groups with `followers_by_leader`.
+So the first of these verifiers, the *leader*, checks the signature and parses the statement. Its *followers* only check the
+content of the parsed statement. `verification.py` forms the groups with `followers_by_leader`.
 """
 
 from collections.abc import Iterable, Sequence
@@ -20,7 +20,7 @@ from controller.policy.predicates.content_check import ContentAuthority
 from controller.policy.predicates.validations import ValidationAuthority
 from controller.verify.authorities.stored_documents import DocumentAuthority
 
-_MOST_FOLLOWERS: Final = 5
+_MAX_FOLLOWERS: Final = 5
 """The followers of one leader. Their checks run in one call, during which other requests may have to wait."""
 
 
@@ -30,7 +30,7 @@ class SharedStatement:
     All checks run in the same call. The parsed statement is many times as large as its bytes, and must not wait in a queue.
 
     Attributes:
-        facts: The facts of the followers by their fingerprints. They count only if the leader's verification succeeded.
+        follower_facts: The facts of the followers by fingerprint. Use them only if the leader's verification succeeded.
     """
 
     def __init__(self, leader: EvidenceVerifier, followers: Sequence[EvidenceVerifier], *, keeps_predicates: bool) -> None:
@@ -40,11 +40,11 @@ class SharedStatement:
         self.name = leader.name
         self.description = leader.description
         self.fingerprint = leader.fingerprint
-        self.facts: dict[str, Facts] = {}
+        self.follower_facts: dict[str, Facts] = {}
 
     def verify(self, evidence: Evidence, subject: Digest, now: float) -> Facts:
-        """Return the leader's facts, or raise what it would raise."""
-        self.facts = {}
+        """Return the leader's facts, or raise the leader's error."""
+        self.follower_facts = {}
         verify_signature = partial(_signature_verifier(self._leader, evidence).verify, evidence, subject, now)
         # This is `_check_contents(verify_signature())`, but also works if the verification pauses for a certificate's
         # status.
@@ -56,27 +56,30 @@ class SharedStatement:
         # error fails only its own requirement.
         for follower in self._followers:
             with suppress(Exception):
-                self.facts[follower.fingerprint] = self._checked(follower, verified, now)
-        return self._checked(self._leader, verified, now)
+                self.follower_facts[follower.fingerprint] = self._facts_for(follower, verified, now)
+        return self._facts_for(self._leader, verified, now)
 
-    def _checked(self, verifier: EvidenceVerifier, verified: Facts, now: float) -> Facts:
+    def _facts_for(self, verifier: EvidenceVerifier, verified: Facts, now: float) -> Facts:
         facts = verifier.check(verified, now) if isinstance(verifier, ContentAuthority) else verified
         return facts if self._keeps_predicates else without_predicates(facts)
 
 
 def followers_by_leader(verifiers: Iterable[EvidenceVerifier], evidence: Evidence) -> dict[str, list[EvidenceVerifier]]:
-    """Return the followers of each verifier, by its fingerprint: the later verifiers that check the signature alike."""
-    groups: dict[str, dict[str, EvidenceVerifier]] = {}
+    """Return the followers by the leader's fingerprint: the later verifiers that check the signature in the same way."""
+    groups: dict[str, dict[str, EvidenceVerifier]] = {}  # by the fingerprint of the signature check, then of the member
     for verifier in verifiers:
-        if not isinstance(verifier, ValidationAuthority):  # slow validation rules run in other threads, so never in a group
-            groups.setdefault(_signature_verifier(verifier, evidence).fingerprint, {})[verifier.fingerprint] = verifier
+        if isinstance(verifier, ValidationAuthority):  # slow validation rules run in separate threads, so never in a group
+            continue
+        group = groups.setdefault(_signature_verifier(verifier, evidence).fingerprint, {})
+        group[verifier.fingerprint] = verifier
     # Every member is listed as a leader of the members after it, because the earlier ones may have cached results and not
     # run. For a group A, B, C, the result is A: [B, C], B: [C], C: [].
     followers = {}
     for group in groups.values():
         members = list(group.values())
-        for position, leader in enumerate(members, 1):
-            followers[leader.fingerprint] = members[position : position + _MOST_FOLLOWERS]
+        for position, leader in enumerate(members):
+            first_follower = position + 1
+            followers[leader.fingerprint] = members[first_follower : first_follower + _MAX_FOLLOWERS]
     return followers
 
 

@@ -1,7 +1,7 @@
 """The gate of replicas and of the operator: it does not wait for a registry that is known not to answer (ADR 0057).
 
 Only the waiting is left out: a lookup starts as usual, but the request gets at once the timeout that it would otherwise get
-at its deadline. Whether earlier evidence then counts is decided by the same code as in every other outage.
+at its deadline. `OutageGate` then decides whether earlier evidence may be used, as in every outage.
 
 A registry is *silent* if it does not answer Sigward's own probes (`registry/silence.py`). A slow or failed lookup makes it a
 *suspect*, which starts the probes. Without this gate, every Pod would wait until the deadline during such an outage.
@@ -20,9 +20,9 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report, Verdict
-from controller.gate.pipeline.digests import Resolved
 from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
 from controller.gate.pipeline.outage import UNANSWERED, OutageGate, is_outage
+from controller.gate.pipeline.resolved import Resolved
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.ping import RegistryPings
 from controller.registry.silence import SilentHosts
@@ -66,17 +66,18 @@ class SilenceAwareGate(OutageGate):
             return await self._evaluate_waiting(subjects, snapshot, source, deadline)
 
         # Both groups run at the same time, so that the first takes no time away from registries that answer.
-        silent = [subject for number, subject in enumerate(subjects) if is_silent[number]]
-        others = [subject for number, subject in enumerate(subjects) if not is_silent[number]]
-        groups = await gather(
+        silent_subjects = [subject for position, subject in enumerate(subjects) if is_silent[position]]
+        other_subjects = [subject for position, subject in enumerate(subjects) if not is_silent[position]]
+        silent_reports, other_reports = await gather(
             (
-                self._evaluate_silent(silent, snapshot, source, deadline),
-                self._evaluate_waiting(others, snapshot, source, deadline),
+                self._evaluate_silent(silent_subjects, snapshot, source, deadline),
+                self._evaluate_waiting(other_subjects, snapshot, source, deadline),
             )
         )
-        of_silent, of_others = map(iter, groups)
+
         # Merge the reports back into the order of `subjects`.
-        return tuple(next(of_silent if was_silent else of_others) for was_silent in is_silent)
+        remaining_silent, remaining_other = iter(silent_reports), iter(other_reports)
+        return tuple(next(remaining_silent) if was_silent else next(remaining_other) for was_silent in is_silent)
 
     async def _evaluate_silent(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
@@ -95,8 +96,8 @@ class SilenceAwareGate(OutageGate):
     async def _evaluate_waiting(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
     ) -> tuple[Report, ...]:
-        """Evaluate as in `outage.py`, and start probes if that is slow or a registry gives no answer."""
-        timer = self._when_slow(deadline, partial(self._suspect, subjects, snapshot))
+        """Evaluate as `OutageGate` does, and start probes if that is slow or a registry gives no answer."""
+        timer = self._call_when_slow(deadline, partial(self._suspect_registries, subjects, snapshot))
         try:
             reports = await super().evaluate(subjects, snapshot, source, deadline)
         finally:
@@ -104,7 +105,7 @@ class SilenceAwareGate(OutageGate):
         for subject, report in zip(subjects, reports, strict=True):
             # A report that may be cached is never from an outage, so the first test is only a shortcut.
             if not report.cached_until and is_outage(report, UNANSWERED):
-                self._suspect([subject], snapshot)
+                self._suspect_registries([subject], snapshot)
         return reports
 
     async def resolve_for_pinning(self, caller: Caller, reference: Reference) -> Resolved:
@@ -115,7 +116,7 @@ class SilenceAwareGate(OutageGate):
                 earlier = await super().resolve_for_pinning(caller, reference)
                 if self._hosts.is_silent(registry):  # checked again: it may have answered a probe meanwhile
                     return earlier
-        timer = self._when_slow(caller.deadline, partial(self._hosts.suspect, registry))
+        timer = self._call_when_slow(caller.deadline, partial(self._hosts.suspect, registry))
         try:
             resolved = await super().resolve_for_pinning(caller, reference)
         finally:
@@ -124,12 +125,12 @@ class SilenceAwareGate(OutageGate):
             self._hosts.suspect(registry)
         return resolved
 
-    def _when_slow(self, deadline: float, call: Callable[[], None]) -> asyncio.TimerHandle:
+    def _call_when_slow(self, deadline: float, call: Callable[[], None]) -> asyncio.TimerHandle:
         """Schedule a call after `limits.connectTimeout`, and no later than the deadline."""
         loop = asyncio.get_running_loop()
         return loop.call_at(min(loop.time() + self._settings.limits.connect_timeout, deadline), call)
 
-    def _suspect(self, subjects: Iterable[Subject], snapshot: Snapshot) -> None:
+    def _suspect_registries(self, subjects: Iterable[Subject], snapshot: Snapshot) -> None:
         for subject in subjects:
             for registry in self._all_registries(subject, snapshot):
                 self._hosts.suspect(registry)
@@ -142,7 +143,7 @@ class SilenceAwareGate(OutageGate):
         """Return the registries of an image and of its evidence; none if no policy matches it."""
         if not self.candidates(subject, snapshot):
             return set()
-        return {Reference.parse(subject.image).repository.registry, *self._registries(subject, snapshot)}
+        return {Reference.parse(subject.image).repository.registry, *self._evidence_registries(subject, snapshot)}
 
     async def close(self) -> None:
         """Cancel everything in progress."""

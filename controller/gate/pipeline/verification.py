@@ -1,11 +1,13 @@
 """Step 5 of `gate.py`: verify evidence under every authority of the policies that match the image.
 
+A result is an error, or `Facts`: a tuple of verified facts.
+
 Results are cached by evidence, authority and digest. The fingerprint of an authority covers everything that it trusts. So an
 edited policy finds its earlier results, and an authority with a changed key finds none.
 
 A short payload is verified on the event loop, and everything else in threads (`CheckThreads`). A verifier does no I/O: if it
 needs the revocation status of a certificate, it raises `NeedsStatus`, and is resumed with the answer. With the setting
-`secondOpinion`, sigstore-python (the *library*) verifies keyless evidence a second time.
+`secondOpinion`, sigstore-python verifies keyless evidence a second time.
 """
 
 import asyncio
@@ -23,7 +25,6 @@ from controller.base.model.verified import (
     Facts,
     NeedsStatus,
     StatusResponses,
-    Verified,
 )
 from controller.base.settings import SecondOpinion, Settings
 from controller.gate.decision.findings import (
@@ -34,10 +35,10 @@ from controller.gate.decision.findings import (
     VerifiedPiece,
     expiry,
 )
-from controller.gate.pipeline.check_threads import Check, CheckThreads, Key, run_check
-from controller.gate.pipeline.digests import Resolved
+from controller.gate.pipeline.check_threads import Check, CheckKey, CheckThreads, run_check
 from controller.gate.pipeline.fetched import FetchedEvidence, Location
 from controller.gate.pipeline.lookups import Caller
+from controller.gate.pipeline.resolved import Resolved
 from controller.gate.pipeline.revocation import CertificateStatuses, server_names
 from controller.gate.pipeline.shared_statement import SharedStatement, followers_by_leader, without_predicates
 from controller.policy.predicates.validations import ValidationAuthority
@@ -80,20 +81,31 @@ class Verification:
         self._clock = clock
         self._limits = limits = settings.limits
         self._payload_kept_bytes = settings.cache.payload_kept_bytes
-        results = settings.cache.verdicts
-        self._results: LruCache[Key, tuple[Verified, ...] | Refused] = LruCache(results, results * 1024)
+        max_results = settings.cache.verdicts
+        self._results: LruCache[CheckKey, Facts | Refused] = LruCache(max_results, max_results * 1024)
         self._uses_worker = uses_worker
         self._offloading: offloading.StatementOffloading | None = None  # created for the first long statement
         self._statuses = CertificateStatuses(settings, clock, statuses)
         # Validation rules may be slow. They have their own threads, and the rules of namespaced policies have a different
         # thread than the rules of cluster policies. So a slow rule delays no signature, and no rule of a cluster policy.
-        # All three pools share the semaphore `huge`, so that only one huge payload is verified at a time.
-        huge = asyncio.Semaphore(1)
-        self._signatures = CheckThreads(2, "judge", limits.lookups_in_flight, "verifications in threads", limits, huge)
-        self._cluster_rules = CheckThreads(1, "rules", limits.rules_in_flight, "validations", limits, huge)
-        self._namespaced_rules = CheckThreads(1, "rules", limits.rules_in_flight, "validations", limits, huge)
+        # All three pools share a lock, so that only one huge payload is verified at a time.
+        huge_payload_lock = asyncio.Semaphore(1)
+        self._signature_pool = CheckThreads(
+            limits,
+            huge_payload_lock,
+            threads=2,
+            name="judge",
+            max_checks=limits.lookups_in_flight,
+            work="verifications in threads",
+        )
+        self._cluster_rule_pool = CheckThreads(
+            limits, huge_payload_lock, threads=1, name="rules", max_checks=limits.rules_in_flight, work="validations"
+        )
+        self._namespaced_rule_pool = CheckThreads(
+            limits, huge_payload_lock, threads=1, name="rules", max_checks=limits.rules_in_flight, work="validations"
+        )
 
-    async def findings(
+    async def verify_manifest(
         self,
         manifest: Resolved,
         evidence: Mapping[Location, FetchedEvidence],
@@ -115,36 +127,36 @@ class Verification:
         Raises:
             PayloadDropped: The evidence must be fetched again.
         """
-        by_repository: dict[Repository, RepositoryEvidence] = {}
+        in_signature_repositories: dict[Repository, RepositoryEvidence] = {}
         documents: dict[DocumentSource, RepositoryEvidence] = {}
-        in_own_repository = RepositoryEvidence()
+        in_image_repository = RepositoryEvidence()
         for location, fetched in evidence.items():
             if location.digest != manifest.digest:
                 continue
-            verified = await self.pieces(fetched, manifest.digest, authorities, caller)
+            verified = await self.verify_pieces(fetched, manifest.digest, authorities, caller)
             if source := location.document_source:
                 documents[source] = verified
-            elif location.is_further:
-                by_repository[location.repository] = verified
+            elif location.is_signature_repository:
+                in_signature_repositories[location.repository] = verified
             else:
-                in_own_repository = verified
+                in_image_repository = verified
         return Findings(
             digest=manifest.digest,
             aliases=manifest.aliases,
             children=(*manifest.children, *manifest.nested_aliases),
-            pieces=in_own_repository.pieces,
-            gaps=in_own_repository.gaps,
-            unreadable=in_own_repository.unreadable,
+            pieces=in_image_repository.pieces,
+            gaps=in_image_repository.gaps,
+            unreadable=in_image_repository.unreadable,
             stale=manifest.stale,
             reference=reference,
             index=index,
-            further=by_repository,
+            further=in_signature_repositories,
             now=self._clock(),
             documents=documents,
-            uncounted=in_own_repository.uncounted,
+            uncounted=in_image_repository.uncounted,
         )
 
-    async def pieces(
+    async def verify_pieces(
         self, fetched: FetchedEvidence, digest: Digest, authorities: Sequence[EvidenceVerifier], caller: Caller
     ) -> RepositoryEvidence:
         """Verify all pieces in order. A damaged piece is left out unless its signer may be trusted.
@@ -156,9 +168,9 @@ class Verification:
         """
         pieces = []
         for piece in fetched.pieces:
-            has_payload = piece.id not in fetched.stripped
-            # An unsigned document counts through the signature of its `holder`, the manifest or index that contains it. It
-            # is verified for the digest that it describes, which may be a platform of the index.
+            has_payload = piece.id not in fetched.ids_without_payload
+            # An unsigned document is trusted by the signature of its `holder`, the manifest or index that contains it.
+            # It is verified for the digest that it describes, which may be a platform of the index.
             subject = piece.holder.subject if piece.holder else digest
             results = await self.verify(
                 piece, subject, authorities, caller.deadline, caller.namespace, has_payload=has_payload
@@ -186,80 +198,110 @@ class Verification:
         results: dict[str, VerificationResult] = {}
         # Several authorities may check the same signature of a statement, and differ only in the content that they require.
         # The first of them (the leader) verifies and parses it once, and computes the facts for the others (its followers),
-        # too. `from_leaders` holds these facts by the follower's fingerprint, until the loop reaches that follower.
+        # too. `precomputed_facts` holds these facts by the follower's fingerprint, until the loop reaches that follower.
         followers = followers_by_leader(authorities, evidence) if isinstance(evidence.content, Envelope) else {}
-        from_leaders: dict[str, Facts] = {}
+        precomputed_facts: dict[str, Facts] = {}
         for authority in authorities:
-            if authority.fingerprint in results:
+            fingerprint = authority.fingerprint
+            if fingerprint in results:
                 continue
-            key = (evidence.id, authority.fingerprint, digest)
-            if cached := self._cached(key):
-                results[authority.fingerprint] = cached
+            key = CheckKey(evidence.id, fingerprint, digest)
+            if cached := self._find_cached(key):
+                results[fingerprint] = cached
                 continue
             if not has_payload:
                 raise PayloadDropped
 
-            facts = from_leaders.get(authority.fingerprint)
-            group_verifier = (
-                None if facts else self._shared(key, evidence, authority, followers.get(authority.fingerprint, ()))
-            )
-            result = await self._verify(key, evidence, group_verifier or authority, deadline, namespace, facts)
-            results[authority.fingerprint] = result
+            facts = precomputed_facts.get(fingerprint)
+            group_verifier = None
+            if not facts and fingerprint in followers:
+                group_verifier = self._create_group_verifier(evidence, digest, authority, followers[fingerprint])
+            result = await self._verify_uncached(key, evidence, group_verifier or authority, deadline, namespace, facts)
+            results[fingerprint] = result
             if group_verifier and isinstance(result, tuple):
-                from_leaders |= group_verifier.facts
+                precomputed_facts |= group_verifier.follower_facts
             await asyncio.sleep(0)  # let other requests run between two verifications
         return results
 
-    def _shared(
-        self, key: Key, evidence: Evidence, leader: EvidenceVerifier, followers: Sequence[EvidenceVerifier]
+    def _find_cached(self, key: CheckKey) -> Facts | Refused | None:
+        entry = self._results.get(key)
+        if entry and self._clock() < expiry(entry.value):
+            return entry.value
+        return None
+
+    def _create_group_verifier(
+        self, evidence: Evidence, digest: Digest, leader: EvidenceVerifier, followers: Sequence[EvidenceVerifier]
     ) -> SharedStatement | None:
         """Return a verifier that also serves the followers without a cached result; None if there are none."""
-        waiting = [follower for follower in followers if not self._cached((evidence.id, follower.fingerprint, key[2]))]
-        if not waiting:
+        uncached = [
+            follower for follower in followers if not self._find_cached(CheckKey(evidence.id, follower.fingerprint, digest))
+        ]
+        if not uncached:
             return None
-        return SharedStatement(leader, waiting, keeps_predicates=evidence.size <= self._payload_kept_bytes)
+        return SharedStatement(leader, uncached, keeps_predicates=evidence.size <= self._payload_kept_bytes)
 
-    def _cached(self, key: Key) -> Facts | Refused | None:
-        entry = self._results.get(key)
-        return entry.value if entry and self._clock() < expiry(entry.value) else None
-
-    async def _verify(
-        self, key: Key, evidence: Evidence, authority: EvidenceVerifier, deadline: float, namespace: str, facts: Facts | None
+    async def _verify_uncached(
+        self,
+        key: CheckKey,
+        evidence: Evidence,
+        authority: EvidenceVerifier,
+        deadline: float,
+        namespace: str,
+        precomputed_facts: Facts | None,
     ) -> VerificationResult:
         """Verify a piece of evidence under an authority: on the event loop if that is quick, or else in a thread.
 
-        With `facts` from a `SharedStatement`, only the second opinion may be left to do.
+        With `precomputed_facts` from the authority's leader, only the second opinion may be left to do.
         """
-        if facts and not self._asks_library(facts):
-            return self._remember(key, evidence, facts)
+        if precomputed_facts and not self._needs_second_opinion(precomputed_facts):
+            return self._cache_result(key, evidence, precomputed_facts)
         if asyncio.get_running_loop().time() >= deadline:
             return Undecided(Code.BUSY, f"no time was left to verify {evidence.origin}")
-        workers, limits = self._signatures, self._limits
-        is_quick = evidence.size <= limits.large_payload_bytes
+
+        limits = self._limits
         if isinstance(authority, ValidationAuthority):
-            workers = self._namespaced_rules if authority.is_namespaced else self._cluster_rules
+            pool = self._namespaced_rule_pool if authority.is_namespaced else self._cluster_rule_pool
             is_quick = False
+        else:
+            pool = self._signature_pool
+            is_quick = evidence.size <= limits.large_payload_bytes
 
-        # `begun` is an unfinished verification: it still needs the status of a certificate, or the second opinion.
-        begun: NeedsStatus | Facts | None = facts
-        # Try on the event loop, unless a thread is already verifying the same for another request. `key[2]` is the image
-        # digest.
-        if begun is None and is_quick and key not in workers.checks:
+        # An unfinished verification still needs the status of a certificate (`NeedsStatus`) or the second opinion (`Facts`).
+        unfinished: NeedsStatus | Facts | None = precomputed_facts
+        # Try on the event loop, unless a thread is already running this check for another request.
+        if unfinished is None and is_quick and key not in pool.checks:
             with limit_work(min(limits.verifications_on_loop, limits.verifications)) as work:
-                result = run_check(partial(authority.verify, evidence, key[2], self._clock()), authority.name, key)
-            if not work.exceeded:  # a costly verification starts again in a thread
-                if isinstance(result, NeedsStatus) or (isinstance(result, tuple) and self._asks_library(result)):
-                    begun = result
-                else:
-                    return self._remember(key, evidence, result)
+                result = run_check(partial(authority.verify, evidence, key.digest, self._clock()), authority.name, key)
+            if work.exceeded:
+                unfinished = None  # too costly for the event loop: start again in a thread
+            elif isinstance(result, NeedsStatus):  # noqa: SIM114 - two different cases
+                unfinished = result
+            elif isinstance(result, tuple) and self._needs_second_opinion(result):
+                unfinished = result
+            else:
+                return self._cache_result(key, evidence, result)
+        return await self._wait_for_thread(key, evidence, authority, pool, unfinished, deadline, namespace)
 
-        finish = partial(self._verify_in_thread, key, evidence, authority, workers, begun)
-        needs = begun if isinstance(begun, NeedsStatus) else None
-        awaited = server_names(needs.requests) if needs else f"the verification of {evidence.origin}"
+    async def _wait_for_thread(
+        self,
+        key: CheckKey,
+        evidence: Evidence,
+        authority: EvidenceVerifier,
+        pool: CheckThreads,
+        unfinished: NeedsStatus | Facts | None,
+        deadline: float,
+        namespace: str,
+    ) -> VerificationResult:
+        """Start the verification in a thread unless it is running already, and wait for it until `deadline`."""
+        verify_in_thread = partial(self._verify_in_thread, key, evidence, authority, pool, unfinished)
+        if isinstance(unfinished, NeedsStatus):
+            waiting_for = server_names(unfinished.requests)
+        else:
+            waiting_for = f"the verification of {evidence.origin}"
         try:
-            return await workers.checks.join(key, finish, deadline, awaited, namespace=namespace)
+            return await pool.checks.join(key, verify_in_thread, deadline, waiting_for, namespace=namespace)
         except Undecided as error:
-            if needs:  # the time went by waiting for a status server, so the error is passed on as it is
+            if isinstance(unfinished, NeedsStatus):  # the time went by waiting for a status server, which may be an outage
                 return error
             # The time went by in Sigward's own threads. This is `Busy` and not an outage: an attacker could otherwise cause
             # an "outage" by pushing evidence that is slow to verify.
@@ -267,31 +309,32 @@ class Verification:
 
     async def _verify_in_thread(
         self,
-        key: Key,
+        key: CheckKey,
         evidence: Evidence,
         authority: EvidenceVerifier,
-        workers: CheckThreads,
-        begun: NeedsStatus | Facts | None,
+        pool: CheckThreads,
+        unfinished: NeedsStatus | Facts | None,
     ) -> VerificationResult:
-        """Verify in a thread. Continue with `begun`, if the event loop has come so far."""
+        """Verify in a thread. Continue with `unfinished`, if the event loop has come so far."""
         limits = self._limits
-        result: VerificationResult | NeedsStatus | None = begun
+        result: VerificationResult | NeedsStatus | None = unfinished
         is_huge = evidence.size > limits.huge_payload_bytes
         if result is None:
-            check: Check = partial(authority.verify, evidence, key[2], self._clock())
-            if workers is self._signatures and self._suits_worker(evidence):
-                self._offloading = self._offloading or offloading.StatementOffloading()
+            check: Check = partial(authority.verify, evidence, key.digest, self._clock())
+            if pool is self._signature_pool and self._suits_worker_process(evidence):
+                if self._offloading is None:
+                    self._offloading = offloading.StatementOffloading()
                 check = partial(self._offloading.run, check)
-            result = await workers.run(check, authority, key, is_huge=is_huge)
+            result = await pool.run(check, authority, key, is_huge=is_huge)
 
         # The status of a certificate may require the status of another certificate.
         statuses: StatusResponses = {}
         for _ in range(limits.revocation_rounds):
             if not isinstance(result, NeedsStatus):
                 break
-            fetched = await self._statuses.fetch(result.requests)
-            statuses = {**statuses, **fetched}
-            result = await workers.run(partial(result.resume, fetched), authority, key)
+            new_statuses = await self._statuses.fetch(result.requests)
+            statuses = {**statuses, **new_statuses}
+            result = await pool.run(partial(result.resume, new_statuses), authority, key)
         if isinstance(result, NeedsStatus):
             return Undecided(
                 Code.REVOCATION_UNKNOWN,
@@ -301,35 +344,35 @@ class Verification:
             )
         if isinstance(result, tuple) and statuses:
             self._statuses.remember(statuses, expiry(result))
-        if isinstance(result, tuple) and self._asks_library(result):
+        if isinstance(result, tuple) and self._needs_second_opinion(result):
             return await self._add_second_opinion(key, evidence, authority, result, is_huge=is_huge)
-        return self._remember(key, evidence, result)
+        return self._cache_result(key, evidence, result)
 
-    def _suits_worker(self, evidence: Evidence) -> bool:
+    def _suits_worker_process(self, evidence: Evidence) -> bool:
         """Whether the worker process may parse a piece of evidence.
 
         Its predicate must be too long for the cache of results, because only a placeholder comes back. And it must not be
         huge, which bounds the worker's memory.
         """
-        least = max(self._limits.large_payload_bytes, self._payload_kept_bytes)
-        return self._uses_worker and least < evidence.size <= self._limits.huge_payload_bytes
+        min_bytes = max(self._limits.large_payload_bytes, self._payload_kept_bytes)
+        return self._uses_worker and min_bytes < evidence.size <= self._limits.huge_payload_bytes
 
-    def _asks_library(self, facts: Facts) -> bool:
+    def _needs_second_opinion(self, facts: Facts) -> bool:
         """Whether these facts still need the second opinion of sigstore-python."""
         return self._second_opinion is not SecondOpinion.DISABLED and second_opinion.is_keyless(facts)
 
     async def _add_second_opinion(
-        self, key: Key, evidence: Evidence, authority: EvidenceVerifier, facts: Facts, *, is_huge: bool
+        self, key: CheckKey, evidence: Evidence, authority: EvidenceVerifier, facts: Facts, *, is_huge: bool
     ) -> VerificationResult:
         """Let sigstore-python verify the evidence in a thread. The facts are cached only together with its opinion."""
         required = self._second_opinion is SecondOpinion.REQUIRE
-        ask = partial(second_opinion.add, evidence, facts, required=required)
-        result = await self._signatures.run(ask, authority, key, is_huge=is_huge)
+        add_opinion = partial(second_opinion.add, evidence, facts, required=required)
+        result = await self._signature_pool.run(add_opinion, authority, key, is_huge=is_huge)
         if isinstance(result, NeedsStatus):
             return Refused(Code.INTERNAL, "the second opinion asked for the status of a certificate")
-        return self._remember(key, evidence, result)
+        return self._cache_result(key, evidence, result)
 
-    def _remember(self, key: Key, evidence: Evidence, result: VerificationResult) -> VerificationResult:
+    def _cache_result(self, key: CheckKey, evidence: Evidence, result: VerificationResult) -> VerificationResult:
         """Cache a final result, without long predicates. Internal errors are not the evidence's fault: never cache them."""
         if isinstance(result, tuple) and evidence.size > self._payload_kept_bytes:
             result = without_predicates(result)
@@ -340,11 +383,11 @@ class Verification:
 
     async def close(self) -> None:
         """Cancel all verifications."""
-        all_workers = (self._signatures, self._cluster_rules, self._namespaced_rules)
-        await asyncio.gather(*(workers.checks.close() for workers in all_workers))
+        pools = (self._signature_pool, self._cluster_rule_pool, self._namespaced_rule_pool)
+        await asyncio.gather(*(pool.checks.close() for pool in pools))
         await self._statuses.close()
-        for workers in all_workers:
-            workers.threads.shutdown(wait=False, cancel_futures=True)
+        for pool in pools:
+            pool.threads.shutdown(wait=False, cancel_futures=True)
         if self._offloading is not None:
             await asyncio.to_thread(self._offloading.close)
 

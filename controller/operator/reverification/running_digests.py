@@ -16,8 +16,9 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Outcome, Report
-from controller.gate.pipeline.digests import DigestResolver, Resolved
+from controller.gate.pipeline.digests import DigestResolver
 from controller.gate.pipeline.lookups import Caller
+from controller.gate.pipeline.resolved import Resolved
 from controller.kube.running_images import RunningImage
 from controller.kube.running_pods import Pod
 

@@ -112,13 +112,13 @@ class DocumentCollection:
         signature_kinds = self._signers.evidence_kinds - _ATTESTATIONS
         for place in DocumentPlace:
             may_have_documents = index_may_hold_documents if place.is_in_index else bool(referrers)
-            stored_location = replace(location, wants=signature_kinds, place=place)
+            stored_location = replace(location, wants=signature_kinds, document_place=place)
             if may_have_documents and signature_kinds and stored_location.query:
                 search = DocumentSearch(self._caller.source, stored_location.query, self._tools.limits)
                 await self._search_location(stored_location, await search.all_rounds())
         if self._tools.reads_unverified:
             # The index is only in the image's repository, and not in a further repository from `signatureRepositories`.
-            in_index = index_may_hold_documents and not location.is_further
+            in_index = index_may_hold_documents and not location.is_signature_repository
             await self._search_unsigned_layers(query, location, referrers, in_index=in_index)
 
     async def _search_unsigned_layers(
@@ -141,11 +141,11 @@ class DocumentCollection:
     async def _search_location(self, location: Location, discovery: Discovery) -> None:
         """Verify and search the evidence of a location, and record the unread and the unsigned documents."""
         tools = self._tools
-        (fetched,) = await tools.evidence.parse(self._caller.source, location, [discovery])
+        (fetched,) = await tools.evidence.parser.parse(self._caller.source, location, [discovery])
         self.unread += [_gap_reason(gap) for gap in fetched.gaps if not _is_removed_referrer(gap, location)]
         if tools.reads_unverified:
             self.unread += map(_gap_reason, fetched.unreadable)
-        verified = await tools.verification.pieces(fetched, location.digest, self._signers.verifiers, self._caller)
+        verified = await tools.verification.verify_pieces(fetched, location.digest, self._signers.verifiers, self._caller)
         for piece in verified.pieces:
             self._search_piece(location, piece)
         # `uncounted` lists stored documents that were seen but not used. Count the unsigned ones in `ignored`.
@@ -169,7 +169,7 @@ class DocumentCollection:
             return
 
         findings = Findings(subject, pieces=(piece,), reference=self._origin)
-        signature_repository = location.repository if location.is_further else None
+        signature_repository = location.repository if location.is_signature_repository else None
         documents = list(self._signers.documents(findings, signature_repository))
         # One signature covers all stored documents of a manifest, so they are counted as one, by that manifest.
         evidence_id = evidence.origin.manifest if evidence.holder else evidence.id
@@ -203,7 +203,7 @@ def _is_removed_referrer(gap: Gap, location: Location) -> bool:
     For a missing referrer, `gap.unfetched` has one digest. For a missing blob it has two: the blob and its manifest. A
     missing blob, or a missing part of an index, does count as unread.
     """
-    is_in_index = location.place is not None and location.place.is_in_index
+    is_in_index = location.document_place is not None and location.document_place.is_in_index
     return gap.is_deleted and len(gap.unfetched) == 1 and not is_in_index
 
 

@@ -1,0 +1,99 @@
+"""The result of step 3 of `gate.py`: a digest, and the fields of its manifest that the later steps need.
+
+An *alias* is the digest of the same bytes by another algorithm. An *artifact* is a manifest that no runtime would start.
+"""
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple, Self
+
+from msgspec import Struct
+
+from controller.base.errors import Refused, Undecided
+from controller.base.model import media_types
+from controller.base.model.reference import Digest
+from controller.base.model.source import Descriptor, Manifest
+from controller.gate.pipeline import runnable
+from controller.registry.document_layers import document_layers
+from controller.verify.formats import buildkit
+
+_ALGORITHMS: Final = ("sha256", "sha512")
+_MAX_DOCUMENT_TYPES: Final = 8
+_MAX_TYPE_CHARACTERS: Final = 100
+"""These two limits bound `Resolved.document_types`, which only appears in messages."""
+
+
+class Resolved(Struct, frozen=True, gc=False):
+    """The digest of an image or index. All further fields are empty if only the digest is known.
+
+    Attributes:
+        digest: The digest.
+        children: The manifests that an index lists, on all levels.
+        stale: The registry is unavailable, and this is its last known answer.
+        is_index: Whether the digest names an index.
+        platforms: The children that a runtime can select, as pairs of platform name and digest.
+        aliases: Digests of the same bytes by further algorithms.
+        config: The digest of an image's configuration.
+        config_size: Its size in bytes, according to the manifest.
+        artifact_config: The configuration, if the manifest has the media types of an artifact.
+        nested_aliases: The aliases of the indexes inside an index.
+        unsupported: The digests of further children, with an algorithm that Sigward cannot compute.
+        is_read: Whether the manifest was fetched and hashed.
+        lacks_nested: Whether it lists indexes that were not read. `DigestResolver.with_children` reads them.
+        attestation_manifests: The children in which BuildKit stores unsigned documents, such as SBOMs.
+        document_types: If this is itself an attestation manifest of BuildKit, the predicate types of its layers.
+    """
+
+    digest: Digest
+    children: tuple[Digest, ...] = ()
+    stale: bool = False
+    is_index: bool = False
+    platforms: tuple[tuple[str, Digest], ...] = ()
+    aliases: tuple[Digest, ...] = ()
+    config: Digest | None = None
+    config_size: int = 0
+    artifact_config: Descriptor | None = None
+    nested_aliases: tuple[Digest, ...] = ()
+    unsupported: tuple[str, ...] = ()
+    is_read: bool = False
+    lacks_nested: bool = False
+    attestation_manifests: tuple[Digest, ...] = ()
+    document_types: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, manifest: Manifest, nested: Sequence[Manifest] = ()) -> Self:
+        """Read the fields from a manifest, and from the indexes inside it."""
+        entries = list(manifest.manifests)
+        unsupported = list(manifest.unsupported)
+        nested_aliases: list[Digest] = []
+        for index in nested:
+            entries += index.manifests
+            unsupported += index.unsupported
+            nested_aliases += cls.of(index).aliases
+
+        digests = [Digest.of(manifest.raw, algorithm) for algorithm in _ALGORITHMS]
+        lists_indexes = any(entry.media_type in media_types.INDEXES for entry in entries)
+        documents = document_layers(manifest)[:_MAX_DOCUMENT_TYPES]
+        return cls(
+            manifest.digest,
+            children=tuple(child.digest for child in entries),
+            is_index=manifest.is_index,
+            platforms=buildkit.platforms(entries) if manifest.is_index else (),
+            aliases=tuple(digest for digest in digests if digest != manifest.digest),
+            config=manifest.config.digest if manifest.config else None,
+            config_size=manifest.config.size if manifest.config else 0,
+            artifact_config=runnable.artifact_config(manifest),
+            nested_aliases=tuple(nested_aliases),
+            unsupported=tuple(unsupported),
+            is_read=True,
+            attestation_manifests=tuple(entry.digest for entry in entries if buildkit.is_attestation(entry)),
+            document_types=tuple(layer.predicate_type[:_MAX_TYPE_CHARACTERS] for layer in documents),
+            lacks_nested=lists_indexes and not nested,
+        )
+
+
+class PlatformManifest(NamedTuple):
+    """A platform of an index, with its manifest or the reason why the manifest cannot be verified."""
+
+    name: str
+    manifest: Resolved | Refused | Undecided
+    digest: Digest | None = None
