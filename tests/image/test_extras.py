@@ -1,10 +1,12 @@
-"""One operation of every extra in the image, whose dependencies are trimmed."""
+"""One operation of every extra and of the worker process in the image, whose dependencies are trimmed."""
 
 import asyncio
 import base64
 import json
+import os
 import shutil
 import tomllib
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,15 +17,20 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from controller.base.net.self_signed import self_signed
-from controller.tools.demo.images import Image
+from controller.policy.api.predicate_types import CYCLONEDX
+from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
+from controller.tools.demo.signer import Signer
 from tests.e2e.key_stores import PIN, softhsm
 from tests.e2e.processes import free_port
 from tests.image.container import Container
 from tests.interop.cache_server import cache_server
 from tests.interop.release.programs import tool
 from tests.support.builders import policies
+from tests.support.builders.documents import syft_components
+from tests.support.builders.evidence import bill
 from tests.support.builders.reviews import pod, review
+from tests.support.drivers import gates
 from tests.support.drivers.cluster import NAMESPACE
 from tests.support.drivers.signing import RELEASE
 from tests.support.drivers.webhook_in_cluster import until
@@ -110,6 +117,35 @@ async def test_extra_valkey_stores_a_lookup(container: Container, registry: Embe
                 async with session.post(f"https://127.0.0.1:{port}/validate", json=request, ssl=False) as answer:
                     assert (await answer.json())["response"]["allowed"], container.output()
             await until(cache.entries, PATIENCE)
+
+
+async def test_the_worker_for_long_statements_runs(container: Container, registry: EmbeddedRegistry) -> None:
+    rule = {"name": "sbom", "onMissing": "Deny", "onFailure": "Deny", "sbom": {}}
+    write("policies/policy.yaml", gates.policy(authorities=[gates.authority("release", RELEASE)], require=[rule]))
+    settings = {"registries": {registry.host: {"insecure": True, "privateAddress": True}}, "roots": {"refresh": "0s"}}
+    sbom, port = {**bill(CYCLONEDX), "components": syft_components(700)}, free_port()
+    with container.started(*serve(container.folder, port, settings)):
+        await until(lambda: "metricsPort" in container.output(), PATIENCE)
+        async with ClientSession() as session:
+            for number in range(30):
+                image = ImageBuilder(registry).image(f"shop/web{number}", "1")
+                Signer(registry).attest(image, RELEASE, predicate_type=CYCLONEDX, predicate=sbom)
+                request = review(pod(str(image.pinned)))
+                async with session.post(f"https://127.0.0.1:{port}/validate", json=request, ssl=False) as answer:
+                    assert (await answer.json())["response"]["allowed"], container.output()
+                await asyncio.sleep(0.1)  # the worker starts meanwhile
+        assert runs_worker() is (len(os.sched_getaffinity(0)) > 1), container.output()
+    assert "worker process" not in container.output()
+
+
+def runs_worker() -> bool:
+    """Whether the Python of the image runs the worker for long statements."""
+    for command_line in Path("/proc").glob("[0-9]*/cmdline"):
+        with suppress(OSError):
+            words = command_line.read_bytes().split(b"\0")
+            if words[0].startswith(b"/opt/sigward/") and b"controller.gate.statement_worker" in words:
+                return True
+    return False
 
 
 def test_extra_openpgp_verifies_recorded_signatures(container: Container) -> None:

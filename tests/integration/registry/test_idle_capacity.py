@@ -7,6 +7,8 @@ from aiohttp import web
 
 from controller.base.concurrency.budgets import LendingBudget, RecalledError, Share
 from controller.base.concurrency.requesters import Requesters
+from controller.base.model.reference import Digest
+from controller.base.model.source import Descriptor
 from controller.base.settings import Limits
 from controller.gate.admission.subject import Workload
 from controller.tools.demo.images import ImageBuilder
@@ -69,3 +71,21 @@ async def test_only_lent_units_are_recalled_and_the_delay_is_no_outage() -> None
         task.cancel()
     await asyncio.gather(*tasks, return_exceptions=True)
     assert not budget.is_used
+
+
+async def test_a_signature_does_not_wait_behind_the_sboms_of_its_namespace(faulty_registry: FaultyRegistry) -> None:
+    signed = ImageBuilder(faulty_registry).image("shop/web", "1")
+    sbom = b" " * (Limits().large_payload_bytes + 1)
+    layer = Descriptor("application/json", Digest.of(sbom), len(sbom))
+    order: list[str] = []
+
+    async def note(call: faults.Call) -> web.StreamResponse:
+        order.append(call.request.path.split("/")[-2])
+        return web.Response(body=sbom) if order[-1] == "blobs" else await call.proceed()
+
+    faulty_registry.inject(note, path="/shop/")
+    async with RunningGate(local(faulty_registry.host, limits=Limits(requests_per_registry=1, **PATIENT))) as gate:
+        repository = signed.reference.repository
+        downloads = [gate.source.blob(repository, layer, limit=len(sbom)) for _ in range(6)]
+        await asyncio.gather(*downloads, gate.source.manifest(repository, signed.digest))
+    assert order == ["blobs", "blobs", "manifests", "blobs", "blobs", "blobs", "blobs"]

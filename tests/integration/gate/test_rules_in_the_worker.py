@@ -1,0 +1,84 @@
+"""Every rule for the content of a statement has the same result in the worker process as in the replica."""
+
+import time
+from collections.abc import Iterator
+from functools import partial
+from typing import Any
+
+import pytest
+
+from controller.base.model.evidence import Evidence
+from controller.base.model.reference import Digest
+from controller.base.model.verified import Facts, RemotePredicate
+from controller.base.settings import Limits
+from controller.gate.statement_worker import connection, offloading
+from controller.policy.predicates.content_check import ContentAuthority
+from controller.verify.formats import statement
+from tests.support.builders import evidence
+from tests.support.tables.policy_fields import CASES
+from tests.support.tables.policy_fields.case import evaluate
+
+CONTENT_FIELDS = [path for path in CASES if path.startswith(("require.sbom", "require.provenance", "require.vuln"))]
+
+
+def parse_in(worker: offloading.StatementOffloading, predicate: object) -> Any:
+    """Run a check that only parses a statement, and return the predicate that it gets."""
+    payload = evidence.statement("https://example.com/note", predicate)
+    return worker.run(lambda: statement.parse_signed(payload, Limits()).predicate)
+
+
+@pytest.fixture(scope="module")
+def worker() -> Iterator[offloading.StatementOffloading]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(offloading, "_usable_cores", lambda: 2)
+        patch.setattr(connection, "_ANSWER_SECONDS", 60)
+        started, deadline = offloading.StatementOffloading(), time.monotonic() + 60
+        while not isinstance(parse_in(started, {}), RemotePredicate):
+            assert time.monotonic() < deadline, "the worker did not start"
+            time.sleep(0.01)
+        yield started
+        started.close()
+
+
+@pytest.mark.parametrize("path", CONTENT_FIELDS)
+def test_the_report_is_the_same(worker: offloading.StatementOffloading, monkeypatch: pytest.MonkeyPatch, path: str) -> None:
+    case, verify = CASES[path], ContentAuthority.verify
+    expected = [evaluate(case, case.before), evaluate(case, case.after)]
+
+    def verify_with_worker(authority: ContentAuthority, piece: Evidence, subject: Digest, now: float) -> Facts:
+        return worker.run(partial(verify, authority, piece, subject, now))
+
+    parsed_here: list[bytes] = []
+    parse = statement.parse
+
+    def recording_parse(raw: bytes, limits: Limits) -> statement.Statement:
+        parsed_here.append(raw)
+        return parse(raw, limits)
+
+    monkeypatch.setattr(ContentAuthority, "verify", verify_with_worker)
+    monkeypatch.setattr(statement, "parse", recording_parse)
+    assert [evaluate(case, case.before), evaluate(case, case.after)] == expected
+    is_plain_statement = not path.endswith("storedAs") and "validations" not in path
+    assert not (is_plain_statement and parsed_here), "the rule did not run in the worker"
+
+
+def test_a_predicate_is_never_confused_with_a_later_one(worker: offloading.StatementOffloading) -> None:
+    """A verification that waited for the status of a certificate reads its predicate after its check has ended."""
+    earlier = parse_in(worker, {"first": 1})
+    payload = evidence.statement("https://example.com/note", {"second": 2})
+
+    def read_both() -> tuple[list[str], list[str]]:
+        later = statement.parse_signed(payload, Limits()).predicate
+        return earlier.apply(sorted), later.apply(sorted)
+
+    assert worker.run(read_both) == (["first"], ["second"])
+
+
+def test_a_function_that_cannot_be_sent_runs_in_the_replica(worker: offloading.StatementOffloading) -> None:
+    payload = evidence.statement("https://example.com/note", {"answer": 42})
+
+    def read() -> object:
+        return statement.parse_signed(payload, Limits()).predicate.apply(lambda predicate: predicate["answer"])
+
+    assert worker.run(read) == 42
+    assert isinstance(parse_in(worker, {}), RemotePredicate), "the worker is still in use"
