@@ -20,7 +20,8 @@ helm install sigward charts/sigward --namespace sigward-system --create-namespac
   --set image.registry=registry.example.com --wait --timeout 2m --atomic
 ```
 
-Until the first replica is ready, no Pod starts outside `sigward-system` and `kube-system`. Read
+A first installation with Helm checks no image until the webhook has proved that it works. From then on, Pods outside
+`sigward-system` and `kube-system` start only while a replica answers. Read
 [Install it in a cluster](../../README.md#install-it-in-a-cluster) and
 [Installation](../../docs/guides/operations/installation.md) first.
 
