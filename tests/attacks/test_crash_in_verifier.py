@@ -17,7 +17,7 @@ from controller.base.model.evidence import Evidence
 from controller.base.model.verified import EvidenceVerifier, NeedsStatus
 from controller.base.settings import CacheSettings, Limits
 from controller.gate.decision.findings import VerificationResult
-from controller.gate.pipeline import evidence_parser, verification
+from controller.gate.pipeline import check_threads, evidence_parser
 from controller.gate.pipeline.check_threads import CheckKey, run_check
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.content_check import ContentAuthority
@@ -133,7 +133,7 @@ def code_of(answer: VerificationResult | NeedsStatus) -> Code | None:
 def test_an_exception_in_any_called_function_fails_the_verification(name: str) -> None:
     verifier_call = VERIFIER_CALLS[name]
     assert code_of(verifier_call()) is None
-    functions = [each for each in called(verifier_call) if each.co_filename != verification.__file__]
+    functions = [each for each in called(verifier_call) if each.co_filename != check_threads.__file__]
     assert len(functions) > LEAST
     # The two kinds of faults alternate between functions. The long run tries both for each function.
     faults = [(each, fault) for n, each in enumerate(functions) for fault in (FAULTS if LONG else FAULTS[n % 2 : n % 2 + 1])]
@@ -146,7 +146,7 @@ def test_exceptions_that_the_code_handles_fail_the_verification_too(name: str) -
     """Parser errors are translated near the parser. Raised elsewhere, they create no fact. Nor does StopIteration."""
     verifier_call = VERIFIER_CALLS[name]
     assert code_of(verifier_call()) is None  # also fills the caches, so that every later call enters the same functions
-    functions = [each for each in called(verifier_call) if each.co_filename != verification.__file__]
+    functions = [each for each in called(verifier_call) if each.co_filename != check_threads.__file__]
     for each in functions if LONG else functions[::10]:
         for fault in CAUGHT:
             assert code_of(broken(verifier_call, each, fault)), each.co_qualname

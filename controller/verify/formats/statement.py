@@ -94,12 +94,13 @@ def parse(raw: bytes, limits: Limits) -> Statement:
 
 
 StatementParser = Callable[[bytes, Limits], Statement]
-_SIGNED_PARSER: Final[ContextVar[StatementParser]] = ContextVar("signed statement parser", default=parse)
+_SIGNED_PARSER: Final[ContextVar[StatementParser | None]] = ContextVar("signed statement parser", default=None)
 
 
 def parse_signed(raw: bytes, limits: Limits) -> Statement:
     """Parse the statement of a verified envelope: with `parse`, unless the caller is inside `parsing_signed_with`."""
-    return _SIGNED_PARSER.get()(raw, limits)
+    parser = _SIGNED_PARSER.get() or parse
+    return parser(raw, limits)
 
 
 @contextmanager

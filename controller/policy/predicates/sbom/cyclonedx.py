@@ -178,7 +178,7 @@ def tools(document: Mapping[str, Any]) -> frozenset[str]:
     """Return the names of the tools that created the document, in lower case."""
     entries = member(document, "metadata").get("tools")
     if isinstance(entries, dict):  # since CycloneDX 1.5, the list may be the member `components` of an object
-        entries = mapping(entries, label="it").get("components")
+        entries = mapping(entries, label="tools").get("components")
     return frozenset(text(tool.get("name")).lower() for tool in _list_or_empty(entries) if isinstance(tool, Mapping))
 
 
