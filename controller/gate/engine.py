@@ -146,22 +146,22 @@ class Engine:
         """Return the registries, accessed with `credentials`."""
         return RegistryClient(self._transport, credentials, self._telemetry.count_registry_request)
 
-    def compile(self, documents: Sequence[Document], empty: str = "") -> Snapshot:
+    def compile(self, documents: Sequence[Document], no_policy_error: str = "") -> Snapshot:
         """Compile policies. This may run in any thread.
 
         Args:
             documents: Policies, trust roots, exceptions, and the objects that they name.
-            empty: If this is given, documents without a policy are an error, and this is its message. A folder without
-                policies is more likely a failed mount than intended.
+            no_policy_error: If this is given, documents without a policy are an error, and this is its message. A folder
+                without policies is more likely a failed mount than intended.
 
         Raises:
-            Invalid: `InvalidPolicy`: `empty` is given and there is no policy.
+            Invalid: `InvalidPolicy`: `no_policy_error` is given and there is no policy.
         """
         # The version is taken first. If a root changes during the compilation, the documents are then compiled again.
         roots_version = self._roots_version()
         snapshot = self._compile(documents)
-        if not snapshot.policies and empty:
-            raise Invalid(Code.INVALID_POLICY, empty)
+        if not snapshot.policies and no_policy_error:
+            raise Invalid(Code.INVALID_POLICY, no_policy_error)
         # Keep the documents only if they name a root or key that is refreshed. Otherwise they never need to be compiled
         # again.
         names_refreshed_roots = bool(snapshot.built_in_roots or snapshot.tuf_repositories or snapshot.kms_keys)
@@ -176,7 +176,7 @@ class Engine:
         limits = self._settings.limits
         documents = [*documents, *kms_documents(self._kms_keys.answers())]
         return compile_policies(
-            documents, next(self._snapshot_numbers), limits, self._roots.find, self.mirrored, memory=self._compilation_cache
+            documents, next(self._snapshot_numbers), limits, self._roots.find, self.mirrored, cache=self._compilation_cache
         )
 
     def mirrored(self, name: str, source: Tuf) -> TrustedRoot | Reason:

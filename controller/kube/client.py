@@ -40,7 +40,7 @@ from controller.kube.responses import (
     read_body,
     read_lines,
     retry_after,
-    short,
+    short_error_text,
     unreachable,
     until_silent,
 )
@@ -130,7 +130,7 @@ class ClusterClient:
         async def load() -> ApiLogin:
             identity = await read_identity()
             with suppress(ValueError):  # the first request reports an invalid address
-                if not identity.proxy and (proxy_url := Proxies(proxy).of(URL(identity.host))):
+                if not identity.proxy and (proxy_url := Proxies(proxy).proxy_for(URL(identity.host))):
                     identity.proxy = str(proxy_url)
             return identity
 
@@ -158,7 +158,7 @@ class ClusterClient:
         if session is not None:
             await session.close()
 
-    def waits(self, deadline: float) -> Iterator[float]:
+    def attempt_deadlines(self, deadline: float) -> Iterator[float]:
         """Yield a deadline for each attempt to read an object during an admission request, until the caller succeeds.
 
         The first attempt gets `object_timeout` seconds. If it times out while the API server asks for a pause
@@ -252,7 +252,7 @@ class ClusterClient:
         except TimeoutError:
             raise unreachable(str(request), "no answer in time") from None
         except (ClientError, OSError) as error:  # a TLS failure is an OSError
-            raise unreachable(str(request), short(error)) from None
+            raise unreachable(str(request), short_error_text(error)) from None
 
     async def _send_with_renewal(self, request: _Request) -> ClientResponse:
         """Send a request. If the API server rejects the identity, or we do not trust its CA, read both again and repeat."""

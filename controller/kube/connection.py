@@ -15,7 +15,7 @@ from aiohttp import ClientSession, DummyCookieJar, TCPConnector
 
 from controller import __version__
 from controller.base.errors import Code, Invalid, Undecided
-from controller.kube.responses import short, unreachable
+from controller.kube.responses import short_error_text, unreachable
 
 _ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _TOKEN_AGE: Final = 60.0
@@ -72,7 +72,9 @@ class ApiLogin(ABC):
         try:
             context = self._tls_context()
         except OSError as error:  # SSLError is a subclass
-            raise unreachable("TLS", f"the cluster's CA or our certificate cannot be read: {short(error)}") from None
+            raise unreachable(
+                "TLS", f"the cluster's CA or our certificate cannot be read: {short_error_text(error)}"
+            ) from None
         # The chain is verified, but without the strict checks of RFC 5280 (Python 3.13): the CAs of some clusters fail them.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         return context

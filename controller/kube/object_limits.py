@@ -15,7 +15,7 @@ from controller.base.settings import Limits
 from controller.kube import resources
 from controller.kube.resources import ApiResource
 from controller.policy.api.files import CONFIG_MAP, SECRET
-from controller.policy.compile.references import Keys, ObjectRef, ReferencedTexts
+from controller.policy.compile.references import MaxBytesByKey, ObjectRef, ReferencedTexts
 
 _RESOURCES: Final[Mapping[str, ApiResource]] = {SECRET: resources.SECRETS, CONFIG_MAP: resources.CONFIG_MAPS}
 CLUSTER: Final = ""
@@ -45,7 +45,7 @@ class ReferencedObject:
 
     scope: str
     ref: ObjectRef
-    keys: Keys
+    keys: MaxBytesByKey
     due_at: float = 0.0
     needs_data: bool = True
     is_being_read: bool = False

@@ -87,7 +87,7 @@ class PolicyWatch:
         failed = telemetry.count_disconnection
         self._reference_watch = ReferenceWatch(client, limits, self._referenced_object_changed, failed)
         self._policy_reflectors = tuple(self._policy_reflector(client, resource) for resource in SIGWARD_RESOURCES)
-        namespaces = WatchedObjects(resources.NAMESPACES, resources.described(limits), metadata_only=True)
+        namespaces = WatchedObjects(resources.NAMESPACES, resources.namespace_reader(limits), metadata_only=True)
         self._namespaces: Reflector[Namespace] = Reflector(client, namespaces, self._any_change.set, limits, failed=failed)
         self._all_reflectors: tuple[Reflector[Any], ...] = (*self._policy_reflectors, self._namespaces)
         self._task: asyncio.Task[None] | None = None
@@ -103,8 +103,8 @@ class PolicyWatch:
         """Start in the background. `current` is set after everything was listed."""
         self._telemetry.policy_age.set_function(self.age)
         for reflector in self._all_reflectors:
-            read_share = partial(getattr, reflector, "share")  # called at every scrape of the metrics
-            self._telemetry.set_listing_share(reflector.wanted.resource.plural, read_share)
+            read_share = partial(getattr, reflector, "list_limit_usage")  # called at every scrape of the metrics
+            self._telemetry.set_listing_share(reflector.watched.resource.plural, read_share)
             reflector.start()
         self._task = asyncio.create_task(run_with_restarts("policies", self._run), name="policies")
 
@@ -128,12 +128,12 @@ class PolicyWatch:
         unlisted = [reflector for reflector in self._all_reflectors if reflector.objects is None]
         if not unlisted:
             return "not compiled yet"
-        return "; ".join(f"{reflector.wanted}: {reflector.failure or 'not listed yet'}" for reflector in unlisted)
+        return "; ".join(f"{reflector.watched}: {reflector.failure or 'not listed yet'}" for reflector in unlisted)
 
     def uid_of(self, kind: str, namespace: str, name: str) -> str:
         """Return the uid of a policy, trust root or exception; empty if unknown."""
         for reflector in self._policy_reflectors:
-            if reflector.wanted.resource.kind == kind and reflector.objects:
+            if reflector.watched.resource.kind == kind and reflector.objects:
                 document = reflector.objects.get((namespace, name))
                 if document:
                     return str(document.value["metadata"].get("uid") or "")
@@ -211,4 +211,4 @@ class PolicyWatch:
 
 
 def _read_document(resource: resources.ApiResource, value: Mapping[str, Any]) -> Document:
-    return Document(resources.trimmed(resource, value))
+    return Document(resources.policy_fields(resource, value))

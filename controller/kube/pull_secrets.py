@@ -3,9 +3,9 @@
 They are read by name, and only in the workload's own namespace. They are cached for seconds only, so that a rotated secret
 is used soon. Workloads share registry lookups only if the contents of their pull secrets are equal.
 
-Each name yields a `PullSecret`, even if it gives no credentials. Its `mark` is a hash of the content. Its `note` says why it
-is unusable, for example because it does not exist. `away` is set if the API server did not answer, so the content is
-unknown.
+Each name yields a `PullSecret`, even if it gives no credentials. Its `cache_key` is a hash of the content. Its `note` says
+why it is unusable, for example because it does not exist. `read_failure` is set if the API server did not answer, so the
+content is unknown.
 """
 
 import asyncio
@@ -78,7 +78,7 @@ class PullSecretSources:
     async def of(self, workload: Workload, deadline: float) -> Source:
         """Return registry access for a workload. If a pull secret cannot be read, lookups that need it are undecided."""
         secrets: tuple[PullSecret, ...] = ()
-        for attempt_deadline in self._client.waits(deadline):
+        for attempt_deadline in self._client.attempt_deadlines(deadline):
             secrets = await self._pull_secrets(workload, attempt_deadline)
             if not any(secret.read_failure for secret in secrets):
                 break

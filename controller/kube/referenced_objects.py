@@ -25,10 +25,17 @@ from controller.base.settings import Limits
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.object_limits import CLUSTER, ReferencedObject, apply_size_limits, unread_placeholder
-from controller.kube.reflector import METADATA_MEDIA_TYPE, RETRY
+from controller.kube.reflector import FIRST_RETRY_PAUSE, METADATA_MEDIA_TYPE
 from controller.kube.responses import NOT_FOUND, ApiResponse, unexpected_response
 from controller.policy.api.files import SECRET, Document
-from controller.policy.compile.references import Keys, Names, ObjectRef, Referenced, ReferencedTexts, keep_referenced_texts
+from controller.policy.compile.references import (
+    KeysByObject,
+    MaxBytesByKey,
+    ObjectRef,
+    Referenced,
+    ReferencedTexts,
+    keep_referenced_texts,
+)
 
 _POLL: Final = 0.75
 """Seconds between two requests for the same object. For tenants' objects, the shared limits can make the pause longer."""
@@ -116,7 +123,7 @@ class ReferenceWatch:
         is_first_call = self._task is None
         if self._task is None:
             self._task = asyncio.create_task(run_with_restarts("referenced objects", self._run), name="referenced objects")
-        names_by_scope: dict[str, Names] = {CLUSTER: wanted.cluster, **wanted.namespaces}
+        names_by_scope: dict[str, KeysByObject] = {CLUSTER: wanted.cluster, **wanted.namespaces}
         new_objects = []
         for scope, names in names_by_scope.items():
             for ref, keys in names.items():
@@ -155,7 +162,7 @@ class ReferenceWatch:
                 parts.setdefault(part, {}).update((key, text) for key, text in texts.items() if key not in skipped_keys)
         return tuple(document_of(ref, parts) for ref, parts in parts_by_object.items())
 
-    def _add(self, scope: str, ref: ObjectRef, keys: Keys) -> ReferencedObject | None:
+    def _add(self, scope: str, ref: ObjectRef, keys: MaxBytesByKey) -> ReferencedObject | None:
         """Add an object, or new keys of a known object. Return it if it has to be read."""
         referenced = self._objects.get((scope, ref))
         if referenced is not None and referenced.keys == keys:
@@ -295,7 +302,7 @@ class ReferenceWatch:
         referenced.failure = reason
         if referenced.confirmed_at is None:  # without this reason, the object would seem to be absent
             referenced.texts = unread_placeholder(referenced, reason)
-        pause = min(RETRY * 2**referenced.failures, self._limits.watch_retry_longest)
+        pause = min(FIRST_RETRY_PAUSE * 2**referenced.failures, self._limits.watch_retry_longest)
         referenced.failures = min(referenced.failures + 1, 16)  # capped, so that the power of two above stays small
         referenced.due_at = time.monotonic() + max(pause, _TICK) * random.uniform(0.5, 1.0)
         referenced.attempted.set()

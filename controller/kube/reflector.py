@@ -24,7 +24,7 @@ from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_page
 from controller.kube.resources import ApiResource
-from controller.kube.responses import GONE, NOT_FOUND, OK, failed, length, read_shallow, unexpected_response
+from controller.kube.responses import GONE, NOT_FOUND, OK, json_length, read_shallow, status_error, unexpected_response
 
 V = TypeVar("V")
 V_co = TypeVar("V_co", covariant=True)
@@ -34,7 +34,7 @@ Key = tuple[str, str]
 METADATA_MEDIA_TYPE: Final = "application/json;as=PartialObjectMetadata{};g=meta.k8s.io;v=v1"
 """The media type of objects without spec and status. For a list, format it with `List`, otherwise with an empty text."""
 _MAX_PAGES: Final = 10_000
-RETRY: Final = 0.2
+FIRST_RETRY_PAUSE: Final = 0.2
 """Seconds before the first retry of a failed request."""
 _MAX_DOUBLINGS: Final = 16
 _SHORT_WATCH: Final = 1.0
@@ -62,7 +62,7 @@ class RetryPause:
 
     def next(self) -> float:
         """Return the seconds to wait before the next retry."""
-        pause: float = min(RETRY * 2**self._failures, self._longest)
+        pause: float = min(FIRST_RETRY_PAUSE * 2**self._failures, self._longest)
         self._failures = min(self._failures + 1, _MAX_DOUBLINGS)
         return pause * random.uniform(0.5, 1.0)
 
@@ -95,7 +95,7 @@ async def open_watch(
         if status == GONE:
             raise Gone
         if status != OK:
-            raise failed(what, status)
+            raise status_error(what, status)
         yield lines
 
 
@@ -112,7 +112,7 @@ def read_event(event: Mapping[str, Any], what: str) -> WatchEvent:
     if kind == "ERROR":
         if value.get("code") == GONE:
             raise Gone
-        raise failed(what, int(value.get("code") or 0), str(value.get("message"))[:200])
+        raise status_error(what, int(value.get("code") or 0), str(value.get("message"))[:200])
     metadata = value.get("metadata")
     version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
     if not isinstance(version, str) or not version:
@@ -161,7 +161,7 @@ class Reflector(Generic[V]):
 
     Args:
         client: Sends the requests.
-        wanted: The objects to copy.
+        watched: The objects to copy.
         changed: Called on the event loop after every change of the copy.
         limits: Limits and pauses.
         failed: Called after every failure, with the plural of the resource.
@@ -175,7 +175,7 @@ class Reflector(Generic[V]):
     def __init__(
         self,
         client: ClusterClient,
-        wanted: WatchedObjects[V],
+        watched: WatchedObjects[V],
         changed: Callable[[], None],
         limits: Limits,
         *,
@@ -191,7 +191,7 @@ class Reflector(Generic[V]):
         self._lengths: Counter[Key] = Counter()  # bytes of each object, for the limit `cluster_list_bytes`
         self._is_list_too_long = False  # whether a list has exceeded that limit since the last complete list
         self._task: asyncio.Task[None] | None = None
-        self.wanted = wanted
+        self.watched = watched
         self.objects: Mapping[Key, V] | None = None
         self.confirmed: float | None = None
         self.failure: Reason | None = None
@@ -202,13 +202,13 @@ class Reflector(Generic[V]):
         return float("inf") if self.confirmed is None else time.monotonic() - self.confirmed
 
     @property
-    def share(self) -> float:
+    def list_limit_usage(self) -> float:
         """The part of `cluster_list_bytes` that the copy uses; 1 if the list is longer."""
         return 1.0 if self._is_list_too_long else self._lengths.total() / self._limits.cluster_list_bytes
 
     def start(self) -> None:
         """Start in the background."""
-        self._task = asyncio.create_task(self._run(), name=f"watch {self.wanted}")
+        self._task = asyncio.create_task(self._run(), name=f"watch {self.watched}")
 
     async def stop(self) -> None:
         """Stop watching."""
@@ -232,13 +232,13 @@ class Reflector(Generic[V]):
             except SigwardError as error:
                 self._note_failure(error.reason)
             except Exception as error:  # noqa: BLE001 - an internal error must not end the watch
-                _LOG.exception("watching %s failed", self.wanted)
-                self._note_failure(Reason(Code.INTERNAL, f"{type(error).__name__} while watching {self.wanted}"))
+                _LOG.exception("watching %s failed", self.watched)
+                self._note_failure(Reason(Code.INTERNAL, f"{type(error).__name__} while watching {self.watched}"))
             await asyncio.sleep(self._pause.next())
 
     async def _list(self) -> None:
         """Read all pages. The copy is replaced only after the last page."""
-        wanted, limits = self.wanted, self._limits
+        watched, limits = self.watched, self._limits
         objects: dict[Key, V] = {}
         lengths: Counter[Key] = Counter()
         token = version = ""  # `continue` and `resourceVersion` of the last page
@@ -252,7 +252,7 @@ class Reflector(Generic[V]):
                 raise self._note_list_too_long(lengths) from None
             for item in items:
                 key = self._key(item)
-                objects[key] = wanted.read(wanted.resource, item)
+                objects[key] = watched.read(watched.resource, item)
                 lengths[key] = self._length(item)
             if lengths.total() > limits.cluster_list_bytes:
                 raise self._note_list_too_long(lengths)
@@ -260,7 +260,7 @@ class Reflector(Generic[V]):
             if not token:
                 break
         if token or not version:
-            raise unexpected_response(f"list {wanted}", "a list without an end or a version")
+            raise unexpected_response(f"list {watched}", "a list without an end or a version")
 
         self._version = version
         self._lengths = lengths
@@ -274,16 +274,16 @@ class Reflector(Generic[V]):
 
     async def _read_page(self, token: str, size: int) -> tuple[Mapping[str, Any], list[Any], int]:
         """Return the metadata and the items of a page, and the size to ask for next."""
-        wanted, limits = self.wanted, self._limits
-        query = {**wanted.query, "continue": token} if token else wanted.query
-        accept = wanted.accept(listing=True)
+        watched, limits = self.watched, self._limits
+        query = {**watched.query, "continue": token} if token else watched.query
+        accept = watched.accept(listing=True)
         longest = limits.cluster_page_bytes
-        answer, size = await read_page(self._client, wanted.path, query, size, limits, longest=longest, accept=accept)
+        answer, size = await read_page(self._client, watched.path, query, size, limits, longest=longest, accept=accept)
         if answer.status == GONE:
             raise Gone
         if answer.status == NOT_FOUND:  # for a collection: the API server does not know the resource
-            plural = wanted.resource.plural
-            expected = f"the CustomResourceDefinition {plural}.{wanted.resource.group}"
+            plural = watched.resource.plural
+            expected = f"the CustomResourceDefinition {plural}.{watched.resource.group}"
             raise Undecided(Code.NOT_FOUND, f"the API server does not know {plural}", expected=expected)
         value = answer.shallow_json()
         metadata, items = value.get("metadata"), value.get("items", [])
@@ -293,9 +293,9 @@ class Reflector(Generic[V]):
 
     async def _watch(self) -> None:
         """Apply changes to the copy until the watch ends."""
-        wanted, what = self.wanted, f"watch {self.wanted}"
-        accept = wanted.accept(listing=False)
-        async with open_watch(self._client, wanted.path, wanted.query, self._version, self._limits, accept, what) as lines:
+        watched, what = self.watched, f"watch {self.watched}"
+        accept = watched.accept(listing=False)
+        async with open_watch(self._client, watched.path, watched.query, self._version, self._limits, accept, what) as lines:
             self._confirm()
             async for line in lines:
                 event = read_shallow(line, what)
@@ -318,7 +318,7 @@ class Reflector(Generic[V]):
             self._lengths.pop(key, None)
         elif event.type != "BOOKMARK":
             key = self._key(event.value)
-            stored_part = self.wanted.read(self.wanted.resource, event.value)
+            stored_part = self.watched.read(self.watched.resource, event.value)
             changed = key not in self._copy or self._copy[key] != stored_part
             self._copy[key], self._lengths[key] = stored_part, self._length(event.value)
         self._version = event.version
@@ -327,17 +327,17 @@ class Reflector(Generic[V]):
     def _confirm(self) -> None:
         """Note that the API server has just confirmed the copy."""
         if self.failure is not None:
-            _LOG.info("%s: connected again", self.wanted)
+            _LOG.info("%s: connected again", self.watched)
         self.failure = None
         self.confirmed = time.monotonic()
 
     def _note_failure(self, reason: Reason) -> None:
         """Count and store a failure. It is logged only if its code differs from that of the previous failure."""
-        self._failed(self.wanted.resource.plural)
+        self._failed(self.watched.resource.plural)
         if self.failure is None or self.failure.code is not reason.code:
             effect = "there is no copy yet" if self.objects is None else "the last copy stays in use"
             level = logging.ERROR if reason.code is Code.LIMIT_EXCEEDED else logging.WARNING
-            _LOG.log(level, "%s: not connected, %s: %s", self.wanted, effect, reason)
+            _LOG.log(level, "%s: not connected, %s: %s", self.watched, effect, reason)
         self.failure = reason
 
     def _note_list_too_long(self, lengths: Counter[Key]) -> Undecided:
@@ -349,7 +349,7 @@ class Reflector(Generic[V]):
         largest = ", ".join(f"{size} bytes in namespace {name}" for name, size in namespaces.most_common(3) if name)
         return Undecided(
             Code.LIMIT_EXCEEDED,
-            f"the list of {self.wanted.resource.plural} is too long",
+            f"the list of {self.watched.resource.plural} is too long",
             expected=f"at most {self._limits.cluster_list_bytes} bytes (limits.clusterListBytes)",
             found=f"more, of these {largest}" if largest else "more",
         )
@@ -360,9 +360,8 @@ class Reflector(Generic[V]):
         Labels and annotations count only with `metadata_only`, because only then does the copy keep them. If they counted
         for a policy, a tenant could use up the limit of the whole list with the annotations of a single object.
         """
-        # `whole` keeps labels and annotations, and `trimmed` removes them.
-        strip = resources.whole if self.wanted.metadata_only else resources.trimmed
-        return length(strip(self.wanted.resource, value))
+        strip = resources.without_managed_fields if self.watched.metadata_only else resources.policy_fields
+        return json_length(strip(self.watched.resource, value))
 
     def _key(self, value: Any) -> Key:
         """Return the namespace and name of an object. Raise `Undecided` if it has no name, or not the requested one."""
@@ -370,7 +369,7 @@ class Reflector(Generic[V]):
         if not isinstance(metadata, dict):
             metadata = {}
         name = metadata.get("name")
-        is_other_object = bool(self.wanted.name) and name != self.wanted.name
+        is_other_object = bool(self.watched.name) and name != self.watched.name
         if not isinstance(name, str) or is_other_object:
-            raise unexpected_response(str(self.wanted), "an object that was not requested")
+            raise unexpected_response(str(self.watched), "an object that was not requested")
         return str(metadata.get("namespace") or ""), name

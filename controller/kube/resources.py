@@ -92,26 +92,26 @@ OPEN_REPORTS: Final = ApiResource("openreports.io", "v1alpha1", "reports", "Repo
 _KEPT_METADATA: Final = frozenset({"name", "namespace", "uid", "generation", "creationTimestamp"})
 
 
-def trimmed(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
+def policy_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return an object without its status, labels, annotations and managed fields: they change no policy."""
     metadata = {key: part for key, part in value["metadata"].items() if key in _KEPT_METADATA}
     rest = {key: part for key, part in value.items() if key not in {"metadata", "status"}}
     return {**rest, "apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}
 
 
-def whole(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
+def without_managed_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return an object without its managed fields, so that it can be changed and written back."""
     metadata = {key: part for key, part in value["metadata"].items() if key != "managedFields"}
     return {**value, "apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}
 
 
-def content(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
+def data_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the data of a Secret or ConfigMap. Labels and annotations are dropped, because they may repeat the data."""
     metadata = {key: value["metadata"].get(key) for key in ("name", "namespace")}
     parts = {key: value[key] for key in ("type", "data", "binaryData") if value.get(key)}
     return {**parts, "apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}
 
 
-def described(limits: Limits) -> Callable[[ApiResource, Mapping[str, Any]], Namespace]:
+def namespace_reader(limits: Limits) -> Callable[[ApiResource, Mapping[str, Any]], Namespace]:
     """Return a function that keeps the parts of a namespace that policies can select by."""
     return lambda _, value: Namespace.of(value["metadata"], limits)

@@ -71,7 +71,7 @@ class ApiResponse(Struct, frozen=True):
 
     def _check_status(self) -> None:
         if not self.ok:
-            raise failed(self.what, self.status, self.message())
+            raise status_error(self.what, self.status, self.message())
 
     def message(self) -> str:
         """Return the message of a Status object, or an empty text."""
@@ -147,7 +147,7 @@ def retry_after(response: ClientResponse, *, is_first: bool) -> float | None:
     return _SHORT_PAUSE if is_first and response.status == _TOO_MANY_REQUESTS else None
 
 
-def failed(what: str, status: int, message: str = "") -> Undecided:
+def status_error(what: str, status: int, message: str = "") -> Undecided:
     """Return the error for a response with an error status."""
     found = f"{status} {message}".rstrip()
     return Undecided(_CODES.get(status, Code.CLUSTER_ERROR), f"{what} failed", source=API_SERVER, found=found)
@@ -158,14 +158,14 @@ def unreachable(what: str, found: str) -> Undecided:
     return Undecided(Code.UNREACHABLE, f"{what}: {API_SERVER} did not answer", source=API_SERVER, found=found)
 
 
-def short(error: Exception) -> str:
+def short_error_text(error: Exception) -> str:
     """Return the first characters of an error's text."""
     if isinstance(error, ClientHttpProxyError):  # its text may contain the proxy's password
         return f"HTTP {error.status} from the proxy"
     return str(error)[:160] or type(error).__name__
 
 
-def length(value: Any) -> int:
+def json_length(value: Any) -> int:
     """Return the length of an object as JSON, which is about the length of the API server's response."""
     return len(msgspec.json.encode(value))
 

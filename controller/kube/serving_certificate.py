@@ -46,7 +46,7 @@ class CertificateSecret:
         self._error = ""
         self._has_certificate = False
         resources.SECRETS.path(namespace, name)  # called only because it raises `Invalid` for an invalid name
-        wanted = WatchedObjects(resources.SECRETS, resources.content, namespace, name)
+        wanted = WatchedObjects(resources.SECRETS, resources.data_fields, namespace, name)
         self._reflector: Reflector[Mapping[str, Any]] = Reflector(
             client, wanted, self._changed, limits, failed=telemetry.count_disconnection
         )

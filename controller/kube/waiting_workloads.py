@@ -40,7 +40,7 @@ _WEBHOOK: Final = 'webhook "validate.sigward.dev"'
 _LOG: Final = logging.getLogger("sigward.reverification")
 
 
-class WaitingWorkloads:
+class PodsAndTemplates:
     """Lists and watches the templates of workloads. Each is a `Pod` named `resource/name`, such as `cronjobs/backup`.
 
     `table` finds the images of an object. `changed` is called for every change, and `missed` if a new list is necessary.

@@ -12,7 +12,7 @@ from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.telemetry import Telemetry
 from controller.kube.client import ClusterClient
 from controller.kube.resources import ApiResource
-from controller.kube.responses import FORBIDDEN, ApiResponse, failed
+from controller.kube.responses import FORBIDDEN, ApiResponse, status_error
 
 MANAGER: Final = "sigward-operator"
 """The field manager of everything that the operator writes. It owns these fields and no others."""
@@ -138,7 +138,7 @@ class Writer:
         A 403 does not always mean a missing permission. It is also the answer for a namespace that is being deleted, and for
         an object that admission control refuses.
         """
-        error = failed(answer.what, answer.status, answer.message())
+        error = status_error(answer.what, answer.status, answer.message())
         if answer.status != FORBIDDEN:
             return error
         reason = error.reason

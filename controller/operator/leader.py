@@ -29,7 +29,7 @@ from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.resources import VALIDATING_WEBHOOKS, ApiResource
 from controller.kube.shared_evidence import EvidenceSecrets
 from controller.kube.writer import Writer
-from controller.operator.certificate.issuer import CertificateIssuer, Places
+from controller.operator.certificate.issuer import CertificateIssuer, ObjectNames
 from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
 from controller.operator.options import OperatorOptions
@@ -73,7 +73,7 @@ class Leader:
         self,
         client: ClusterClient,
         engine: Engine,
-        places: Places,
+        places: ObjectNames,
         options: OperatorOptions,
         settings: Settings,
         telemetry: Telemetry,
@@ -332,7 +332,7 @@ class Leader:
     def _warn_of_workload(self, workload: Regarding, report: Report) -> None:
         """Report a running workload that would be refused today. It is never stopped."""
         # `in_pod` is false if the image comes from a template, such as that of a Deployment.
-        phrase = "runs an image that" if report.named.in_pod else "names an image for new Pods that"
+        phrase = "runs an image that" if report.container_image.in_pod else "names an image for new Pods that"
         text = f"{phrase} would be refused today: {denial.message([report])}"
         _LOG.warning("%s %s/%s %s", workload.kind, workload.namespace, workload.name, text)
         self._record_event(workload, "ImageFailsPolicy", text, action="Reverification", origin=workload.namespace)
@@ -340,7 +340,7 @@ class Leader:
             fields = {
                 "namespace": workload.namespace,
                 "object": f"{workload.kind}/{workload.name}",
-                "image": report.named.image,
+                "image": report.container_image.image,
                 "digest": str(report.digest or ""),
                 "message": text,
             }

@@ -20,7 +20,7 @@ from controller.base.settings import Limits
 from controller.base.telemetry import Telemetry
 from controller.kube import resources
 from controller.kube.client import ClusterClient
-from controller.kube.responses import CONFLICT, NOT_FOUND, failed
+from controller.kube.responses import CONFLICT, NOT_FOUND, status_error
 
 _CONFLICT_RETRIES: Final = 3
 """How often the leader reads the Lease again after a conflict."""
@@ -180,7 +180,7 @@ class LeaderElection:
                 return await self._claim(conflicts + 1)
             return _Result.HELD_BY_ANOTHER
         if not answer.ok:
-            raise failed(answer.what, answer.status, answer.message())
+            raise status_error(answer.what, answer.status, answer.message())
         return _Result.HELD
 
     def _has_expired(self, spec: Mapping[str, Any]) -> bool:

@@ -35,7 +35,7 @@ class OperatorOptions(Struct, frozen=True):
     webhooks: str
     metrics_host: str
     metrics_port: int
-    expected: drift.RenderedWebhooks = field(default_factory=lambda: drift.MINIMUM)
+    expected: drift.RenderedWebhooks = field(default_factory=lambda: drift.MINIMAL_WEBHOOKS)
     deployment: str = ""
     uninstall_role: str = ""
     removes_webhooks: bool = False

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final, Self
 
 from controller.base.concurrency.background import cancel, run_with_restarts
-from controller.base.concurrency.lifecycle import live
+from controller.base.concurrency.lifecycle import run_until_signal
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings
 from controller.base.telemetry import Telemetry
@@ -17,7 +17,7 @@ from controller.gate.engine import Engine
 from controller.kube.client import ClusterClient
 from controller.kube.events import host_name
 from controller.kube.writer import Writer
-from controller.operator.certificate.issuer import Places
+from controller.operator.certificate.issuer import ObjectNames
 from controller.operator.leader import Leader
 from controller.operator.lease import LeaderElection
 from controller.operator.options import OperatorOptions
@@ -73,7 +73,9 @@ class OperatorProcess:
         namespace = options.within.namespace or self._client.namespace
         if not namespace:
             raise Invalid(Code.INVALID_USAGE, "the namespace of the Lease is unknown", field="--namespace")
-        self._places = Places(namespace, options.service, options.within.tls_secret, options.ca_secret, options.webhooks)
+        self._places = ObjectNames(
+            namespace, options.service, options.within.tls_secret, options.ca_secret, options.webhooks
+        )
         identity = f"{host_name()}_{uuid.uuid4()}"
         self.election = LeaderElection(self._client, namespace, options.lease, identity, limits, self.telemetry)
         self._health = HealthServer(self.not_ready, self.telemetry)
@@ -155,5 +157,5 @@ async def run(settings: Settings, options: OperatorOptions) -> None:
         Invalid: For the reasons that `OperatorProcess.start` lists.
     """
     operator = OperatorProcess(settings, options)
-    # `live` starts the operator, waits for a signal, and stops it. The operator gets no requests that it has to drain.
-    await live(start=operator.start, stop=lambda _should_drain: operator.stop())
+    # The operator gets no requests that it has to drain.
+    await run_until_signal(start=operator.start, stop=lambda _should_drain: operator.stop())

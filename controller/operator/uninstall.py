@@ -128,7 +128,7 @@ class Uninstall:
 
     async def _deployment_is_deleted(self) -> bool:
         """Ask the API server directly, because the watch may be behind."""
-        wanted = self._deployment_watch.wanted
+        wanted = self._deployment_watch.watched
         answer = await self._client.get(wanted.path, wanted.query, seconds=self._limits.lease_retry)
         return not any(_is_alive(wanted.resource, deployment) for deployment in answer.json().get("items") or ())
 
@@ -182,7 +182,7 @@ class Uninstall:
             if answer.status == NOT_FOUND:  # the kind is not installed
                 return all_metadata
             page = answer.json()
-            all_metadata += [resources.trimmed(resource, item)["metadata"] for item in page.get("items") or ()]
+            all_metadata += [resources.policy_fields(resource, item)["metadata"] for item in page.get("items") or ()]
             if not (token := page["metadata"].get("continue")):
                 return all_metadata
             query = {**query, "continue": token}

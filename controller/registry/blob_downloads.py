@@ -10,9 +10,9 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget, Reservation
-from controller.base.concurrency.cache import current_lookup, current_requesters
+from controller.base.concurrency.lookup import current_lookup, current_requesters
 from controller.base.model import media_types
-from controller.base.model.attachments import Unread
+from controller.base.model.attachments import UnreadEntry
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Descriptor, Source
 from controller.base.settings import Limits
@@ -38,7 +38,7 @@ class BlobKey(Struct, frozen=True, gc=False):
     size: int
 
 
-def blob_key(layer: Unread) -> BlobKey:
+def blob_key(layer: UnreadEntry) -> BlobKey:
     """Return the key of a layer's blob."""
     return BlobKey(layer.origin.repository, layer.descriptor.digest, layer.descriptor.size)
 
@@ -101,7 +101,7 @@ class BlobDownloads:
         if blob.media_type == media_types.SIMPLE_SIGNING:
             # The payload of a cosign signature can usually be computed. If `data` has it, `Source.blob` sends no request.
             with current_lookup(self._limits.lookup_timeout) as lookup:
-                image_repository = lookup.image_in or key.repository
+                image_repository = lookup.image_repository or key.repository
                 blob = replace(blob, data=predicted_payload(blob, image_repository, self._image))
         download = asyncio.ensure_future(self._source.blob(key.repository, blob, limit=limit))
         download.add_done_callback(retrieve_exception)

@@ -114,7 +114,12 @@ class StatusClient:
         if self._session is None:
             self._session = self._make_session()
         async with self._session.request(
-            method, url, data=request.body or None, headers=headers, proxy=self._proxies.of(url), allow_redirects=False
+            method,
+            url,
+            data=request.body or None,
+            headers=headers,
+            proxy=self._proxies.proxy_for(url),
+            allow_redirects=False,
         ) as response:
             if response.status != _OK or response.headers.get("Content-Encoding", "identity") != "identity":
                 found = f"HTTP {response.status}"
@@ -134,7 +139,7 @@ class StatusClient:
         connector = TCPConnector(
             resolver=self._resolver,
             # The requests are plain HTTP, so only the connection to a proxy can use TLS. True is the default of aiohttp.
-            ssl=self._proxies.trust(client_context()) if self._has_proxy else True,
+            ssl=self._proxies.add_proxy_ca(client_context()) if self._has_proxy else True,
             use_dns_cache=False,
             limit=limits.lookups_in_flight,
             limit_per_host=limits.requests_per_registry,

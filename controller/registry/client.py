@@ -14,7 +14,7 @@ from typing import Self, TypeVar
 from msgspec import Struct
 from yarl import URL
 
-from controller.base.concurrency.cache import current_lookup
+from controller.base.concurrency.lookup import current_lookup
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
@@ -236,9 +236,9 @@ class RegistryClient:
             await self._transport.logins.try_logins(access, logins, test_login, search=True)
 
         with current_lookup(self._limits.lookup_timeout) as lookup:
-            search = lookup.searches.get((access, image))
+            search = lookup.login_searches.get((access, image))
             if search is None:
-                search = lookup.searches[access, image] = asyncio.create_task(search_logins())
+                search = lookup.login_searches[access, image] = asyncio.create_task(search_logins())
                 search.add_done_callback(retrieve_exception)
             try:
                 await asyncio.shield(search)
@@ -272,7 +272,7 @@ class RegistryClient:
 
         with current_lookup(self._limits.lookup_timeout) as lookup:
             key = (self.scope, repository, image)
-            proof = lookup.proofs.get(key)
+            proof = lookup.login_checks.get(key)
             if proof is None:
                 searched = SearchedRepository(
                     host=host_and_port(endpoint.url),
@@ -282,7 +282,7 @@ class RegistryClient:
                     get=get,
                     renew=renew,
                 )
-                proof = lookup.proofs[key] = LoginProof(searched, image)
+                proof = lookup.login_checks[key] = LoginProof(searched, image)
             with proof.reading():
                 yield proof
 

@@ -16,10 +16,10 @@ from itertools import chain
 from typing import Any, Final
 
 from controller.base.concurrency.budgets import Budget
-from controller.base.concurrency.cache import current_lookup
+from controller.base.concurrency.lookup import current_lookup
 from controller.base.errors import Code, Refused, SigwardError
 from controller.base.model import media_types
-from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, Listed, Unread
+from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, ListingEntryId, UnreadEntry
 from controller.base.model.evidence import Origin
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Descriptor, Manifest, PartialListing, SignatureStore, Source
@@ -37,9 +37,9 @@ from controller.registry.reading_order import reading_order
 from controller.registry.tasks import run_concurrently
 
 OnListed = Callable[[frozenset[Digest]], None]
-OnListing = Callable[[str, Iterable[Listed]], None]
-Findings = list[Unread | Attachment | Gap]
-"""The results of a round before its blobs have arrived. An `Unread` in this list is a layer whose blob is being fetched."""
+OnListing = Callable[[str, Iterable[ListingEntryId]], None]
+Findings = list[UnreadEntry | Attachment | Gap]
+"""The results of a round before its blobs have arrived. An `UnreadEntry` here is a layer whose blob is being fetched."""
 
 SIGNATURE_TAG: Final = "sig"
 _ATTESTATION_TAG: Final = "att"
@@ -51,10 +51,10 @@ async def discover(
     source: Source,
     repositories: Sequence[Repository],
     digest: Digest,
-    wants: frozenset[EvidenceKind],
+    evidence_kinds: frozenset[EvidenceKind],
     limits: Limits,
     budget: Budget | None = None,
-    image_in: Repository | None = None,
+    image_repository: Repository | None = None,
     on_listed: OnListed | None = None,
     *,
     on_listing: OnListing | None = None,
@@ -65,10 +65,10 @@ async def discover(
         source: The registries, or an OCI layout.
         repositories: The repositories to search.
         digest: The digest of an image or index.
-        wants: The kinds of evidence to fetch.
+        evidence_kinds: The kinds of evidence to fetch.
         limits: Counts and sizes. All repositories share `evidence_bytes_per_image`.
         budget: The payload bytes of all lookups. The reservation ends when this function returns.
-        image_in: The repository that holds the image; by default the first of `repositories`.
+        image_repository: The repository that holds the image; by default the first of `repositories`.
         on_listed: Receives the digests of entries that may hold attestations, before their content is fetched.
         on_listing: Receives the name and the entries of each tag, listing or store that has answered completely.
 
@@ -76,11 +76,11 @@ async def discover(
         Attachments in a stable order (repository, `.sig`, `.att`, referrers as listed), and the gaps. Errors of registries
         are gaps and are not raised.
     """
-    search = Search(source, digest, wants, limits, budget, on_listed, on_listing)
+    search = Search(source, digest, evidence_kinds, limits, budget, on_listed, on_listing)
     readers = [reader for repository in repositories for reader in search.readers(repository)]
     try:
         with current_lookup(limits.lookup_timeout) as lookup:
-            lookup.image_in = image_in or next(iter(repositories), None)
+            lookup.image_repository = image_repository or next(iter(repositories), None)
             findings_by_reader = await run_concurrently(readers)
             await search.blobs.fetch_all()
             return search.collect(list(chain.from_iterable(findings_by_reader)))
@@ -98,7 +98,7 @@ class Search:
         self,
         source: Source,
         digest: Digest,
-        wants: frozenset[EvidenceKind],
+        evidence_kinds: frozenset[EvidenceKind],
         limits: Limits,
         budget: Budget | None,
         on_listed: OnListed | None = None,
@@ -108,7 +108,7 @@ class Search:
         self._on_listing: OnListing = on_listing or (lambda *_: None)
         self._source = source
         self._digest = digest
-        self._wants = wants
+        self._evidence_kinds = evidence_kinds
         self._limits = limits
         self._round_bytes = 0  # the size of the manifests and blobs that this round has accepted
         self._listed_referrers: list[Descriptor] = []
@@ -118,13 +118,13 @@ class Search:
         """Return a coroutine for each source of evidence in a repository."""
         # A tag has at most 128 characters, so cosign cannot write a tag for a sha512 digest.
         if self._digest.algorithm == "sha256":
-            if EvidenceKind.SIGNATURES in self._wants:
+            if EvidenceKind.SIGNATURES in self._evidence_kinds:
                 yield self.read_tag(repository, SIGNATURE_TAG)
-            if EvidenceKind.ATTESTATIONS in self._wants:
+            if EvidenceKind.ATTESTATIONS in self._evidence_kinds:
                 yield self.read_tag(repository, _ATTESTATION_TAG)
-        if EvidenceKind.SIGNATURES in self._wants or EvidenceKind.ATTESTATIONS in self._wants:
+        if EvidenceKind.SIGNATURES in self._evidence_kinds or EvidenceKind.ATTESTATIONS in self._evidence_kinds:
             yield self.read_referrers(repository)
-        if EvidenceKind.SIMPLE_SIGNING in self._wants:
+        if EvidenceKind.SIMPLE_SIGNING in self._evidence_kinds:
             for store in self._source.signature_stores(repository):
                 yield self._read_signature_store(repository, store)
 
@@ -156,11 +156,11 @@ class Search:
     async def _read_signature_store(self, repository: Repository, store: SignatureStore) -> Findings:
         """Fetch the signatures in a signature store. The store finds them by digest, without a manifest."""
         findings: Findings = []
-        listing: list[Listed] = []
+        listing: list[ListingEntryId] = []
         try:
             for signature in await store.signatures(self._digest):
                 self._round_bytes += len(signature.content)
-                listed = Listed(store.name, Digest.of(signature.content))
+                listed = ListingEntryId(store.name, Digest.of(signature.content))
                 attachment = Attachment(
                     origin=Origin(repository, self._digest, f"{store.name}, {signature.place}"),
                     media_type=media_types.OPENPGP_MESSAGE,
@@ -186,15 +186,15 @@ class Search:
             findings.append(gap_for_referrers(f"{repository} {what}", error))
             listing = error.listed if isinstance(error, PartialListing) else ()
         else:
-            self._on_listing(what, (Listed(what, referrer.digest) for referrer in listing))
+            self._on_listing(what, (ListingEntryId(what, referrer.digest) for referrer in listing))
         self._listed_referrers += listing
         entries = []
         for referrer in listing:
             if self._may_hold_wanted_evidence(referrer):
                 origin = Origin(repository, referrer.digest, f"referrer {referrer.digest.short}")
-                entries.append(Unread(origin, referrer, Listed(what, referrer.digest), is_referrer=True))
+                entries.append(UnreadEntry(origin, referrer, ListingEntryId(what, referrer.digest), is_referrer=True))
         limit_name, limit = "limits.referrersPerImage", self._limits.referrers_per_image
-        wants_attestations = EvidenceKind.ATTESTATIONS in self._wants
+        wants_attestations = EvidenceKind.ATTESTATIONS in self._evidence_kinds
         return findings + await self._read_newest(entries, what, limit_name, limit, may_hold_attestations=wants_attestations)
 
     def _may_hold_wanted_evidence(self, referrer: Descriptor) -> bool:
@@ -202,10 +202,10 @@ class Search:
             return False  # an index holds images, not evidence
         if referrer.artifact_type in media_types.UNSPECIFIC_ARTIFACTS:
             return True
-        return bool(kinds_in_artifact(referrer.artifact_type) & self._wants)
+        return bool(kinds_in_artifact(referrer.artifact_type) & self._evidence_kinds)
 
     async def _read_newest(
-        self, entries: Sequence[Unread], what: str, limit_name: str, limit: int, *, may_hold_attestations: bool
+        self, entries: Sequence[UnreadEntry], what: str, limit_name: str, limit: int, *, may_hold_attestations: bool
     ) -> Findings:
         """Read the newest `limit` entries of the tag or listing that `what` names.
 
@@ -228,7 +228,7 @@ class Search:
         gap = replace(gap, unread=unread, per_round=limit, weight=_estimate_memory(unread))
         return [gap, *chain.from_iterable(findings_by_position.values())]
 
-    async def read_entry(self, entry: Unread) -> Findings | None:
+    async def read_entry(self, entry: UnreadEntry) -> Findings | None:
         """Start to fetch an entry of a tag or listing. Return None if the round has too few bytes left for it."""
         if not entry.is_referrer:
             return self._add_layers([entry])
@@ -244,7 +244,7 @@ class Search:
             check_notation(manifest, origin.place)
             check_not_index(manifest, origin.place)
             layers = [
-                Unread(origin, layer, entry.listed, artifact_type=artifact_type, inherited=manifest.annotations)
+                UnreadEntry(origin, layer, entry.listed, artifact_type=artifact_type, inherited=manifest.annotations)
                 for layer in manifest.layers
                 if self._wanted_kinds_in(layer, artifact_type)
             ]
@@ -259,12 +259,12 @@ class Search:
     def _wanted_kinds_in(self, layer: Descriptor, artifact_type: str) -> frozenset[EvidenceKind]:
         """Return the wanted kinds of evidence that a layer can hold. `artifact_type` is the type of its manifest."""
         is_bundle = artifact_type.startswith(media_types.BUNDLE_PREFIX)
-        return self._wants if is_bundle else kinds_in_layer(layer.media_type) & self._wants
+        return self._evidence_kinds if is_bundle else kinds_in_layer(layer.media_type) & self._evidence_kinds
 
-    def _may_be_wanted_attestation(self, layer: Unread) -> bool:
+    def _may_be_wanted_attestation(self, layer: UnreadEntry) -> bool:
         return EvidenceKind.ATTESTATIONS in self._wanted_kinds_in(layer.descriptor, layer.artifact_type)
 
-    def _add_layers(self, layers: Sequence[Unread], manifest_bytes: int = 0) -> Findings | None:
+    def _add_layers(self, layers: Sequence[UnreadEntry], manifest_bytes: int = 0) -> Findings | None:
         """Add all layers to the round, or return None if they do not fit into its remaining bytes."""
         findings: Findings = []
         new_blobs: dict[BlobKey, Descriptor] = {}
@@ -288,7 +288,7 @@ class Search:
             self.blobs.add(key, blob)
         return findings
 
-    def _gap_if_too_long(self, layer: Unread) -> Gap | None:
+    def _gap_if_too_long(self, layer: UnreadEntry) -> Gap | None:
         """Return a gap if the blob or an annotation of the layer is over its limit; else None."""
         limits, origin, blob = self._limits, layer.origin, layer.descriptor
         may_be_attestation = self._may_be_wanted_attestation(layer)
@@ -315,14 +315,14 @@ class Search:
         attachments: list[Attachment] = []
         gaps: list[Gap] = []
         for finding in findings:
-            result = self._with_blob(finding) if isinstance(finding, Unread) else finding
+            result = self._with_blob(finding) if isinstance(finding, UnreadEntry) else finding
             if isinstance(result, Gap):
                 gaps.append(result)
             else:
                 attachments.append(result)
         return Discovery(tuple(attachments), tuple(gaps), tuple(self._listed_referrers))
 
-    def _with_blob(self, layer: Unread) -> Attachment | Gap:
+    def _with_blob(self, layer: UnreadEntry) -> Attachment | Gap:
         blob = layer.descriptor
         try:
             payload = self.blobs.content(blob_key(layer))
@@ -334,7 +334,7 @@ class Search:
         return Attachment(layer.origin, blob.media_type, layer.artifact_type, annotations, payload, layer.listed)
 
 
-def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, what: str) -> list[Unread]:
+def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, what: str) -> list[UnreadEntry]:
     """Return the signatures in the manifest of a `sig` tag, or the attestations in the manifest of an `att` tag."""
     artifact_type = artifact_type_of(manifest)
     # All layers inherit the type and the annotations of the manifest. So the hash of both is computed only once.
@@ -345,10 +345,10 @@ def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, wh
             continue
         # Two signatures of the same payload have the same digest, and differ only in their annotations.
         annotations_hash = hash(frozenset(layer.annotations.items()))
-        unread = Unread(
+        unread = UnreadEntry(
             origin=Origin(repository, manifest.digest, f"{what}, layer {number}"),
             descriptor=layer,
-            listed=Listed(suffix, layer.digest, annotations_hash),
+            listed=ListingEntryId(suffix, layer.digest, annotations_hash),
             artifact_type=artifact_type,
             inherited=manifest.annotations,
             inherited_hash=inherited_hash,
@@ -363,7 +363,7 @@ def _belongs_in_tag(media_type: str, suffix: str) -> bool:
     return media_type == media_types.DSSE or media_types.IN_TOTO_NAMED.fullmatch(media_type) is not None
 
 
-def _estimate_memory(entries: Sequence[Unread]) -> int:
+def _estimate_memory(entries: Sequence[UnreadEntry]) -> int:
     """Estimate the bytes of unread entries. They share the annotations of their manifest, so these are counted once."""
     shared_bytes = len(repr(entries[0]))
     return shared_bytes + sum(_ENTRY_BYTES + len(repr(entry.descriptor)) for entry in entries)

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.errors import SigwardError
-from controller.base.model.attachments import Gap, Listed, Unread
+from controller.base.model.attachments import Gap, ListingEntryId, UnreadEntry
 from controller.base.model.evidence import Origin
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Descriptor, PartialListing, Source
@@ -29,7 +29,7 @@ _ENTRY_BYTES: Final = 2 * KIB
 class ManifestListing(Struct, frozen=True):
     """An entry for each manifest that may hold documents, and the gaps of the listings that failed."""
 
-    entries: list[Unread]
+    entries: list[UnreadEntry]
     gaps: list[Gap]
 
 
@@ -44,23 +44,25 @@ async def list_document_referrers(
         gaps.append(gap_for_referrers(f"{repository} {listing_name}", error))
         referrers = error.listed if isinstance(error, PartialListing) else ()
     else:
-        on_listing(listing_name, (Listed(listing_name, referrer.digest) for referrer in referrers))
+        on_listing(listing_name, (ListingEntryId(listing_name, referrer.digest) for referrer in referrers))
     candidates = [referrer for referrer in referrers if may_hold_documents(referrer)]
     newest_first = [candidates[position] for position in reading_order(candidates)]
     return ManifestListing(unread_entries(newest_first, repository, listing_name, noun="referrer"), gaps)
 
 
-def unread_entries(manifests: Iterable[Descriptor], repository: Repository, listing_name: str, *, noun: str) -> list[Unread]:
+def unread_entries(
+    manifests: Iterable[Descriptor], repository: Repository, listing_name: str, *, noun: str
+) -> list[UnreadEntry]:
     """Return an unread entry for each manifest, without duplicates. `noun` names the manifests in messages."""
     entries = {}
     for manifest in manifests:
         origin = Origin(repository, manifest.digest, f"{noun} {manifest.digest.short}")
-        entry = Unread(origin, manifest, Listed(listing_name, manifest.digest), is_referrer=True)
+        entry = UnreadEntry(origin, manifest, ListingEntryId(listing_name, manifest.digest), is_referrer=True)
         entries[entry.id] = entry
     return list(entries.values())
 
 
-def gap_for_unread(unread: tuple[Unread, ...], limits: Limits, *, listed_count: int) -> Gap:
+def gap_for_unread(unread: tuple[UnreadEntry, ...], limits: Limits, *, listed_count: int) -> Gap:
     """Return the gap for the entries that a round has left for later rounds, out of `listed_count` entries."""
     repository, listing_name = unread[0].origin.repository, unread[0].listed.listing
     if listed_count > limits.documents_per_image:

@@ -12,8 +12,8 @@ from typing import Any
 
 from msgspec import Struct
 
-from controller.base.concurrency.cache import current_lookup
-from controller.base.model.attachments import Discovery, Gap, Listed
+from controller.base.concurrency.lookup import current_lookup
+from controller.base.model.attachments import Discovery, Gap, ListingEntryId
 from controller.base.model.reference import Repository
 from controller.registry.discovery import SIGNATURE_TAG, Findings, Search
 
@@ -25,7 +25,7 @@ class SignaturePlace(StrEnum):
     REFERRERS = "referrers"
 
     @classmethod
-    def of(cls, entry: Listed) -> "SignaturePlace":
+    def of(cls, entry: ListingEntryId) -> "SignaturePlace":
         """Return the place of an entry that a search for signatures has found."""
         return cls.TAG if entry.listing == SIGNATURE_TAG else cls.REFERRERS
 
@@ -34,7 +34,7 @@ class FirstPlace(Struct, frozen=True):
     """The place to ask first, and the seconds to wait for its answer before the second place is asked, too."""
 
     place: SignaturePlace
-    patience: float
+    wait_seconds: float
 
 
 class SignatureDiscovery(Struct, frozen=True):
@@ -45,7 +45,7 @@ class SignatureDiscovery(Struct, frozen=True):
 
 
 async def discover_signatures(
-    search: Search, repository: Repository, image_in: Repository, first: FirstPlace, seconds: float
+    search: Search, repository: Repository, image_repository: Repository, first: FirstPlace, seconds: float
 ) -> SignatureDiscovery | None:
     """Fetch the signatures of an image in a repository, within `seconds`, and close the search.
 
@@ -64,8 +64,8 @@ async def discover_signatures(
         return second_request
 
     with current_lookup(seconds) as lookup:
-        lookup.image_in = image_in
-        timer = asyncio.get_running_loop().call_later(first.patience, start_second_request)
+        lookup.image_repository = image_repository
+        timer = asyncio.get_running_loop().call_later(first.wait_seconds, start_second_request)
         try:
             findings = await _read_place(search, repository, first.place)
             timer.cancel()

@@ -6,7 +6,7 @@ hide a failing scan in this way, so a requirement that an unread attestation cou
 
 from controller.base.errors import Refused, SigwardError, Undecided
 from controller.base.model import media_types
-from controller.base.model.attachments import Gap, Unread
+from controller.base.model.attachments import Gap, UnreadEntry
 from controller.base.structs import replace
 from controller.registry.blocks import is_block
 
@@ -16,7 +16,7 @@ def gap_for_error(source: str, error: SigwardError, *, hides_attestations: bool 
     return Gap(source, error.reason, is_final=not isinstance(error, Undecided), hides_attestations=hides_attestations)
 
 
-def gap_for_manifest(entry: Unread, error: SigwardError) -> Gap:
+def gap_for_manifest(entry: UnreadEntry, error: SigwardError) -> Gap:
     """Return the gap for a listed manifest that could not be read, or whose content could not be read."""
     gap = gap_for_error(str(entry.origin), error, hides_attestations=is_block(error))
     return replace(gap, unfetched=(entry.origin.manifest,), listed=entry.listed)

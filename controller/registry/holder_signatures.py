@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget
 from controller.base.errors import Code
-from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, Listed, Unread
+from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, ListingEntryId, UnreadEntry
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Manifest, Source
 from controller.base.settings import Limits
@@ -65,7 +65,7 @@ async def fetch_signatures(
     """Fetch the newest signatures of `holder` from `repository`, in a single round."""
     listed_digests: set[Digest] = set()
 
-    def note_listing(listing: str, entries: Iterable[Listed]) -> None:
+    def note_listing(listing: str, entries: Iterable[ListingEntryId]) -> None:
         qualified_entries = [_qualify_with_holder(entry, holder) for entry in entries]
         listed_digests.update(entry.digest for entry in qualified_entries)
         on_listing(_holder_listing_name(listing, holder), qualified_entries)
@@ -108,7 +108,7 @@ def _limits_for_holder(holder: Manifest, limits: Limits) -> Limits:
 
 async def fetch_older_signatures(
     source: Source,
-    entries: Sequence[Unread],
+    entries: Sequence[UnreadEntry],
     index: Manifest,
     kinds: frozenset[EvidenceKind],
     limits: Limits,
@@ -135,12 +135,12 @@ async def fetch_older_signatures(
     return signatures_by_entry
 
 
-def is_of_holder(entry: Listed | None) -> bool:
+def is_holder_signature_entry(entry: ListingEntryId | None) -> bool:
     """Whether an entry is listed for a holder as a possible signature, and is no manifest with documents."""
     return entry is not None and entry.listing.startswith(_HOLDER_LISTING_PREFIX)
 
 
-def _qualify_with_holder(entry: Listed, holder: Manifest) -> Listed:
+def _qualify_with_holder(entry: ListingEntryId, holder: Manifest) -> ListingEntryId:
     """Add the holder to the name of the entry's listing. Otherwise its tag `sig` would be taken for the image's tag."""
     return replace(entry, listing=_holder_listing_name(entry.listing, holder))
 

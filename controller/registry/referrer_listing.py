@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.concurrency.cache import current_requesters
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest

@@ -9,8 +9,8 @@ import asyncio
 from collections.abc import Container, Iterable, Sequence
 
 from controller.base.concurrency.budgets import Budget
-from controller.base.concurrency.cache import current_lookup
-from controller.base.model.attachments import Discovery, EvidenceKind, Gap, Unread
+from controller.base.concurrency.lookup import current_lookup
+from controller.base.model.attachments import Discovery, EvidenceKind, Gap, UnreadEntry
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Source
 from controller.base.settings import Limits
@@ -18,7 +18,7 @@ from controller.base.structs import replace
 from controller.registry.discovery import Search, discover
 
 
-def next_round(gaps: Iterable[Gap]) -> list[Unread]:
+def next_round(gaps: Iterable[Gap]) -> list[UnreadEntry]:
     """Return the next entries of every tag and listing."""
     return [entry for gap in gaps for entry in gap.unread[: gap.per_round]]
 
@@ -36,14 +36,14 @@ def remaining_gaps(gaps: Iterable[Gap], read_ids: Container[str]) -> list[Gap]:
 
 async def fetch_round(
     source: Source,
-    entries: Sequence[Unread],
+    entries: Sequence[UnreadEntry],
     digest: Digest,
-    wants: frozenset[EvidenceKind],
+    evidence_kinds: frozenset[EvidenceKind],
     limits: Limits,
     budget: Budget | None = None,
 ) -> dict[str, Discovery]:
     """Return the evidence by the ID of its entry. Entries beyond `limits.evidenceBytesPerImage` are left out."""
-    search = Search(source, digest, wants, limits, budget)
+    search = Search(source, digest, evidence_kinds, limits, budget)
     try:
         with current_lookup(limits.lookup_timeout):
             async with asyncio.TaskGroup() as group:
@@ -64,17 +64,17 @@ async def discover_all(
     repositories: Sequence[Repository],
     digest: Digest,
     limits: Limits,
-    wants: frozenset[EvidenceKind] = frozenset(EvidenceKind),
-    image_in: Repository | None = None,
+    evidence_kinds: frozenset[EvidenceKind] = frozenset(EvidenceKind),
+    image_repository: Repository | None = None,
 ) -> Discovery:
     """Fetch evidence as `discover` does, in up to `limits.evidenceRounds` rounds. All payloads stay in memory."""
-    first_round = await discover(source, repositories, digest, wants, limits, image_in=image_in)
+    first_round = await discover(source, repositories, digest, evidence_kinds, limits, image_repository=image_repository)
     attachments, gaps = list(first_round.attachments), list(first_round.gaps)
     for _ in range(limits.evidence_rounds - 1):
         entries = next_round(gaps)
         if not entries:
             break
-        evidence_by_entry = await fetch_round(source, entries, digest, wants, limits)
+        evidence_by_entry = await fetch_round(source, entries, digest, evidence_kinds, limits)
         gaps = remaining_gaps(gaps, evidence_by_entry)
         for discovery in evidence_by_entry.values():
             attachments += discovery.attachments

@@ -3,9 +3,9 @@
 A slow request of a tenant only starts the probes. Their result does not depend on any tenant: a probe is `GET /v2/` without
 a login, on connections and in queues of its own. Every HTTP status is an answer, also 401, 429 and 503.
 
-A host is *silent* after two probes in a row without any answer. The pipeline (`silent_registries.py`) calls `suspect` for a
-slow registry, and asks `is_silent` later. If the registry is silent, an image whose earlier evidence passed is admitted
-without waiting for a timeout.
+A host is *silent* after two probes in a row without any answer. The pipeline (`silent_registries.py`) calls `start_probing`
+for a slow registry, and asks `is_silent` later. If the registry is silent, an image whose earlier evidence passed is
+admitted without waiting for a timeout.
 """
 
 import asyncio
@@ -91,7 +91,7 @@ class SilentHosts:
             host.needed_at = time.monotonic()
         return True
 
-    def suspect(self, registry: str) -> None:
+    def start_probing(self, registry: str) -> None:
         """Start probing the hosts of a registry that is slow or has failed."""
         is_configured = registry in self._registries_in_settings or self._is_in_cluster_policy(registry)
         for endpoint in self._endpoints(registry):

@@ -20,10 +20,11 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget
-from controller.base.concurrency.cache import current_lookup, current_requesters, gather
+from controller.base.concurrency.cache import gather
+from controller.base.concurrency.lookup import current_lookup, current_requesters
 from controller.base.errors import Code, Refused, SigwardError
-from controller.base.model.attachments import Discovery, DocumentLayer, EvidenceKind, Gap, HeldDocuments, Unread
-from controller.base.model.document_places import DocumentPlace, UncountedDocument
+from controller.base.model.attachments import Discovery, DocumentLayer, EvidenceKind, Gap, HeldDocuments, UnreadEntry
+from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.evidence import Origin
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Manifest, Source
@@ -33,7 +34,12 @@ from controller.registry.discovery import OnListed, OnListing
 from controller.registry.document_layers import document_layers
 from controller.registry.document_listings import ManifestListing, gap_for_unread, list_document_referrers, unread_entries
 from controller.registry.gaps import gap_for_error, gap_for_manifest
-from controller.registry.holder_signatures import HolderSignatures, fetch_older_signatures, fetch_signatures, is_of_holder
+from controller.registry.holder_signatures import (
+    HolderSignatures,
+    fetch_older_signatures,
+    fetch_signatures,
+    is_holder_signature_entry,
+)
 from controller.registry.manifests import over_limit
 from controller.registry.nested_indexes import nested_indexes
 from controller.registry.rounds import next_round, remaining_gaps
@@ -69,10 +75,10 @@ class _InspectedEntry(Struct, frozen=True):
         signature_digests: The digests of the entries that may be signatures of the holder.
     """
 
-    entry: Unread
+    entry: UnreadEntry
     gaps: tuple[Gap, ...] = ()
     documents: HeldDocuments | None = None
-    unsigned_documents: tuple[UncountedDocument, ...] = ()
+    unsigned_documents: tuple[UnusedDocument, ...] = ()
     signature_digests: frozenset[Digest] = frozenset()
 
     @property
@@ -114,7 +120,7 @@ class DocumentSearch:
     async def first_round(self) -> Discovery:
         """List the manifests, and read the newest."""
         with current_lookup(self._limits.lookup_timeout) as lookup:
-            lookup.image_in = self._query.image_repository
+            lookup.image_repository = self._query.image_repository
             if self._query.place.is_in_index:
                 listing = await self._list_attestation_manifests()
             else:
@@ -137,24 +143,24 @@ class DocumentSearch:
                 open_gaps = tuple(remaining_gaps(discovery.gaps, results))
                 discovery = _merge(replace(discovery, gaps=open_gaps), *results.values())
         # Drop the gaps for deleted signatures. They only tell a cache to forget a signature, and no cache is involved here.
-        gaps = tuple(gap for gap in discovery.gaps if not (gap.is_deleted and is_of_holder(gap.listed)))
+        gaps = tuple(gap for gap in discovery.gaps if not (gap.is_deleted and is_holder_signature_entry(gap.listed)))
         return replace(discovery, gaps=gaps)
 
-    async def read(self, entries: Sequence[Unread]) -> dict[str, Discovery]:
+    async def read(self, entries: Sequence[UnreadEntry]) -> dict[str, Discovery]:
         """Return the documents by the ID of their entry. Entries beyond `limits.evidenceBytesPerImage` are left out.
 
         An entry is a manifest with documents, or an older referrer of the index that may be its signature.
         """
-        manifests = [entry for entry in entries if not is_of_holder(entry.listed)]
+        manifests = [entry for entry in entries if not is_holder_signature_entry(entry.listed)]
         results = await self._read_manifests(manifests)
         if self._index_signatures and self._index_signatures.older_referrers:
             # The index may have older signatures, and `_read_older_signatures` pairs them only with the first round's
             # manifests. So a signature of these later manifests may stay unnoticed, and their results get a permanent gap.
             gap = _without_entries(self._index_signatures.older_referrers)
             results = {entry_id: replace(result, gaps=(*result.gaps, gap)) for entry_id, result in results.items()}
-        if older_referrers := [entry for entry in entries if is_of_holder(entry.listed)]:
+        if older_referrers := [entry for entry in entries if is_holder_signature_entry(entry.listed)]:
             with current_lookup(self._limits.lookup_timeout) as lookup:
-                lookup.image_in = self._query.image_repository
+                lookup.image_repository = self._query.image_repository
                 results |= await self._read_older_signatures(older_referrers)
         return results
 
@@ -192,7 +198,7 @@ class DocumentSearch:
             self._index = await self._source.resolve(index_reference)
         return self._index
 
-    async def _read_older_signatures(self, referrers: Sequence[Unread]) -> dict[str, Discovery]:
+    async def _read_older_signatures(self, referrers: Sequence[UnreadEntry]) -> dict[str, Discovery]:
         """Read further referrers of the index. The result for a signature has the documents that it covers."""
         limits = self._limits
         try:
@@ -225,11 +231,11 @@ class DocumentSearch:
         return _merge(_only_gaps(*gaps), *results.values())
 
     async def _read_manifests(
-        self, entries: Sequence[Unread], index_signatures: HolderSignatures | None = None
+        self, entries: Sequence[UnreadEntry], index_signatures: HolderSignatures | None = None
     ) -> dict[str, Discovery]:
         """Do steps 1 to 3. Without `index_signatures`, the newest signatures of a signed index are fetched."""
         with current_lookup(self._limits.lookup_timeout) as lookup, ExitStack() as reservation:
-            lookup.image_in = self._query.image_repository
+            lookup.image_repository = self._query.image_repository
             if entries and self._query.place is DocumentPlace.SIGNED_INDEX:
                 try:
                     self._index_signatures = index_signatures or await self._fetch_holder_signatures(
@@ -252,7 +258,7 @@ class DocumentSearch:
             results = await gather(self._fetch_documents(inspected) for inspected in fitting_entries)
             return {inspected.entry.id: result for inspected, result in zip(fitting_entries, results, strict=True)}
 
-    async def _inspect_entry(self, entry: Unread) -> _InspectedEntry:
+    async def _inspect_entry(self, entry: UnreadEntry) -> _InspectedEntry:
         """Read a manifest and the signatures of its holder."""
         origin, place = entry.origin, self._query.place
         try:
@@ -273,7 +279,7 @@ class DocumentSearch:
             # Unsigned documents are not fetched. Only their types are noted, so that a denial can mention them.
             predicate_types = dict.fromkeys(layer.predicate_type for layer in layers[: self._limits.documents_per_image])
             unsigned_documents = tuple(
-                UncountedDocument(place, predicate_type, origin.repository, signatures.holder.digest, is_unsigned=True)
+                UnusedDocument(place, predicate_type, origin.repository, signatures.holder.digest, is_unsigned=True)
                 for predicate_type in predicate_types
             )
             return _InspectedEntry(entry, gaps, unsigned_documents=unsigned_documents)
@@ -313,7 +319,7 @@ class DocumentSearch:
         """Fetch the documents of an entry. A layer that could not be fetched stays in the result, without content."""
         documents = inspected.documents
         if documents is None:
-            return Discovery(attachments=(), gaps=inspected.gaps, uncounted=inspected.unsigned_documents)
+            return Discovery(attachments=(), gaps=inspected.gaps, unused_documents=inspected.unsigned_documents)
         gaps = list(inspected.gaps)
 
         async def fetch(layer: DocumentLayer) -> DocumentLayer:
@@ -358,5 +364,5 @@ def _merge(*results: Discovery) -> Discovery:
         attachments=(),
         gaps=tuple(gap for result in results for gap in result.gaps),
         documents=tuple(held for result in results for held in result.documents),
-        uncounted=tuple(dict.fromkeys(document for result in results for document in result.uncounted)),
+        unused_documents=tuple(dict.fromkeys(document for result in results for document in result.unused_documents)),
     )

@@ -27,8 +27,9 @@ from multidict import CIMultiDict
 from yarl import URL
 
 from controller import __version__
-from controller.base.concurrency.budgets import Budget, LendingBudget, RecalledError, Share
-from controller.base.concurrency.cache import Lookup, current_lookup
+from controller.base.concurrency.budgets import Budget, Share
+from controller.base.concurrency.lending import LendingBudget, RecalledError
+from controller.base.concurrency.lookup import Lookup, current_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import registry_name
 from controller.base.net.request_log import log_request

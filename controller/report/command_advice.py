@@ -32,7 +32,7 @@ _REGISTRY_FLAGS: Final[Mapping[str, str]] = {
 }
 
 
-def typed_step(
+def command_line_step(
     code: Code, kind: str = "", expected: str = "", found: str = "", authorities: str = "", *, predicate_type: str = ""
 ) -> Step:
     """Return the next step for a user of the command line.

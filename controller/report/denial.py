@@ -17,11 +17,11 @@ from typing import Final
 from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_MESSAGE
-from controller.gate.decision.report import NamedImage, Report
+from controller.gate.decision.report import ContainerImage, Report
 from controller.policy.compile.compiled import NO_HELP, Help
 from controller.policy.compile.effect import Effect
 from controller.report.advice import Step
-from controller.report.findings import Finding, leading, refusals, short_digests
+from controller.report.findings import Finding, leading_finding, refusals, short_digests
 from controller.report.sanitize import clean, clip, clip_middle
 
 _MAX_PARAGRAPHS: Final = 2
@@ -94,8 +94,8 @@ def _details(reports: Sequence[Report]) -> str:
             explainable.append(report)
     if not explainable:
         return ""
-    words = ["sigward", "explain", *dict.fromkeys(report.named.image for report in explainable)]
-    if namespace := explainable[0].named.namespace:
+    words = ["sigward", "explain", *dict.fromkeys(report.container_image.image for report in explainable)]
+    if namespace := explainable[0].container_image.namespace:
         words += ["-n", namespace[:_NAME_LENGTH]]
     labels = sorted({label for report in explainable for label in report.labels})
     flags = [word for key, value in labels for word in ("--label", f"{key}={value}")]
@@ -114,7 +114,7 @@ def _paragraph(report: Report, room: int, *, previous: Report | None = None) -> 
     `previous` is the image of the previous paragraph. Reasons and a step that are the same as there are not repeated.
     """
     causes = refusals(report)
-    head = f"{_image_name(report)} ({_location(report.named)}): "
+    head = f"{_image_name(report)} ({_location(report.container_image)}): "
     step = _next_step(report)
     ending = f". Next: {clean(str(step), _STEP_LENGTH)}"
     if previous is not None:
@@ -127,28 +127,28 @@ def _paragraph(report: Report, room: int, *, previous: Report | None = None) -> 
 
 
 def _next_step(report: Report) -> Step:
-    finding = leading(report) or refusals(report)[0]
+    finding = leading_finding(report) or refusals(report)[0]
     return finding.next_step
 
 
 def _image_name(report: Report) -> str:
     """Return the image's name with a short digest. The command at the end has the complete name."""
-    name = clip_middle(short_digests(clean(report.named.image)), _IMAGE_LENGTHS[0])
+    name = clip_middle(short_digests(clean(report.container_image.image)), _IMAGE_LENGTHS[0])
     if report.digest is None or "@" in name:
         return name
     if report.reason and report.reason.code is Code.NOT_PINNED:  # the reader copies this name into the manifest
-        return f"{clean(report.named.image)}@{report.digest}"
+        return f"{clean(report.container_image.image)}@{report.digest}"
     return f"{name}@{report.digest.short}…"
 
 
-def _location(named: NamedImage) -> str:
-    pointer = clean(named.pointer, _POINTER_LENGTH)
-    return f"container {clean(named.container, _NAME_LENGTH)}, {pointer}" if named.container else pointer
+def _location(container_image: ContainerImage) -> str:
+    pointer = clean(container_image.pointer, _POINTER_LENGTH)
+    return f"container {clean(container_image.container, _NAME_LENGTH)}, {pointer}" if container_image.container else pointer
 
 
 def _phrase(finding: Finding, why: str = "") -> str:
     """Return "policy, requirement: reason". `why` replaces the reason of the finding."""
-    place = f"{clean(finding.place, _PLACE_LENGTH)}: " if finding.place else ""
+    place = f"{clean(finding.policy_and_requirement, _PLACE_LENGTH)}: " if finding.policy_and_requirement else ""
     return place + clean(why or finding.why)
 
 
@@ -213,9 +213,9 @@ def _fit_phrase(finding: Finding, room: int) -> str:
 
 def _list_images(reports: Sequence[Report], room: int) -> str:
     """List the images with their pointers, or only the pointers if that is too long."""
-    names = [(short_digests(clean(report.named.image)), _location(report.named)) for report in reports]
+    names = [(short_digests(clean(report.container_image.image)), _location(report.container_image)) for report in reports]
     for limit in _IMAGE_LENGTHS:
         listing = ", ".join(f"{clip_middle(name, limit)} ({location})" for name, location in names)
         if len(listing) <= room:
             return listing
-    return clip(", ".join(clean(report.named.pointer, _POINTER_LENGTH) for report in reports), room)
+    return clip(", ".join(clean(report.container_image.pointer, _POINTER_LENGTH) for report in reports), room)

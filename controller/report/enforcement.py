@@ -1,7 +1,7 @@
 """The effect of enforcement on workloads: why `Enforce` would refuse an image, and warnings at a restart.
 
 A policy in mode Audit or Warn admits a failing image, but its report also has the verdict of mode Enforce. A finding is
-"settled" if another attempt would have the same result, unlike an unreachable registry.
+"definite" if another attempt would have the same result, unlike an unreachable registry.
 """
 
 from collections.abc import Iterable, Sequence
@@ -18,7 +18,7 @@ _IMAGE_LENGTH: Final = 80
 def enforced_refusal(report: Report) -> Finding | None:
     """Return why an image would be denied if every mode were Enforce; None if it would be admitted.
 
-    The first settled finding is preferred.
+    The first definite finding is preferred.
     """
     if report.enforced is not Verdict.DENY:
         return None
@@ -27,14 +27,14 @@ def enforced_refusal(report: Report) -> Finding | None:
     for effect in (Effect.WARN, Effect.AUDIT):
         causes += [finding for finding in findings(report, effect) if finding.denies]
     for finding in causes:
-        if finding.settled:
+        if finding.is_definite:
             return finding
     return causes[0] if causes else None
 
 
 def describe(finding: Finding) -> str:
     """Return policy, requirement and reason on one line."""
-    return clean(f"{finding.place}: {finding.why}" if finding.place else finding.why)
+    return clean(f"{finding.policy_and_requirement}: {finding.why}" if finding.policy_and_requirement else finding.why)
 
 
 def count_refused(workloads: Iterable[Sequence[Report]]) -> int:
@@ -42,7 +42,7 @@ def count_refused(workloads: Iterable[Sequence[Report]]) -> int:
     count = 0
     for reports in workloads:
         causes = map(enforced_refusal, reports)
-        if any(cause is not None and cause.settled for cause in causes):
+        if any(cause is not None and cause.is_definite for cause in causes):
             count += 1
     return count
 
@@ -53,6 +53,6 @@ def restart_warnings(reports: Sequence[Report]) -> list[str]:
     for report in reports:
         if report.verdict is Verdict.DENY:
             finding = refusals(report)[0]
-            name = clip_middle(short_digests(clean(report.named.image)), _IMAGE_LENGTH)
-            warnings.append(f"new Pods {'will' if finding.settled else 'may'} be refused: {name}: {describe(finding)}")
+            name = clip_middle(short_digests(clean(report.container_image.image)), _IMAGE_LENGTH)
+            warnings.append(f"new Pods {'will' if finding.is_definite else 'may'} be refused: {name}: {describe(finding)}")
     return warnings

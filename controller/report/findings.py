@@ -3,7 +3,7 @@
 A `Report` is a tree of policies, requirements and checks. Messages need a flat list instead: a `Finding` for each distinct
 reason, with the policies that share it and the next step for the user. All output formats start from these findings.
 
-A finding is "settled" if another attempt would have the same result, as for a wrong signature. It is not settled if the
+A finding is "definite" if another attempt would have the same result, as for a wrong signature. It is not definite if the
 result is unknown, as for an unreachable registry. Both can deny an image.
 """
 
@@ -21,7 +21,7 @@ from controller.gate.decision.report import Outcome, PolicyResult, Report, Requi
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
 from controller.report.advice import Step
-from controller.report.command_advice import typed_step
+from controller.report.command_advice import command_line_step
 from controller.report.new_image import IMAGE_FAULTS
 from controller.report.requirement_advice import next_step
 from controller.report.situation import Situation
@@ -47,7 +47,7 @@ _UNDECIDED_CODES: Final = frozenset(
 _CODES_WITH_SPECIFIC_ADVICE: Final = frozenset({Code.NOT_INSTALLED, Code.INTERNAL, Code.REVOKED, Code.EXCEPTED})
 """Reasons for which an invalid policy can fail, but for which "correct this policy" would be the wrong advice."""
 
-OBVIOUS: Final = frozenset({"missing", NOT_MET})
+OUTCOME_MESSAGES: Final = frozenset({"missing", NOT_MET})
 """Messages that add nothing to the outcome."""
 _LONG_DIGEST: Final = re.compile(r"(?<!key:)(?<!x509:)\b(sha(?:256|512):[0-9a-f]{12})[0-9a-f]{52,}\b")
 """A digest to shorten. The name of a signer stays whole, because users copy it into `knownSigners`."""
@@ -61,7 +61,7 @@ class Finding(Struct, frozen=True):
         policies: All policies with this reason; empty if it concerns the image itself, such as an invalid name.
         requirement: The name of the requirement; empty if the policy failed as a whole.
         kind: The field of the requirement, such as `signature`.
-        settled: False if the result is unknown, so that the next attempt may have another result.
+        is_definite: False if the result is unknown, so that the next attempt may have another result.
         denies: Whether it would deny the image if all modes were Enforce.
         authorities: Descriptions of the requirement's authorities.
         platforms: All platforms of an index with this reason.
@@ -72,7 +72,7 @@ class Finding(Struct, frozen=True):
     policies: tuple[str, ...] = ()
     requirement: str = ""
     kind: str = ""
-    settled: bool = True
+    is_definite: bool = True
     denies: bool = False
     authorities: tuple[str, ...] = ()
     platforms: tuple[str, ...] = ()
@@ -84,9 +84,9 @@ class Finding(Struct, frozen=True):
         return self._step(next_step)
 
     @property
-    def typed_step(self) -> Step:
+    def command_line_step(self) -> Step:
         """The next step for a user of the command line."""
-        return self._step(typed_step)
+        return self._step(command_line_step)
 
     def _step(self, choose_step: Callable[..., Step]) -> Step:
         """Return the `advice` of the reason, or else the step that `choose_step` has for its code, adapted to the situation.
@@ -97,9 +97,9 @@ class Finding(Struct, frozen=True):
         cause = reason.cause or reason
         if cause.advice:
             return self.situation.adapt(Step(cause.advice))
-        # The step is chosen by words in `expected`. A settled finding needs the trusted signers, which the reason names.
+        # The step is chosen by words in `expected`. A definite finding needs the trusted signers, which the reason names.
         # An unknown result needs details such as the name of a missing setting, which only the cause has.
-        expected = reason.expected if self.settled else cause.expected
+        expected = reason.expected if self.is_definite else cause.expected
         authorities = "\n".join(self.authorities)
         predicate_type = next(iter(self.situation.demand.predicate_types), "")
         step = choose_step(cause.code, self.kind, expected, reason.found, authorities, predicate_type=predicate_type)
@@ -112,14 +112,14 @@ class Finding(Struct, frozen=True):
         text = str(reason)
         if reason.message == UNDECIDED and reason.found:  # the expected evidence is not the problem
             text = f"{UNDECIDED}: {reason.found}"
-        elif reason.expected and reason.message in OBVIOUS:
+        elif reason.expected and reason.message in OUTCOME_MESSAGES:
             text = f"expected {reason.expected}; found {reason.found or 'nothing'}"
         elif reason.found and not reason.expected:
             text = f"{reason.message} ({reason.found})"
         return short_digests(text)
 
     @property
-    def place(self) -> str:
+    def policy_and_requirement(self) -> str:
         """The policies and the requirement, for people: `policy corp, signed`. Empty without a policy."""
         if not self.policies:
             return ""
@@ -147,7 +147,7 @@ def shown_outcome(result: RequirementResult) -> Outcome:
 
 
 def findings(report: Report, effect: Effect) -> tuple[Finding, ...]:
-    """Return the findings with exactly this effect, settled findings first.
+    """Return the findings with exactly this effect, definite findings first.
 
     Findings with the same reason and requirement are merged into a finding that lists all their policies and platforms.
     """
@@ -164,7 +164,7 @@ def findings(report: Report, effect: Effect) -> tuple[Finding, ...]:
             platforms=tuple(dict.fromkeys((*earlier.platforms, *finding.platforms))),
             denies=finding.denies or earlier.denies,
         )
-    return tuple(sorted(merged.values(), key=lambda finding: not finding.settled))
+    return tuple(sorted(merged.values(), key=lambda finding: not finding.is_definite))
 
 
 def refusals(report: Report) -> tuple[Finding, ...]:
@@ -173,19 +173,19 @@ def refusals(report: Report) -> tuple[Finding, ...]:
     if denying:
         return denying
     reason = report.reason or _NO_REASON
-    return (Finding(reason, settled=reason.code not in _UNDECIDED_CODES),)
+    return (Finding(reason, is_definite=reason.code not in _UNDECIDED_CODES),)
 
 
-def warned(report: Report) -> tuple[Finding, ...]:
+def warning_findings(report: Report) -> tuple[Finding, ...]:
     """Return the findings that cause a warning."""
-    warning_findings = findings(report, Effect.WARN)
+    from_policies = findings(report, Effect.WARN)
     # If no policy has caused the warning, its reason is about the image itself, for example that no policy matches it.
-    if report.verdict is Verdict.WARN and report.reason and not warning_findings:
+    if report.verdict is Verdict.WARN and report.reason and not from_policies:
         return (Finding(report.reason),)
-    return warning_findings
+    return from_policies
 
 
-def leading(report: Report) -> Finding | None:
+def leading_finding(report: Report) -> Finding | None:
     """Return the finding that supplies the next step; None for an image without a denial or a warning.
 
     A fault of the image itself, such as a denied package, comes first. It needs a new build, so signing or attesting the
@@ -193,7 +193,7 @@ def leading(report: Report) -> Finding | None:
     """
     if report.verdict not in {Verdict.DENY, Verdict.WARN}:
         return None
-    causes = refusals(report) if report.verdict is Verdict.DENY else warned(report)
+    causes = refusals(report) if report.verdict is Verdict.DENY else warning_findings(report)
     for finding in causes:
         if finding.reason.code in IMAGE_FAULTS:
             return finding
@@ -205,9 +205,9 @@ def pinned_name(report: Report) -> str:
     return f"{report.reference.repository}@{report.digest}" if report.reference and report.digest else "IMAGE"
 
 
-def settled(report: Report) -> bool:
-    """Return whether a denied image would be denied again, because at least one finding is settled."""
-    return any(finding.settled for finding in refusals(report))
+def has_definite_refusal(report: Report) -> bool:
+    """Return whether a denied image would be denied again, because at least one finding is definite."""
+    return any(finding.is_definite for finding in refusals(report))
 
 
 def _each_finding(report: Report, effect: Effect) -> Iterator[Finding]:
@@ -222,7 +222,7 @@ def _each_finding(report: Report, effect: Effect) -> Iterator[Finding]:
 
 def _policy_finding(policy: PolicyResult, reason: Reason) -> Finding:
     if policy.exception:
-        reason = excepted(policy.exception, reason)
+        reason = exception_reason(policy.exception, reason)
     # For an invalid policy, the usual step would mislead. That of LimitExceeded, for example, tells the user to change the
     # image's evidence, although it is the policy that exceeds a limit.
     if policy.is_invalid and reason.code not in _CODES_WITH_SPECIFIC_ADVICE:
@@ -232,7 +232,7 @@ def _policy_finding(policy: PolicyResult, reason: Reason) -> Finding:
     return Finding(
         reason,
         policies=(str(policy.policy),),
-        settled=policy.outcome is not Outcome.UNDECIDED,
+        is_definite=policy.outcome is not Outcome.UNDECIDED,
         denies=policy.enforced is Effect.DENY,
     )
 
@@ -240,14 +240,14 @@ def _policy_finding(policy: PolicyResult, reason: Reason) -> Finding:
 def _requirement_finding(report: Report, policy: PolicyResult, requirement: RequirementResult) -> Finding:
     reason = requirement.reason or Reason(_NO_REASON.code, requirement.note or _NO_REASON.message)
     if requirement.exception:
-        reason = excepted(requirement.exception, reason)
+        reason = exception_reason(requirement.exception, reason)
     authorities = requirement.demand.signers or tuple(dict.fromkeys(check.expected for check in requirement.checks))
     return Finding(
         reason,
         policies=(str(policy.policy),),
         requirement=requirement.name,
         kind=requirement.kind,
-        settled=requirement.outcome is not Outcome.UNDECIDED,
+        is_definite=requirement.outcome is not Outcome.UNDECIDED,
         denies=requirement.enforced is Effect.DENY,
         authorities=authorities,
         platforms=(requirement.platform,) if requirement.platform else (),
@@ -255,14 +255,14 @@ def _requirement_finding(report: Report, policy: PolicyResult, requirement: Requ
     )
 
 
-def excepted(exception: TrustException, denial: Reason) -> Reason:
+def exception_reason(exception: TrustException, denial: Reason) -> Reason:
     """Return the reason for an admission by exception: its owner, its reason and its expiry. `found` has the `denial`."""
     owner = f" of {exception.owner}" if exception.owner else ""
     ticket = f" ({exception.ticket})" if exception.ticket else ""
-    message = f"admitted by exception {exception.name}{owner}{ticket} until {ends(exception)}: {exception.reason}"
+    message = f"admitted by exception {exception.name}{owner}{ticket} until {format_expiry(exception)}: {exception.reason}"
     return Reason(Code.EXCEPTED, message, found=f"otherwise denied: {denial}")
 
 
-def ends(exception: TrustException) -> str:
+def format_expiry(exception: TrustException) -> str:
     """Return when an exception expires, in RFC 3339."""
     return format_time(exception.until)

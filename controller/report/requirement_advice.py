@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from controller.base.errors import API_SERVER, Code
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import ALIASES
-from controller.policy.predicates.markers import ALLOW_EMPTY, IN_JSON, ONLY_RECOGNIZED, UNKNOWN, UNPROVEN
+from controller.policy.predicates.markers import ALLOW_EMPTY, IN_JSON, ONLY_RECOGNIZED, UNKNOWN_BUILD_TYPE, UNPROVEN
 from controller.report.advice import (
     ATTEST_DIGEST,
     ATTEST_NEW_IMAGE,
@@ -232,7 +232,8 @@ def _special_statement_step(code: Code, kind: str, expected: str, found: str, *,
         return Step(text, COSIGN_ATTEST.replace("TYPE", name))
     if code is Code.TIME_NOT_PROVEN and found in {UNPROVEN, ""} and not keyless:
         return _PROVE_TIME
-    if code is Code.WRONG_SOURCE and UNKNOWN in found:  # "unknown build type": a new build would have the same type
+    # A new build would have the same type.
+    if code is Code.WRONG_SOURCE and UNKNOWN_BUILD_TYPE in found:
         return _USE_VALIDATIONS
     if code is Code.LIMIT_EXCEEDED and not _LIMITS_OF_LISTS.search(f"{expected} {found}"):
         return _WITHIN_LIMIT

@@ -52,7 +52,7 @@ def exception_events(review: Review, reports: Sequence[Report], uid_of: UidOf) -
             for exception in policy.exceptions:
                 uid = uid_of("TrustException", "", exception.name)  # exceptions have no namespace
                 regarding = Regarding(API_VERSION, "TrustException", exception.name, uid=uid)
-                admitted = f"admitted {report.named.image} into namespace {review.namespace}"
+                admitted = f"admitted {report.container_image.image} into namespace {review.namespace}"
                 note = f"{admitted} although policy {policy.policy} refuses it"
                 # `reserved` gives it a separate rate limit, so that a flood of refusals cannot crowd it out.
                 yield NewEvent(regarding, "ExceptionUsed", note, _ACTION, origin=review.namespace, reserved=True)

@@ -18,7 +18,7 @@ from controller.policy.compile.compiled import NO_HELP, Help
 from controller.policy.compile.effect import Effect
 from controller.report.advice import Step
 from controller.report.denial import message
-from controller.report.findings import Finding, findings, leading, short_digests
+from controller.report.findings import Finding, findings, leading_finding, short_digests
 from controller.report.sanitize import clean, clip, clip_middle
 
 _ENCODER: Final = msgspec.json.Encoder()
@@ -70,17 +70,17 @@ def _image_warnings(report: Report) -> Iterator[str]:
     """Yield the warnings about an image: reasons and help of its policies, and remarks on outages and unpinned tags."""
     is_admitted = report.verdict is not Verdict.DENY
     is_unpinned = report.unpinned and is_admitted
-    is_pulled_by_tag = report.named.in_pod and is_admitted and "@" not in report.named.image
+    is_pulled_by_tag = report.container_image.in_pod and is_admitted and "@" not in report.container_image.image
     # The policies that let the Pod keep its tag instead of a digest (`unsafeKeepTag`), each with its stated reason.
     keep_tag_policies = report.tag_kept_by if is_pulled_by_tag else ()
-    has_remark = report.stale or is_unpinned or keep_tag_policies or report.uncompared
+    has_remark = report.stale or is_unpinned or keep_tag_policies or report.revocation_check_error
     if report.verdict in _WITHOUT_WARNING and not has_remark:  # the most frequent case
         return
     name = _short_name(report)
-    # `uncompared` is the reason why the image could not be compared with the digests that a policy revokes. This warning
-    # appears even in mode Audit, because a tenant can prevent the comparison, for example by a wrong pull secret.
-    if report.uncompared and is_admitted:
-        yield clip(f"{name}: {_REVOCATION_UNKNOWN.format(code=report.uncompared.code)}", MAX_WARNING)
+    # Warn even in mode Audit if the image could not be compared with the revoked digests, because a tenant can prevent
+    # the comparison, for example by a wrong pull secret.
+    if report.revocation_check_error and is_admitted:
+        yield clip(f"{name}: {_REVOCATION_UNKNOWN.format(code=report.revocation_check_error.code)}", MAX_WARNING)
     if report.verdict not in _WITHOUT_WARNING:
         yield from _reason_warnings(report, name)
     yield from _help_warnings(report)
@@ -93,7 +93,7 @@ def _image_warnings(report: Report) -> Iterator[str]:
 
 
 def _short_name(report: Report) -> str:
-    return clip_middle(short_digests(clean(report.named.image)), _SHORT_IMAGE_LENGTH)
+    return clip_middle(short_digests(clean(report.container_image.image)), _SHORT_IMAGE_LENGTH)
 
 
 def _reason_warnings(report: Report, name: str) -> Iterator[str]:
@@ -101,8 +101,8 @@ def _reason_warnings(report: Report, name: str) -> Iterator[str]:
     policy_findings = findings(report, Effect.WARN)
     for finding in policy_findings:
         prefix = f"{name}: "
-        if finding.place:  # the policy and the requirement, such as `policy corp, signed`
-            prefix += f"{clip(clean(finding.place), _POLICY_LENGTH)}: "
+        if finding.policy_and_requirement:
+            prefix += f"{clip(clean(finding.policy_and_requirement), _POLICY_LENGTH)}: "
         if finding.denies:
             prefix += _ENFORCE_WOULD_DENY
         yield _format_finding(prefix, finding)
@@ -132,11 +132,11 @@ def _next_step_warning(report: Report) -> Iterator[str]:
     """Yield the next step for the author of the workload, if the image was admitted with a warning."""
     if report.verdict is not Verdict.WARN:
         return
-    main_finding = leading(report)
+    main_finding = leading_finding(report)
     if main_finding is None or main_finding.reason.code in _WITHOUT_NEXT_STEP:
         return
     is_about_requirement = bool(main_finding.kind)
-    if not is_about_requirement or not main_finding.settled:  # an unsettled result is unknown, as in an outage
+    if not is_about_requirement or not main_finding.is_definite:  # the result may be unknown, as in an outage
         return
     step, name = main_finding.next_step, _short_name(report)
     # Use the longest variant that fits: the whole step, text and command, or the text alone. Half a command is useless.
@@ -172,8 +172,8 @@ def _audit_annotations(reports: Sequence[Report]) -> dict[str, str]:
 def _audit_record(report: Report) -> dict[str, object]:
     policies = [clip(clean(str(policy.policy)), _POLICY_LENGTH) for policy in report.policies[:_MAX_AUDITED_POLICIES]]
     return {
-        "image": clip_middle(clean(report.named.image), 256),
-        "pointer": clip(clean(report.named.pointer), 128),
+        "image": clip_middle(clean(report.container_image.image), 256),
+        "pointer": clip(clean(report.container_image.pointer), 128),
         "digest": str(report.digest or ""),
         "verdict": report.verdict.value,
         "policies": policies,

@@ -54,8 +54,8 @@ def audit_line(
 
 def _image(report: Report) -> dict[str, Any]:
     image: dict[str, Any] = {
-        "image": report.named.image,
-        "pointer": report.named.pointer,
+        "image": report.container_image.image,
+        "pointer": report.container_image.pointer,
         "digest": str(report.digest) if report.digest else "",
         "verdict": report.verdict,
         "policies": [_policy(result) for result in report.policies],
@@ -70,7 +70,7 @@ def _image(report: Report) -> dict[str, Any]:
     if report.unpinned:
         image["unpinned"] = True
     # These policies let a Pod keep its tag (`unsafeKeepTag`). That matters only for a Pod's image without a digest.
-    if report.tag_kept_by and report.named.in_pod and "@" not in report.named.image:
+    if report.tag_kept_by and report.container_image.in_pod and "@" not in report.container_image.image:
         image["tagKeptBy"] = [str(policy) for policy, _ in report.tag_kept_by]
     return image
 

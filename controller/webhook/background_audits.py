@@ -19,7 +19,7 @@ from controller.base.settings import Limits, Unmatched
 from controller.gate.admission.subject import Subject
 from controller.gate.decision import verdict
 from controller.gate.decision.matching import Candidates, PolicySelector
-from controller.gate.decision.report import NamedImage, Report
+from controller.gate.decision.report import ContainerImage, Report
 from controller.policy.compile.compiled import Snapshot
 
 _NOT_EVALUATED: Final = "not evaluated: the replica stopped, or limits.backgroundAudits was reached"
@@ -88,7 +88,7 @@ class BackgroundAudits:
             # decides whether the image is refused as unmatched, the answer must wait for the real evaluation.
             if matched_policies.uncertain and self._unmatched is not Unmatched.ALLOW:
                 continue
-            image = NamedImage(subject.image, subject.pointer, subject.container, in_pod=workload.kind == "Pod")
+            image = ContainerImage(subject.image, subject.pointer, subject.container, in_pod=workload.kind == "Pod")
             not_evaluated = Undecided(Code.BUSY, _NOT_EVALUATED)
             reports[position] = verdict.unresolved(image, reference, matched_policies, not_evaluated, self._unmatched)
         return reports

@@ -26,7 +26,7 @@ from controller.kube.owners import Owners
 from controller.kube.policies import Compile, PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.reflector import METADATA_MEDIA_TYPE
-from controller.kube.responses import NOT_FOUND, failed
+from controller.kube.responses import NOT_FOUND, status_error
 from controller.kube.serving_certificate import CertificateSecret
 from controller.kube.shared_evidence import EvidenceSecrets
 from controller.kube.writer import Writer
@@ -124,7 +124,7 @@ class ReplicaCluster:
         if not needs_namespace(snapshot, name):
             return snapshot
         # Usually there is one attempt. Another follows if the API server has asked for a pause and there is time left.
-        for attempt_deadline in self._client.waits(deadline):
+        for attempt_deadline in self._client.attempt_deadlines(deadline):
             with suppress(SigwardError):
                 namespace = await self._namespace_lookups.join(
                     name, lambda: self._read_namespace(name), attempt_deadline, f"namespace {name}"
@@ -136,7 +136,7 @@ class ReplicaCluster:
         path = resources.NAMESPACES.path(name=resources.checked_name(name))
         answer = await self._client.get(path, accept=_OBJECT_METADATA_TYPE)
         if answer.status == NOT_FOUND:
-            raise failed(answer.what, answer.status)
+            raise status_error(answer.what, answer.status)
         metadata = answer.json().get("metadata")
         if not isinstance(metadata, dict) or metadata.get("name") != name:
             raise Undecided(Code.CLUSTER_ERROR, f"{answer.what}: the API server returned a different object")

@@ -16,7 +16,7 @@ from controller.kube.policies import PolicyWatch
 from controller.kube.referenced_objects import document_of
 from controller.kube.responses import NOT_FOUND
 from controller.policy.api.files import SECRET, Document
-from controller.policy.compile.references import Keys, ObjectRef, keep_referenced_texts, references_of
+from controller.policy.compile.references import MaxBytesByKey, ObjectRef, keep_referenced_texts, references_of
 from controller.policy.compile.warnings import WHY as COMPILATION_RULES
 
 if TYPE_CHECKING:
@@ -114,7 +114,7 @@ class LintWarnings:
 
         return await asyncio.get_running_loop().run_in_executor(worker.thread, check)
 
-    async def _read(self, ref: ObjectRef, keys: Keys) -> Document:
+    async def _read(self, ref: ObjectRef, keys: MaxBytesByKey) -> Document:
         """Return a Secret or ConfigMap with only these keys. If it cannot be read, the value of each key is the reason."""
         problem = "does not exist"
         try:

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from controller.base import on_demand
 from controller.base.concurrency.background import run_with_restarts
-from controller.base.concurrency.lifecycle import live
+from controller.base.concurrency.lifecycle import run_until_signal
 from controller.base.errors import Code, Invalid, Undecided
 from controller.base.logs import AuditLog
 from controller.base.settings import Settings, Unpinned
@@ -330,7 +330,7 @@ class Replica:
     def _load_policies(self) -> Snapshot:
         folder = self._options.policies
         documents = read_directory(folder, self._settings.limits).documents if folder else ()
-        return self._engine.compile(documents, empty=f"{folder} contains no policy")
+        return self._engine.compile(documents, no_policy_error=f"{folder} contains no policy")
 
     def _use_policies(self, snapshot: Snapshot) -> None:
         self._engine.use(snapshot)
@@ -363,4 +363,4 @@ async def run(settings: Settings, options: ServeOptions) -> None:
         Invalid: The certificate is invalid, or an address cannot be used.
     """
     app = Replica(settings, options)
-    await live(app.start, lambda wait: app.stop(wait=wait))
+    await run_until_signal(app.start, lambda wait: app.stop(wait=wait))

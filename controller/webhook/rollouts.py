@@ -40,7 +40,7 @@ def leaves_verdict_to_pods(review: Review, table: ImageTable, policies: Iterable
 def may_exempt_pods(policies: Iterable[CompiledPolicy]) -> bool:
     """Whether a policy reads the object or the request, and so may treat a Pod differently from its template."""
     for policy in policies:
-        for variable in policy.names:  # the variables in its CEL expressions, such as `request.operation`
+        for variable in policy.cel_variables:  # the variables in its CEL expressions, such as `request.operation`
             if variable == "request.namespace":  # the same for a template and its Pods
                 continue
             if variable.partition(".")[0] in {"object", "request"}:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from controller.base.concurrency.cache import begin_lookup
+from controller.base.concurrency.lookup import begin_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code
 from controller.base.settings import Limits, RegistrySettings, Settings

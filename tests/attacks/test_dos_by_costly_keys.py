@@ -32,7 +32,7 @@ from controller.verify.authorities.keyring import KeyRing
 from controller.verify.authorities.openpgp_certificate import key_id
 from controller.verify.authorities.x509_options import Revocation
 from controller.verify.authorities.x509_trust import TrustAnchors
-from controller.verify.keys.public import limit_work
+from controller.verify.keys.work import limit_work
 from controller.verify.pki import ocsp
 from tests.support.builders.evidence import (
     IMAGE,
@@ -78,8 +78,8 @@ def count_verifications(verifier: EvidenceVerifier, piece: Evidence, now: float 
         try:
             verifier.verify(piece, IMAGE, now)
         except Refused as error:
-            return found.taken, error.reason.code
-    return found.taken, None
+            return found.spent, error.reason.code
+    return found.spent, None
 
 
 def with_timestamps(stamps: int, embedded: tuple[bytes, ...], key: SigningKey) -> Evidence:
@@ -174,7 +174,7 @@ def test_a_long_key_of_a_responder_is_not_used() -> None:
     answer = ocsp_answer(signer(), StatusSpec(by=LONG, embedded=(LONG,)))
     with limit_work(ALL) as found, pytest.raises(Refused, match=r"limits\.evidenceRsaBits"):
         ocsp.check(answer, signer().read, intermediate().read, NOW, SHORT)
-    assert found.taken == 3 * READING, "and the two that are asked about"
+    assert found.spent == 3 * READING, "and the two that are asked about"
 
 
 def test_a_key_with_an_unusual_exponent_is_not_used() -> None:
@@ -227,7 +227,7 @@ def test_a_signature_that_names_every_key_of_a_key_ring_is_verified_with_one_key
     with limit_work(LIMITS.verifications) as effort:
         opened = ring.verify(longer, time.time(), 60)
     assert opened.signer.fingerprint == ring.certificates[0].fingerprint
-    assert effort.taken == 1
+    assert effort.spent == 1
 
 
 def test_a_checkpoint_that_repeats_its_signature_is_verified_once() -> None:

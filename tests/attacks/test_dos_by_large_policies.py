@@ -103,10 +103,10 @@ def test_the_size_limit_of_a_namespace_applies_in_the_order_of_policy_names() ->
 def test_a_change_of_one_policy_compiles_only_this_policy() -> None:
     memory = CompilationCache()
     documents = [CORP, *(policy_document(spec(), f"p{number}", namespace="shop") for number in range(3))]
-    before = compile_policies(documents, 1, LIMITS, memory=memory)
+    before = compile_policies(documents, 1, LIMITS, cache=memory)
     labelled = {**CORP.value, "metadata": {**CORP.value["metadata"], "labels": {"team": "a"}}, "status": {}}
     changed = policy_document(spec(authority_for("dev")), "p1", namespace="shop")
-    after = compile_policies([Document(labelled), documents[1], changed, documents[3]], 2, LIMITS, memory=memory)
+    after = compile_policies([Document(labelled), documents[1], changed, documents[3]], 2, LIMITS, cache=memory)
     assert [_named(after, name) is _named(before, name) for name in ("corp", "p0", "p1", "p2")] == [True, True, False, True]
     assert verdict(before, SIGNED).verdict == "Allow"
     assert (verdict(after, SIGNED).verdict, reason_codes(verdict(after, SIGNED))) == ("Deny", {"WrongKey"})
@@ -116,9 +116,9 @@ def test_a_failed_compilation_is_not_cached(monkeypatch: pytest.MonkeyPatch) -> 
     memory = CompilationCache()
     with monkeypatch.context() as broken:
         broken.setattr("controller.policy.compile.policy.compile_new_policy", lambda *_: 1 / 0)
-        report = verdict(compile_policies([CORP], 1, LIMITS, memory=memory), SIGNED)
+        report = verdict(compile_policies([CORP], 1, LIMITS, cache=memory), SIGNED)
         assert (report.verdict, reason_codes(report)) == ("Deny", {"Internal"})
-    assert verdict(compile_policies([CORP], 2, LIMITS, memory=memory), SIGNED).verdict == "Allow"
+    assert verdict(compile_policies([CORP], 2, LIMITS, cache=memory), SIGNED).verdict == "Allow"
 
 
 def test_a_policy_is_compiled_again_if_its_dependencies_change() -> None:
@@ -133,7 +133,7 @@ def test_a_policy_is_compiled_again_if_its_dependencies_change() -> None:
     own = Document({**own.value, "kind": "TrustRoot"})
 
     def compiled(*objects: Document) -> Snapshot:
-        return compile_policies([by_secret, by_root, own, *objects], 1, LIMITS, memory=memory)
+        return compile_policies([by_secret, by_root, own, *objects], 1, LIMITS, cache=memory)
 
     pem = {name: secret("k", pem=signing_key(name).public_pem) for name in ("release", "dev")}
     first = compiled(pem["release"], config_map("root", json=root))

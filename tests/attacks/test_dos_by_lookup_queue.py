@@ -57,7 +57,7 @@ async def test_a_change_in_the_queue_does_not_check_every_waiting_lookup() -> No
     await flights.close()
     await asyncio.gather(*again, return_exceptions=True)
     assert places.examined - examined <= _IMAGES, "they give up"
-    assert (places.held, places.namespaces) == (0, 0)
+    assert (places.held, places.waiting_namespace_count) == (0, 0)
 
 
 async def test_the_places_in_the_queue_are_shared_between_namespaces() -> None:

@@ -21,7 +21,7 @@ from controller.kube.client import ClusterClient
 from controller.kube.object_limits import fair_share
 from controller.kube.policies import PolicyWatch
 from controller.kube.referenced_objects import ReferenceWatch
-from controller.policy.compile.references import Names, ObjectRef, Referenced
+from controller.policy.compile.references import KeysByObject, ObjectRef, Referenced
 from controller.tools.demo.images import Image
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.request_log import RecordedRequest
@@ -55,7 +55,7 @@ def whole(api: ApiServer) -> list[str]:
     return name(each for each in api.asked("secrets") if "as=" not in each.headers["Accept"])
 
 
-def names(namespace: str, *names: str) -> Names:
+def names(namespace: str, *names: str) -> KeysByObject:
     return {ObjectRef("Secret", namespace, each): {"pub": 100} for each in names}
 
 

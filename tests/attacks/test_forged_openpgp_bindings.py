@@ -66,7 +66,7 @@ def test_every_self_signature_is_verified() -> None:
     _, _, certification, _, binding, *_ = (packet.body for packet in PacketPile.from_bytes(keys))
     parsed = SignaturePacket.parse(binding)
     assert parsed is not None
-    by_subkey = parsed.hints[Subpacket.EMBEDDED_SIGNATURE]
+    by_subkey = parsed.all_subpackets[Subpacket.EMBEDDED_SIGNATURE]
     assert code(keys, message) is None
     found = [code(keys.replace(part, damaged(part)), message) for part in (certification, binding, by_subkey)]
     assert found == [Code.INVALID_KEY, Code.SIGNATURE_INVALID, Code.SIGNATURE_INVALID]

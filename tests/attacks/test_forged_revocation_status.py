@@ -13,7 +13,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.verify.authorities.x509_options import Revocation
-from controller.verify.keys.public import limit_work
+from controller.verify.keys.work import limit_work
 from tests.support.drivers.gates import Clock, RunningGate, codes, local
 from tests.support.scenes.certificate_urls import fetching_policies, image_signed_by, inside
 from tests.support.scenes.revocation import OCSP, by_ocsp, checking_verifier, resumed, status_request

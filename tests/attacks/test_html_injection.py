@@ -87,7 +87,7 @@ def everywhere(text: str) -> Report:
     broken = replace(reports.failed(reason), policy=identity, exception=exception)
     policy = replace(reports.policy_result(requirement), policy=identity, mode=Mode.ENFORCE)
     named = replace(reports.named_image(), image=text, pointer=text, container=text)
-    return replace(reports.refused(), named=named, policies=(policy, broken), reason=reason, stale=True)
+    return replace(reports.refused(), container_image=named, policies=(policy, broken), reason=reason, stale=True)
 
 
 @pytest.mark.parametrize("text", HOSTILE)

@@ -52,7 +52,7 @@ _ALL = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.ATTESTATIONS})
 
 
 async def _discover(
-    registry: FaultyRegistry, limits: Limits = QUICK, wants: frozenset[EvidenceKind] = _ALL
+    registry: FaultyRegistry, limits: Limits = QUICK, evidence_kinds: frozenset[EvidenceKind] = _ALL
 ) -> tuple[Discovery, int]:
     """The evidence found for an image, and the number of requests."""
     image = ImageBuilder(registry).image("shop/web", "1.4")
@@ -62,7 +62,7 @@ async def _discover(
             RegistryClient(connections),
             [image.repository],
             image.digest,
-            wants,
+            evidence_kinds,
             limits,
         )
     return found, len(registry.requests)
@@ -111,7 +111,7 @@ async def test_the_last_of_many_signatures_are_read(count: int) -> None:
 async def test_the_last_of_many_referrers_are_read_for_signatures() -> None:
     async with FaultyRegistry() as registry:
         registry.inject(faults.status(200, {"Content-Type": OCI_INDEX}, _listing(1000)), Kind.REFERRERS)
-        found, requests = await _discover(registry, wants=frozenset({EvidenceKind.SIGNATURES}))
+        found, requests = await _discover(registry, evidence_kinds=frozenset({EvidenceKind.SIGNATURES}))
         assert {gap.reason.code for gap in found.gaps} == {Code.LIMIT_EXCEEDED, Code.NOT_FOUND}
         assert requests == 3 + 128
 

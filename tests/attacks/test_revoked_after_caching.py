@@ -11,7 +11,7 @@ from controller.base.errors import Code
 from controller.base.model.reference import Reference
 from controller.base.settings import Unmatched
 from controller.gate.decision.findings import Findings
-from controller.gate.decision.report import NamedImage, Report, Verdict
+from controller.gate.decision.report import ContainerImage, Report, Verdict
 from controller.gate.decision.verdict import decide
 from controller.policy.api.files import Document
 from tests.support.builders.evidence import IMAGE, OTHER, signature
@@ -27,7 +27,7 @@ from tests.support.builders.policies import (
 )
 from tests.support.signers.keys import signing_key
 
-NAMED = NamedImage(IMAGE_NAME, "/spec/containers/0/image")
+NAMED = ContainerImage(IMAGE_NAME, "/spec/containers/0/image")
 BEFORE = policy_document(spec())
 REMEMBERED = Findings(IMAGE, (OTHER,), (piece(signature(signing_key()), snapshot_of(BEFORE).policies),))
 

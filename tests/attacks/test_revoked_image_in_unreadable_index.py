@@ -9,7 +9,7 @@ import pytest
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest, Reference
 from controller.base.settings import Limits, Unmatched
-from controller.gate.decision.report import NamedImage, Verdict
+from controller.gate.decision.report import ContainerImage, Verdict
 from controller.gate.decision.verdict import unresolved
 from controller.tools.demo.images import AMD64, ImageBuilder
 from controller.tools.demo.media_types import OCI_INDEX
@@ -62,7 +62,7 @@ def test_the_digest_alone_suffices_only_in_an_outage(code: Code, expected: Verdi
     )
     error = Undecided(code, "no manifest", source="registry.example.com")
     pinned = Reference.parse(policies.IMAGE_NAME).pinned(IMAGE)
-    report = unresolved(NamedImage(str(pinned), "", "web"), pinned, policies.applied(current), error, Unmatched.DENY)
+    report = unresolved(ContainerImage(str(pinned), "", "web"), pinned, policies.applied(current), error, Unmatched.DENY)
     assert report.verdict is expected
 
 
@@ -74,7 +74,7 @@ def test_a_provoked_failure_denies_in_every_mode(mode: str, fields: dict[str, An
         matched = policies.applied(
             policies.snapshot_of(policies.policy_document(policies.spec(mode=mode, **fields, **revoked)))
         )
-        report = unresolved(NamedImage(str(image), ""), image, matched, Undecided(code, "no manifest"), Unmatched.ALLOW)
+        report = unresolved(ContainerImage(str(image), ""), image, matched, Undecided(code, "no manifest"), Unmatched.ALLOW)
         assert report.verdict is not Verdict.DENY or report.undecided_reason
         return report.verdict is Verdict.DENY
 

@@ -116,7 +116,7 @@ async def test_a_proxy_that_refuses_the_probes_is_no_silence(status: int) -> Non
         registries = {"registry.test": RegistrySettings(private_address=True)}  # only the proxy would resolve the name
         settings = local(proxy=ProxySettings(https_proxy=proxy.url)).model_copy(update={"registries": registries})
         hosts = SilentHosts(settings, lambda _: False)
-        hosts.suspect("registry.test")
+        hosts.start_probing("registry.test")
         await until(lambda: len(proxy._tasks) >= 5)
         assert not hosts.is_silent("registry.test")
         await hosts.close()

@@ -5,7 +5,7 @@ from collections.abc import Awaitable
 
 import pytest
 
-from controller.base.concurrency.cache import begin_lookup
+from controller.base.concurrency.lookup import begin_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.model.attachments import EvidenceKind
 from controller.registry.client import RegistryClient
@@ -84,9 +84,9 @@ async def test_a_slow_source_does_not_hide_the_evidence_of_other_sources() -> No
         registry.inject(faults.hang(), Kind.REFERRERS)
         async with transport(registry, limits=_PATIENT) as connections:
             with begin_lookup(_TIME) as under_way:
-                client, wants = RegistryClient(connections), frozenset({EvidenceKind.SIGNATURES})
+                client, evidence_kinds = RegistryClient(connections), frozenset({EvidenceKind.SIGNATURES})
                 found = await timed_out(
-                    discover(client, [image.repository], image.digest, wants, _PATIENT),
+                    discover(client, [image.repository], image.digest, evidence_kinds, _PATIENT),
                     _TIME,
                     lambda: registry.requests.of(Kind.BLOB) and under_way._waiting == [registry.host],
                 )

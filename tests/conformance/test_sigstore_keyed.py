@@ -16,7 +16,7 @@ from controller.base.model.evidence import Claim, Evidence
 from controller.base.model.reference import Digest
 from controller.verify import keys
 from controller.verify.authorities.public_keys import KeyedAuthority
-from controller.verify.formats import read, with_artifact
+from controller.verify.formats import read, with_image_manifest
 from controller.verify.keys import NamedKey
 from tests.conformance.data import folder, needs_data
 from tests.support.builders.evidence import LIMITS, attachment
@@ -73,7 +73,7 @@ def test_the_suite_has_cases() -> None:
 
 def test_a_managed_key_verifies_its_bundle() -> None:
     content = artifact(MANAGED)
-    for found in (evidence(MANAGED), with_artifact(evidence(MANAGED), content)):
+    for found in (evidence(MANAGED), with_image_manifest(evidence(MANAGED), content)):
         (fact,) = managed().verify(found, Digest.of(content), 0)
         assert (fact.claim, fact.digest) == (Claim.SIGNATURE, Digest.of(content))
         assert fact.signer.id == f"key:sha256:{keys.parse((MANAGED / 'key.pub').read_bytes()).spki_sha256}"
@@ -124,7 +124,7 @@ def test_every_case_is_refused_under_an_untrusted_key(case: Path) -> None:
 )
 def test_the_exported_leaf_key_verifies_the_bundle(case: Path) -> None:
     content = artifact(case)
-    (fact,) = leaf(case).verify(with_artifact(evidence(case), content), Digest.of(content), 0)
+    (fact,) = leaf(case).verify(with_image_manifest(evidence(case), content), Digest.of(content), 0)
     assert fact.digest == Digest.of(content)
     assert fact.claim is (Claim.ATTESTATION if fact.predicate_type else Claim.SIGNATURE)
 

@@ -23,7 +23,7 @@ from sigstore.verify.policy import Identity as Policy
 from controller.base.errors import Refused
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
 from controller.tools.demo.signing_keys import KeyType
-from controller.verify.formats import with_artifact
+from controller.verify.formats import with_image_manifest
 from tests.support.builders.evidence import IMAGE, MANIFEST, attachment, single_evidence, statement
 from tests.support.builders.mutations import ODD_JSON, changed, leaves, paths, replaced
 from tests.support.signers.authorities import ISSUER, SUBJECT, T0, TIME_STAMPING, Identity
@@ -81,7 +81,7 @@ def oracle_accepts(oracle: Verifier, document: dict[str, Any]) -> bool:
 def sigward_accepts(document: dict[str, Any]) -> bool:
     try:
         piece = single_evidence(attachment(SIGSTORE_BUNDLE, json.dumps(document).encode(), artifact_type=SIGSTORE_BUNDLE))
-        piece = with_artifact(piece, MANIFEST)
+        piece = with_image_manifest(piece, MANIFEST)
         facts = SIGSTORE.authority().verify(piece, IMAGE, NOW)
     except Refused:
         return False

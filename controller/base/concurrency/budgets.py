@@ -15,8 +15,7 @@ namespace and holder, and only its first reservation is examined.
 import asyncio
 import itertools
 from collections import Counter
-from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
 from typing import Final, NamedTuple, Self
@@ -24,7 +23,7 @@ from typing import Final, NamedTuple, Self
 import msgspec
 from msgspec import Struct
 
-from controller.base.concurrency.requesters import NO_NAMESPACE, InternalDelay, Requesters
+from controller.base.concurrency.requesters import NO_NAMESPACE, Requesters
 
 
 class Share(NamedTuple):
@@ -40,8 +39,6 @@ class Share(NamedTuple):
 
 
 UNLIMITED: Final = Share(limit=2**63)
-_RECALL_AFTER: Final = 0.1
-"""Seconds until lent units are recalled. Most requests end sooner, and an interrupted one loses its connection."""
 
 
 class Reservation:
@@ -120,16 +117,16 @@ class Budget:
     Args:
         total: The number of units.
         what: Names the units in error messages, for example `lookups under way`.
-        each: The share of a holder, usually a registry.
+        holder_share: The share of a holder, usually a registry.
         namespace: The share of a namespace.
     """
 
-    def __init__(self, total: int, what: str, each: Share = UNLIMITED, namespace: Share = UNLIMITED) -> None:
+    def __init__(self, total: int, what: str, holder_share: Share = UNLIMITED, namespace: Share = UNLIMITED) -> None:
         self.what = what
         self.examined = 0  # how often a waiting reservation was examined; tests check that this grows linearly
         self._total = total
         self._free = total
-        self._holder_share = each
+        self._holder_share = holder_share
         self._namespace_share = namespace
         self._used_by_holder: Counter[str] = Counter()
         self._used_by_namespace: Counter[str] = Counter()
@@ -151,7 +148,7 @@ class Budget:
         return bool(self.held or self._queues)
 
     @property
-    def namespaces(self) -> int:
+    def waiting_namespace_count(self) -> int:
         """The number of namespaces with waiting reservations."""
         return len(self._queues)
 
@@ -313,84 +310,3 @@ class Budget:
         if not self._used_by_namespace[namespace]:
             del self._used_by_namespace[namespace]
         self._schedule_serving()
-
-
-class RecalledError(Exception):
-    """Work on a lent unit was interrupted for another namespace. The caller repeats it."""
-
-
-class LendingBudget(Budget):
-    """A budget for repeatable work, in which a namespace may use idle units beyond its share (ADR 0031).
-
-    A namespace may borrow only after a piece of its work has finished. So if all its work hangs, it stays within its share.
-    If a namespace waits although it is below its share, lent units are "recalled": the newest work on them is interrupted.
-    """
-
-    def __init__(self, total: int, what: str, namespace: Share) -> None:
-        super().__init__(total, what, namespace=namespace)
-        self._borrowers: set[str] = set()  # the namespaces that may exceed their share
-        # The running blocks of `unit` by namespace, the oldest first. Each runs inside a timeout without a deadline, which
-        # is only a handle: `_recall` moves its deadline into the past, and asyncio cancels the block but not its whole task.
-        self._running: dict[str, dict[asyncio.Timeout, None]] = {}
-        self._is_recall_scheduled = False
-
-    @asynccontextmanager
-    async def unit(self, requesters: Requesters, holder: str = "") -> AsyncIterator[None]:
-        """Hold a unit inside the block. Within a namespace, the waiting work of different holders takes turns.
-
-        Raises:
-            RecalledError: The unit was recalled, and the block interrupted.
-        """
-        with await self.reserve(1, holder, requesters) as reservation:
-            namespace, interruption = reservation.namespace, asyncio.timeout(None)
-            running = self._running.setdefault(namespace, {})
-            try:
-                async with interruption:
-                    running[interruption] = None
-                    yield
-                self._borrowers.add(namespace)
-            except TimeoutError:
-                if not interruption.expired():  # a timeout of the work itself, and no recall
-                    raise
-                # Leaving `waiting` records that a delay by Sigward has just ended. So a timeout soon after the recall is not
-                # taken for an outage of the registry.
-                with requesters.waiting(InternalDelay(f"other namespaces needed their share of {self.what}")):
-                    raise RecalledError from None
-            finally:
-                del running[interruption]
-                if not running:
-                    del self._running[namespace]
-                    if not self.queued(namespace):
-                        self._borrowers.discard(namespace)
-
-    def _namespace_has_room(self, namespace: str, count: int) -> bool:
-        return namespace in self._borrowers or super()._namespace_has_room(namespace, count)
-
-    def _serve_queues(self) -> None:
-        super()._serve_queues()
-        if not self._is_recall_scheduled and self._count_owed_units() > 0:
-            self._is_recall_scheduled = True
-            asyncio.get_running_loop().call_later(_RECALL_AFTER, self._recall)
-
-    def _count_owed_units(self) -> int:
-        """Return how many units are missing for the namespaces that wait within their shares."""
-        entitled_units = 0
-        for namespace, queue in self._queues.items():
-            unused_share = max(self._namespace_share.limit - self._used_by_namespace[namespace], 0)
-            entitled_units += min(queue.length, unused_share)  # a waiting reservation needs a single unit
-        return max(entitled_units - self._free, 0)
-
-    def _recall(self) -> None:
-        """Interrupt work beyond the shares, until the units that are owed will be free."""
-        self._is_recall_scheduled = False
-        share = self._namespace_share.limit
-        lent_blocks = []
-        for namespace, running in self._running.items():
-            if namespace != NO_NAMESPACE:
-                beyond_share = list(running)[share:]  # the oldest blocks are within the share
-                lent_blocks += [(namespace, interruption) for interruption in beyond_share]
-        lent_blocks.reverse()  # within a namespace, the newest block comes first
-        for namespace, interruption in lent_blocks[: self._count_owed_units()]:
-            self._borrowers.discard(namespace)
-            if not interruption.expired():
-                interruption.reschedule(0)  # a deadline in the past: asyncio interrupts the block

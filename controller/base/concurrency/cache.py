@@ -1,30 +1,25 @@
 """Caches, and the lookups that fill them. A lookup runs once for all callers, and has a deadline.
 
-There are three parts. `LruCache` stores values. `SharedLookups` runs the work that fetches a value: if 100 Pods need the
-same image at once, the registry is asked once. `Lookup` is the state of such work while it runs, above all its deadline.
+There are two parts. `LruCache` stores values. `SharedLookups` runs the work that fetches a value: if 100 Pods need the
+same image at once, the registry is asked once. The state of such work, above all its deadline, is in `lookup.py`.
 
 This module does not interpret the cached values. The pipeline caches final answers only. An undecided answer goes to the
 callers that wait for it, and is then dropped.
-
-The deadline applies to every request, pause and token of a lookup, including the last redirect. A context variable holds the
-lookup, and the tasks that a lookup starts inherit it. So no function has to pass the deadline on.
 """
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
-from contextvars import ContextVar
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from functools import partial
-from typing import Any, Final, Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import UNLIMITED, Budget, Share
+from controller.base.concurrency.lookup import Lookup, begin_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.concurrency.unawaited import grace_for
 from controller.base.errors import Code, Undecided
-from controller.base.model.reference import Repository
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -130,7 +125,7 @@ class SharedLookups(Generic[K, V]):
         self,
         limit: int,
         longest: float,
-        each: Share = UNLIMITED,
+        holder_share: Share = UNLIMITED,
         namespace: Share = UNLIMITED,
         what: str = "lookups",
         waiting: int | None = None,
@@ -140,7 +135,7 @@ class SharedLookups(Generic[K, V]):
         Args:
             limit: The maximum number of running lookups, and also of the waiting lookups of a namespace.
             longest: The maximum seconds of a lookup.
-            each: A registry's share of the running lookups.
+            holder_share: A registry's share of the running lookups.
             namespace: A namespace's share of the running lookups.
             what: Names the lookups in error messages.
             waiting: The maximum number of waiting lookups, divided equally among the waiting namespaces. Default: `limit`.
@@ -148,7 +143,7 @@ class SharedLookups(Generic[K, V]):
         self._max_waiting_per_namespace = limit
         self._max_waiting = waiting or limit
         self._max_seconds = longest
-        self._budget = Budget(limit, f"{what} under way", each, namespace)
+        self._budget = Budget(limit, f"{what} under way", holder_share, namespace)
         self._flights: dict[K, _Flight[V]] = {}
 
     def __len__(self) -> int:
@@ -186,7 +181,7 @@ class SharedLookups(Generic[K, V]):
         flight = self._flights.get(key)
         grace = grace_for(registry)  # not None if the registry is known to be down, and the caller does not wait for it
         if flight is None:
-            waiting_namespaces = max(self._budget.namespaces, 1)
+            waiting_namespaces = max(self._budget.waiting_namespace_count, 1)
             queue_share = max(self._max_waiting // waiting_namespaces, 1)
             if self._budget.queued(namespace) >= min(self._max_waiting_per_namespace, queue_share):
                 if grace is not None:
@@ -267,90 +262,6 @@ def _deadline_error(flight: _Flight[V], what: str) -> Undecided:
     slow_hosts = flight.running.waiting_for if flight.running else ()
     source = ", ".join(slow_hosts) or what
     return Undecided(Code.DEADLINE, f"no answer in time from {source}", source=source)
-
-
-class Lookup:
-    """A running lookup.
-
-    Attributes:
-        deadline: Its end, in event loop time.
-        requesters: The namespaces that requested it.
-        image_in: The repository that holds the image, if the lookup searches a separate repository for its evidence. With
-            None, the searched repository holds the image.
-        proofs: State of the registry client: its checks that a login can read an image. Some registries answer 403 for
-            evidence that does not exist, and only after such a check does 403 mean "absent". The key identifies the
-            credentials, the repository and the image.
-        searches: State of the registry client, with the same keys: tasks that find out which login can read an image.
-    """
-
-    __slots__ = ("_waiting", "deadline", "image_in", "proofs", "requesters", "searches")
-
-    def __init__(self, deadline: float, requesters: Requesters) -> None:
-        self.deadline = deadline
-        self.requesters = requesters
-        self.image_in: Repository | None = None
-        self.proofs: dict[Hashable, Any] = {}
-        self.searches: dict[Hashable, asyncio.Task[None]] = {}
-        self._waiting: list[str] = []
-
-    @property
-    def remaining(self) -> float:
-        """Seconds until the deadline; 0 or less after it."""
-        return self.deadline - asyncio.get_running_loop().time()
-
-    def holds_image(self, repository: Repository) -> bool:
-        """Return whether `repository` holds the image; false if it holds only evidence about the image."""
-        return self.image_in is None or self.image_in == repository
-
-    @property
-    def waiting_for(self) -> tuple[str, ...]:
-        """The hosts that have not answered yet. Error messages name them."""
-        return tuple(sorted(set(self._waiting)))
-
-    @contextmanager
-    def waiting(self, host: str) -> Iterator[None]:
-        """Add `host` to `waiting_for` inside the block."""
-        self._waiting.append(host)
-        try:
-            yield
-        finally:
-            self._waiting.remove(host)
-
-
-_CURRENT: Final[ContextVar[Lookup | None]] = ContextVar("lookup", default=None)
-
-
-@contextmanager
-def begin_lookup(seconds: float, requesters: Requesters | None = None) -> Iterator[Lookup]:
-    """Start a lookup of at most `seconds`.
-
-    Inside another lookup, it ends no later than the outer lookup, and by default has the same `requesters`.
-    """
-    deadline = asyncio.get_running_loop().time() + seconds
-    outer = _CURRENT.get()
-    if outer:
-        deadline = min(deadline, outer.deadline)
-        requesters = requesters or outer.requesters
-    lookup = Lookup(deadline, requesters or Requesters())
-    token = _CURRENT.set(lookup)
-    try:
-        yield lookup
-    finally:
-        _CURRENT.reset(token)
-        for search in lookup.searches.values():
-            search.cancel()  # after the lookup, no caller waits for a search
-
-
-def current_lookup(seconds: float) -> AbstractContextManager[Lookup]:
-    """Return the current lookup; if there is none, start a lookup of at most `seconds`."""
-    lookup = _CURRENT.get()
-    return begin_lookup(seconds) if lookup is None else nullcontext(lookup)
-
-
-def current_requesters() -> Requesters:
-    """Return the namespaces that requested the current lookup; empty without a lookup."""
-    lookup = _CURRENT.get()
-    return lookup.requesters if lookup else Requesters()
 
 
 async def gather(work: Iterable[Awaitable[V]]) -> list[V]:

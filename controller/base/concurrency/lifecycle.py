@@ -20,7 +20,7 @@ asyncio's default is 256 KiB, and after a failed handshake, the buffer stays in 
 """
 
 
-async def live(start: Callable[[], Awaitable[None]], stop: Callable[[bool], Awaitable[None]]) -> None:
+async def run_until_signal(start: Callable[[], Awaitable[None]], stop: Callable[[bool], Awaitable[None]]) -> None:
     """Run until a signal.
 
     Args:

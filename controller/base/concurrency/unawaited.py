@@ -17,12 +17,12 @@ class Unawaited(NamedTuple):
     """The lookups for which a task does not wait.
 
     Attributes:
-        is_silent: Whether a registry is known not to answer.
+        is_registry_down: Whether a registry is known not to answer.
         grace: Seconds for which the task still waits, counted from the start of the lookup. In this time, the cache that the
             replicas share may supply the answer without the registry.
     """
 
-    is_silent: Callable[[str], bool]
+    is_registry_down: Callable[[str], bool]
     grace: float
 
 
@@ -42,6 +42,6 @@ def not_awaiting(lookups: Unawaited | None) -> Iterator[None]:
 def grace_for(registry: str) -> float | None:
     """Return `Unawaited.grace` if the current task does not wait for this registry, else None."""
     lookups = _CURRENT.get()
-    if lookups is None or not registry or not lookups.is_silent(registry):
+    if lookups is None or not registry or not lookups.is_registry_down(registry):
         return None
     return lookups.grace

@@ -4,7 +4,7 @@ A search in a registry returns a `Discovery`. An `Attachment` is a signature or 
 parsed into `Evidence`. A `Gap` records a failed read, so that "not read" is never mistaken for "does not exist".
 
 Anyone who can push may attach thousands of entries to an image. So they are read in "rounds" of a limited size, and a gap
-keeps the rest as `Unread`.
+keeps the rest as `UnreadEntry`.
 
 `HeldDocuments` are SBOMs and provenance that are not signed themselves. They are trusted if their "holder" is signed: the
 manifest that contains them, or the index that lists this manifest.
@@ -19,7 +19,7 @@ from functools import cached_property
 from msgspec import Struct
 
 from controller.base.errors import Code, Reason
-from controller.base.model.document_places import DocumentPlace, UncountedDocument
+from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.evidence import Origin
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, Manifest
@@ -33,7 +33,7 @@ class EvidenceKind(StrEnum):
     SIMPLE_SIGNING = "OpenPGP signatures"
 
 
-class Listed(Struct, frozen=True, gc=False):
+class ListingEntryId(Struct, frozen=True, gc=False):
     """Identifies an entry of a tag, listing or signature store within this process, regardless of its position.
 
     Attributes:
@@ -65,11 +65,11 @@ class Attachment(Struct, frozen=True):
     artifact_type: str
     annotations: Mapping[str, str]
     payload: bytes
-    listed: Listed | None = None
+    listed: ListingEntryId | None = None
 
 
 @dataclass(frozen=True)
-class Unread:
+class UnreadEntry:
     """An entry of a tag or listing whose content is not fetched yet.
 
     Attributes:
@@ -84,7 +84,7 @@ class Unread:
 
     origin: Origin
     descriptor: Descriptor
-    listed: Listed = field(repr=False)
+    listed: ListingEntryId = field(repr=False)
     is_referrer: bool = False
     artifact_type: str = ""
     inherited: Mapping[str, str] = field(default_factory=dict)
@@ -120,11 +120,11 @@ class Gap(Struct, frozen=True):
     reason: Reason
     is_final: bool
     hides_attestations: bool = False
-    unread: tuple[Unread, ...] = ()
+    unread: tuple[UnreadEntry, ...] = ()
     per_round: int = 0
     weight: int = 0
     unfetched: tuple[Digest, ...] = ()
-    listed: Listed | None = None
+    listed: ListingEntryId | None = None
     holder: Digest | None = None
 
     @property
@@ -168,7 +168,7 @@ class HeldDocuments(Struct, frozen=True):
 
     place: DocumentPlace
     origin: Origin
-    listed: Listed
+    listed: ListingEntryId
     attached_to: Digest
     manifest: Manifest
     layers: tuple[DocumentLayer, ...]
@@ -184,11 +184,11 @@ class Discovery(Struct, frozen=True):
         gaps: The sources that failed.
         referrers: All listed referrers, including the unread referrers.
         documents: Documents that are not signed themselves. A policy accepts them with the field `storedAs`.
-        uncounted: Documents of the same kind that were listed but not read. They only help to explain a refusal.
+        unused_documents: Documents of the same kind that were listed but not read. They only help to explain a refusal.
     """
 
     attachments: tuple[Attachment, ...]
     gaps: tuple[Gap, ...]
     referrers: tuple[Descriptor, ...] = ()
     documents: tuple[HeldDocuments, ...] = ()
-    uncounted: tuple[UncountedDocument, ...] = ()
+    unused_documents: tuple[UnusedDocument, ...] = ()

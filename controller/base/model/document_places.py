@@ -42,7 +42,7 @@ class DocumentPlace(StrEnum):
         return self is not DocumentPlace.SIGNED_REFERRERS
 
 
-class UncountedDocument(Struct, frozen=True):
+class UnusedDocument(Struct, frozen=True):
     """A document that a registry lists, but that was not read. It only explains a refusal: no outcome depends on it.
 
     Attributes:

@@ -228,7 +228,7 @@ def map_facts(verify: Callable[[], Facts], read: Callable[[Facts], Facts]) -> Fa
     return read(facts)
 
 
-class Trusted(Struct, frozen=True):
+class TrustedKey(Struct, frozen=True):
     """A trusted public key or certificate of an authority.
 
     Attributes:
@@ -241,11 +241,11 @@ class Trusted(Struct, frozen=True):
 
 
 @runtime_checkable
-class ListsTrusted(Protocol):
+class HasTrustedKeys(Protocol):
     """An `EvidenceVerifier` that can list the keys or certificates that its policy names, for the status and warnings."""
 
     @property
-    def trusted(self) -> tuple[Trusted, ...]:
+    def trusted(self) -> tuple[TrustedKey, ...]:
         """The keys and certificates that it trusts at present."""
 
 

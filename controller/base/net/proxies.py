@@ -1,7 +1,7 @@
 """Choose the proxy for a URL by the rules of Go, which most programs in a cluster follow.
 
 See https://pkg.go.dev/golang.org/x/net/http/httpproxy. aiohttp and urllib3 read `NO_PROXY` differently (no CIDR, no port),
-so every client passes the result of `Proxies.of` with its request.
+so every client passes the result of `Proxies.proxy_for` with its request.
 """
 
 import ipaddress
@@ -52,9 +52,9 @@ class Proxies:
         self._ca_file = settings.ca_file
         # Load the CA file into a throwaway context, so that a wrong path is reported at the start and not at the first
         # request.
-        self.trust(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
+        self.add_proxy_ca(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
 
-    def of(self, url: URL) -> URL | None:
+    def proxy_for(self, url: URL) -> URL | None:
         """Return the proxy for `url`; None for a direct connection."""
         address = _parse_address(url.raw_host or "")
         if url.raw_host == "localhost" or (address and address.is_loopback):
@@ -63,7 +63,7 @@ class Proxies:
             return None
         return self._proxy_by_scheme.get(url.scheme)
 
-    def trust(self, context: ssl.SSLContext) -> ssl.SSLContext:
+    def add_proxy_ca(self, context: ssl.SSLContext) -> ssl.SSLContext:
         """Add the proxy's CA to a context for connections through the proxy, and return the context."""
         if self._ca_file:
             try:

@@ -17,7 +17,7 @@ from controller.cli.inputs.files import new_namespaces
 from controller.cli.inputs.trust_flags import IDENTITY, ISSUER, NO_SIGNER
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output.messages import note
-from controller.cli.output.waiting import sign_of_life
+from controller.cli.output.waiting import waiting_notice
 from controller.policy.api.files import Document
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
@@ -148,7 +148,7 @@ async def open_configured(arguments: argparse.Namespace) -> AsyncIterator[LiveCl
     """
     client = await connect(options.settings(arguments).limits, arguments)
     async with client:
-        with sign_of_life(client.server):
+        with waiting_notice(client.server):
             # The file of `--config` replaces the settings of the installation, so these are not read then.
             installed = None if arguments.config else await _installed_settings(client)
         yield LiveCluster(client, options.settings(arguments, installed), has_settings=installed is not None)

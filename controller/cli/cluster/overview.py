@@ -32,13 +32,11 @@ from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
 from controller.operator.reverification import failing_workloads
 from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_webhook
-from controller.operator.webhooks.drift import MINIMUM, Difference, find_drift, parse_rendered
-from controller.operator.webhooks.first_install import CONDITION, OpenStart
+from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, Difference, find_drift, parse_rendered
+from controller.operator.webhooks.first_install import OPEN_START_CONDITION, OpenStart
 from controller.operator.webhooks.repairs import with_repairs
 from controller.policy.api.status import READY, REGISTRY_UNAVAILABLE, WARNING
 from controller.report.status_models import SigningService
-
-__all__ = ["Overview", "PodState", "ResourceState", "find_installation", "read_overview", "unready_replicas"]
 
 _POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
 _METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _POLICY_HASH_METRIC)
@@ -326,7 +324,7 @@ async def _read_drift(client: ClusterClient, installation: Installation, overvie
 
     If the user may not read the rendered configurations, only check that the API server sends Pods to Sigward.
     """
-    expected = MINIMUM  # the least that sends Pods to Sigward
+    expected = MINIMAL_WEBHOOKS
     with overview.part("configmap"):
         config_map = await _get(client, resources.CONFIG_MAPS.path(installation.namespace, installation.name))
         files = config_map.get("data") or {}
@@ -357,10 +355,10 @@ async def _check_installation(
 ) -> None:
     """Note in `overview` whether the webhooks still skip Pods after the first installation, and whether they answer.
 
-    A first installation has an "open start": the match condition named `CONDITION` makes the webhooks skip Pods while a
-    certain RoleBinding exists. That RoleBinding is deleted once the API server reaches the webhook.
+    A first installation has an "open start": the match condition named `OPEN_START_CONDITION` makes the webhooks skip Pods
+    while a certain RoleBinding exists. That RoleBinding is deleted once the API server reaches the webhook.
     """
-    if any(entry.get("name") == CONDITION for hook in hooks for entry in hook.get("matchConditions") or ()):
+    if any(entry.get("name") == OPEN_START_CONDITION for hook in hooks for entry in hook.get("matchConditions") or ()):
         with overview.part("open start"):
             overview.drift += await OpenStart(client, installation.namespace, installation.name).drift()
     if any(hook.get("name") == POLICY_WEBHOOK for hook in hooks):

@@ -21,10 +21,10 @@ from controller.kube.paging import read_page
 from controller.kube.referenced_objects import document_of
 from controller.kube.reflector import METADATA_MEDIA_TYPE
 from controller.kube.resources import ApiResource
-from controller.kube.responses import FORBIDDEN, failed, unexpected_response
+from controller.kube.responses import FORBIDDEN, status_error, unexpected_response
 from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 from controller.policy.api.files import SECRET, Document
-from controller.policy.compile.references import Keys, ObjectRef, find_references, keep_referenced_texts
+from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
 
 _SETTINGS_KEY: Final = "config.yaml"
 _MAX_PAGES: Final = 10_000
@@ -156,14 +156,14 @@ async def _list(client: ClusterClient, resource: ApiResource, namespace: str, li
             problem = f"Sigward is not installed in the cluster at {client.server}"
             raise Invalid(Code.INVALID_POLICY, problem, found=f"no resource {resource.plural}")
         if answer.status == FORBIDDEN and resource in {resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS}:
-            reason = failed(answer.what, answer.status, answer.message()).reason
+            reason = status_error(answer.what, answer.status, answer.message()).reason
             expected = "the role sigward-explain (an administrator adds you to the chart value rbac.explainers)"
             raise Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
         value = answer.shallow_json()
         metadata, items = value.get("metadata"), value.get("items") or ()
         if not isinstance(metadata, dict):
             raise unexpected_response(answer.what, "no listing")
-        documents += [Document(resources.trimmed(resource, item)) for item in items]
+        documents += [Document(resources.policy_fields(resource, item)) for item in items]
         token = str(metadata.get("continue") or "")
         if not token:
             return documents
@@ -191,7 +191,7 @@ async def _referenced_objects(client: ClusterClient, documents: Sequence[Documen
     return [document for document in objects if document is not None]
 
 
-async def _read_object(client: ClusterClient, ref: ObjectRef, keys: Keys) -> Document | None:
+async def _read_object(client: ClusterClient, ref: ObjectRef, keys: MaxBytesByKey) -> Document | None:
     """Return the object with only these keys of its `data`; None if it does not exist.
 
     If the object cannot be read, the value of every key is a `Reason` that says why.

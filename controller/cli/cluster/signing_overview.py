@@ -159,7 +159,7 @@ def branch(service: SigningService) -> Branch:
 
 def _children(service: SigningService) -> Iterator[Branch]:
     for weakness in service.let_past:
-        why = (Field("why", weakness.message), Field("repair", weakness.repair, whole=True))
+        why = (Field("why", weakness.message), Field("repair", weakness.repair, no_wrap=True))
         yield Branch(f"the API server does not send everything to {weakness.webhook}", Mark.BAD, why)
     for signer in service.signers:
         mark = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}[signer.ready]

@@ -85,8 +85,7 @@ async def _check_once(installation: "OpenStart") -> str | None:
     # first, because it may finish just after an old replica has answered.
     was_rolling_out = await _is_rolling_out(installation)
     if failure := await installation.check_and_enforce():
-        # `own_grant` finds a RoleBinding that exists only until a first installation begins to enforce.
-        is_first_installation = await installation.own_grant()
+        is_first_installation = await installation.find_initial_role_binding()
         state = "No image is checked until it passes." if is_first_installation else "Enforcement stays as it is."
         return f"The installation check failed. {state}\nLikely cause: {failure.cause}.\nFound: {failure.found}"
     if was_rolling_out:

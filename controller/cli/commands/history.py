@@ -15,7 +15,7 @@ from controller.cli.inputs import options
 from controller.cli.inputs.settings_file import load
 from controller.cli.output.messages import print_result, style
 from controller.cli.output.tree import Branch, Field, draw
-from controller.cli.output.waiting import sign_of_life
+from controller.cli.output.waiting import waiting_notice
 from controller.policy.api.history import HistorySpec
 from controller.report.output_models import VERSION
 from controller.report.status_models import History, HistoryEntry
@@ -76,7 +76,7 @@ async def _read_histories(arguments: argparse.Namespace) -> Mapping[str, History
         from controller.kube.histories import read_histories  # noqa: PLC0415 - an extra, which `connect` has checked
 
         try:
-            with sign_of_life(client.server):
+            with waiting_notice(client.server):
                 return await read_histories(client, limits, arguments.namespace)
         except Undecided as error:
             expected = _EXPECTED_BY_ERROR.get(error.reason.code, "")
@@ -122,5 +122,5 @@ def _signer_branch(entry: HistoryEntry) -> Branch:
     values = {"signer": entry.signer, "issuer": entry.issuer, "builder": entry.builder}
     # Show only the dates: `2025-03-01T12:00:00Z` becomes `2025-03-01`.
     first, last = (time.partition("T")[0] for time in (entry.first_seen, entry.last_seen))
-    fields = tuple(Field(label, text, whole=True) for label, text in values.items() if text)
+    fields = tuple(Field(label, text, no_wrap=True) for label, text in values.items() if text)
     return Branch(f"{entry.label}, from {first} to {last}", fields=fields)

@@ -112,15 +112,15 @@ def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
     """Return the findings in all folders, except for the ignored rules.
 
     Folders may be for different clusters, so they are checked separately. But a policy may refer to a trusted root or key
-    in a different folder: `Lender` supplies these documents.
+    in a different folder: `SharedObjects` supplies these documents.
     """
     limits = load(arguments.config).limits
     documents_by_folder = policy_folders.read_sets(arguments.policy, limits)
-    lender = policy_folders.Lender(documents_by_folder)
+    shared_objects = policy_folders.SharedObjects(documents_by_folder)
     findings = []
     for documents in documents_by_folder:
         files_of_folder = {_file_of(document.origin) for document in documents}
-        from_other_folders = lender.lend_to(documents)
+        from_other_folders = shared_objects.missing_from(documents)
         all_findings = lint.lint([*documents, *from_other_folders], limits, time.time(), arguments.within)
         # A finding in a document of a different folder is reported when that folder is checked.
         findings += [finding for finding in all_findings if _file_of(finding.origin) in files_of_folder]

@@ -105,7 +105,9 @@ def run(arguments: argparse.Namespace) -> int:
     # The flag only changes the default. `model_fields_set` has the keys that the settings file sets explicitly.
     if arguments.report_second_opinion and "second_opinion" not in settings.model_fields_set:
         settings = settings.model_copy(update={"second_opinion": SecondOpinion.REPORT})
-    expected_webhooks = drift.read_rendered(arguments.expected_webhooks) if arguments.expected_webhooks else drift.MINIMUM
+    expected_webhooks = (
+        drift.read_rendered(arguments.expected_webhooks) if arguments.expected_webhooks else drift.MINIMAL_WEBHOOKS
+    )
     operator_options = OperatorOptions(
         within=ClusterOptions(arguments.kubeconfig, arguments.namespace, arguments.tls_secret, arguments.context),
         lease=arguments.lease,

@@ -15,7 +15,7 @@ from controller.cli import exit_codes
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
 from controller.cli.output.tree import write
-from controller.cli.output.waiting import sign_of_life
+from controller.cli.output.waiting import waiting_notice
 
 if TYPE_CHECKING:
     from controller.kube.client import ClusterClient
@@ -59,7 +59,7 @@ def run(arguments: argparse.Namespace) -> int:
         Undecided: The request could not be written, or was not done in time.
     """
     repository = Reference.parse(arguments.image).repository if arguments.image else None
-    with sign_of_life("the operator"):
+    with waiting_notice("the operator"):
         asyncio.run(_recheck(repository, arguments))
     state = "has verified the running images again" if arguments.wait else "is asked to verify the running images again"
     write(f"The operator {state} (result: kubectl sigward status --failing)")
@@ -68,7 +68,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 async def _recheck(repository: Repository | None, arguments: argparse.Namespace) -> None:
     async with await live_cluster.connect(Limits(), arguments) as client:
-        from controller.cli.cluster.overview import find_installation  # noqa: PLC0415 - an extra, which `connect` has checked
+        from controller.cli.cluster.installation import find_installation  # noqa: PLC0415 - an extra, checked by `connect`
         from controller.kube.resources import LEASES  # noqa: PLC0415 - an extra
         from controller.operator.reverification.recheck import annotation  # noqa: PLC0415 - an extra
 

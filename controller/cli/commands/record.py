@@ -25,7 +25,7 @@ from controller.cli.inputs.files import read_policies
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output.messages import note
 from controller.cli.output.tree import write
-from controller.cli.output.waiting import sign_of_life
+from controller.cli.output.waiting import waiting_notice
 from controller.gate.decision.report import Report
 from controller.gate.pipeline import runnable
 from controller.gate.pipeline.gate import Gate
@@ -114,7 +114,7 @@ def run(arguments: argparse.Namespace) -> int:
     command_roots = CommandRoots(settings)
     policies = session.compile_all(documents, settings.limits, roots=command_roots) if arguments.policy else None
 
-    with sign_of_life("the registries"):
+    with waiting_notice("the registries"):
         recorder, reports = asyncio.run(_record(images, arguments, settings, policies))
     if recorder.unanswered:
         source = f"{len(recorder.unanswered)} lookups"
@@ -204,7 +204,7 @@ async def _evaluate(
         deadline = asyncio.get_running_loop().time() + arguments.timeout
         reports = await gate.evaluate(subjects, policies, recorder, deadline)
         for report in reports:
-            note(f"{report.named.image}: {report.verdict.value}")
+            note(f"{report.container_image.image}: {report.verdict.value}")
         return reports
     finally:
         await gate.close()

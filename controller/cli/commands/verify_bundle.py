@@ -33,7 +33,7 @@ from controller.verify import roots
 from controller.verify.authorities.identity import IdentityPattern, TrustedIdentity
 from controller.verify.authorities.keyless import KeylessAuthority
 from controller.verify.authorities.public_keys import KeyedAuthority
-from controller.verify.formats import bundle, with_artifact
+from controller.verify.formats import bundle, with_image_manifest
 from controller.verify.keys import NamedKey, parse
 from controller.verify.roots import TrustedRoot
 from controller.verify.roots.builtin import PUBLIC_GOOD, STAGING
@@ -111,7 +111,7 @@ def run(arguments: argparse.Namespace) -> int:
             attachment = Attachment(_PLACEHOLDER_ORIGIN, media_type="", artifact_type="", annotations={}, payload=text)
             evidence = bundle.parse(attachment, limits)
             if content is not None:  # some keys, such as Ed25519, sign the content itself and not its digest
-                evidence = with_artifact(evidence, content)
+                evidence = with_image_manifest(evidence, content)
             verified = _verify_under_any_root(authorities, evidence, digests)
             if arguments.second_opinion:
                 _require_second_opinion(evidence, verified)

@@ -59,7 +59,7 @@ def of_images(
             if workload is None:
                 yield from of_report(report)
                 continue
-            origin = workload.origins.get(report.named.pointer, workload.file)
+            origin = workload.origins.get(report.container_image.pointer, workload.file)
             if chart and workload.template:
                 origin = _origin_in_chart(chart, workload.template)
             file, line = location(origin)

@@ -32,13 +32,13 @@ from controller.cli.output import html, json, junit, many_images, progress
 from controller.cli.output.messages import note
 from controller.cli.output.text import branch, group, summary
 from controller.cli.output.tree import TerminalStyle, draw
-from controller.cli.output.waiting import sign_of_life
+from controller.cli.output.waiting import waiting_notice
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Outcome, Report, Verdict
 from controller.policy.compile.compiled import Snapshot, TrustException
 from controller.report import output_models
 from controller.report.enforcement import describe
-from controller.report.findings import ends, refusals, settled
+from controller.report.findings import format_expiry, has_definite_refusal, refusals
 
 _MAX_LISTED_NAMESPACES: Final = 8
 _MAX_LISTED_REGISTRIES: Final = 3
@@ -105,12 +105,12 @@ class EvaluatedRequest(Struct, frozen=True):
         """Return a test case per image and workload."""
         cases = []
         for workload, report in self._reports_with_workload_names():
-            image, container = report.named.image, report.named.container
+            image, container = report.container_image.image, report.container_image.container
             case = junit.JunitCase(workload or "images", f"{image} ({container})" if container else image)
             if report.verdict is Verdict.DENY:
                 causes = refusals(report)
-                details = [f"{describe(cause)}. Next: {cause.typed_step}" for cause in causes]
-                status = junit.FAILED if settled(report) else junit.UNDECIDED
+                details = [f"{describe(cause)}. Next: {cause.command_line_step}" for cause in causes]
+                status = junit.FAILED if has_definite_refusal(report) else junit.UNDECIDED
                 case = replace(case, status=status, message=describe(causes[0]), details=details)
             cases.append(case)
         return cases
@@ -186,7 +186,7 @@ def evaluate(arguments: argparse.Namespace) -> EvaluatedRequest:
     else:
         request = asyncio.run(_request_by_cluster(arguments))
 
-    with sign_of_life(_describe_registries(request.images.subjects)):
+    with waiting_notice(_describe_registries(request.images.subjects)):
         evaluation = asyncio.run(_evaluate_request(request, arguments))
     if arguments.attestation_type and any(map(_lacks_only_the_signature, evaluation.reports)):
         note("the attestations are verified, but a signature is required too; `sigward verify-attestation` needs none")
@@ -233,7 +233,7 @@ def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot) ->
     for exception in policies.exceptions:
         matching_subjects = list(_subjects_matching(exception, subjects))
         if matching_subjects and time.time() >= exception.until:
-            note(f"exception {exception.name} expired at {ends(exception)} and has no effect")
+            note(f"exception {exception.name} expired at {format_expiry(exception)} and has no effect")
         elif exception.namespaces is not None and any(not subject.workload.namespace for subject in matching_subjects):
             namespaces = ", ".join(sorted(exception.namespaces)[:_MAX_LISTED_NAMESPACES])
             note(f"exception {exception.name} applies only to namespace {namespaces}: add -n")

@@ -17,7 +17,7 @@ from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.cluster.connection import LiveCluster
 from controller.cli.evaluation import session
-from controller.cli.evaluation.undated_exceptions import created_at
+from controller.cli.evaluation.undated_exceptions import with_creation_time
 from controller.cli.evaluation.workloads import OwnedWorkload, Workloads
 from controller.cli.inputs import trust_flags
 from controller.cli.inputs.files import read_policies
@@ -132,17 +132,17 @@ async def _compile_flag_policies(
 
 async def evaluate_workloads(
     workloads: Sequence[OwnedWorkload], policies: Snapshot, settings: Settings, arguments: argparse.Namespace
-) -> list[impact.Evaluated]:
+) -> list[impact.EvaluatedWorkload]:
     """Return the reports by workload, within `--timeout` and `--parallel`."""
     digests = DigestResolver(settings, time.time, _ignore_cache_metric)
     async with session.open_session(settings, arguments.timeout, policies.named_registries) as gate_session:
 
-        async def evaluate(workload: OwnedWorkload) -> impact.Evaluated:
+        async def evaluate(workload: OwnedWorkload) -> impact.EvaluatedWorkload:
             reports = await _evaluate_pods(workload, policies, gate_session, digests)
             workload_object = output_models.Object(
                 file="", kind=workload.kind, namespace=workload.namespace, name=workload.name
             )
-            return impact.Evaluated(workload_object, workload.owner, _distinct_reports(reports))
+            return impact.EvaluatedWorkload(workload_object, workload.owner, _distinct_reports(reports))
 
         try:
             return await map_parallel(evaluate, workloads, arguments.parallel, "workloads")
@@ -199,7 +199,7 @@ async def compile_for_cluster(paths: Sequence[Path], cluster: LiveCluster, workl
 
     limits = cluster.settings.limits
     # An exception in a file has no creation time yet. Treat it as if it were created at this moment.
-    given = list(created_at(read_policies(paths, limits), datetime.now(UTC)))
+    given = list(with_creation_time(read_policies(paths, limits), datetime.now(UTC)))
     combined = await with_cluster_objects(cluster.client, given, limits)
     for part, reason in combined.unreadable:
         cluster.note_unread(part, reason)

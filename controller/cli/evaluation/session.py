@@ -18,7 +18,7 @@ from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Reference
 from controller.base.model.source import Source
 from controller.base.settings import Limits, Settings
-from controller.cli.evaluation.undated_exceptions import created_at
+from controller.cli.evaluation.undated_exceptions import with_creation_time
 from controller.cli.evaluation.unmatched_images import explain_unmatched
 from controller.cli.inputs.docker_logins import user_logins
 from controller.cli.inputs.files import new_namespaces, read_policies, with_line
@@ -100,7 +100,7 @@ def compile_files(
     Raises:
         Invalid: A policy is invalid. The webhook would deny every image that it matches, but here the user can correct it.
     """
-    documents = list(created_at(read_policies(paths, roots.limits), datetime.now(UTC)))
+    documents = list(with_creation_time(read_policies(paths, roots.limits), datetime.now(UTC)))
     return compile_all([*documents, *new_namespaces(namespaces, documents)], roots.limits, number, roots=roots)
 
 

@@ -11,7 +11,7 @@ from controller.cli.output.messages import note
 from controller.policy.api.files import TRUST_EXCEPTION, Document
 
 
-def created_at(documents: Iterable[Document], time: datetime) -> Iterator[Document]:
+def with_creation_time(documents: Iterable[Document], time: datetime) -> Iterator[Document]:
     """Yield the documents. Exceptions without a time of creation get `time`, and a note says so."""
     timestamp = time.astimezone(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
     for document in documents:

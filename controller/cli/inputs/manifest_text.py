@@ -119,23 +119,23 @@ class _ManifestReader(yaml_file.YamlReader):
     An ambiguous scalar (`0644`, `yes`) is read as text. Its type cannot matter, because image names are always text.
     """
 
-    doubtful_as_text = True
+    is_lenient = True
 
     def check_tag(self, event: Any) -> None:
         """Accept every tag."""
 
-    def scalar(self, event: Any) -> Any:
+    def read_scalar(self, event: Any) -> Any:
         """Return the value of a scalar. `!!null` gives None, `!!binary` is decoded, and any further tag gives text."""
         if event.tag == f"{_TAG_PREFIX}null":
             return None
         if event.tag != f"{_TAG_PREFIX}binary":
-            return super().scalar(event)
+            return super().read_scalar(event)
         try:
             return base64.b64decode("".join(event.value.split()), validate=True).decode(errors="replace")
         except ValueError:
-            raise self.invalid(event, "a value with the tag !!binary must be base64") from None
+            raise self.error_at(event, "a value with the tag !!binary must be base64") from None
 
-    def mapping(self, start: Any, events: Iterator[Any], depth: int) -> dict[str, Any]:
+    def read_mapping(self, start: Any, events: Iterator[Any], depth: int) -> dict[str, Any]:
         """Read the events of a mapping up to its end, apply merge keys (`<<: *defaults`), and record the keys' lines.
 
         The later value of a duplicate key wins. That is an error if the values differ and decide which images run.
@@ -147,12 +147,12 @@ class _ManifestReader(yaml_file.YamlReader):
         while not isinstance(event := next(events), yaml.MappingEndEvent):
             key = self._read_key(event, events, depth)
             is_merge = _is_merge_key(event)
-            value = self.member(key, events, depth)
+            value = self.read_member_value(key, events, depth)
             members = self._merged_members(event, value) if is_merge else {key: value}
             for name, member in members.items():
                 overrides_merged_key = not is_merge and name not in explicit_keys
                 if not overrides_merged_key and _is_conflict(mapping, name, member):
-                    raise self.invalid(event, _DUPLICATE_KEY, found=repr(name[:60]))
+                    raise self.error_at(event, _DUPLICATE_KEY, found=repr(name[:60]))
                 mapping[name] = member
                 lines[name] = event.start_mark.line + 1
             if not is_merge:
@@ -161,12 +161,12 @@ class _ManifestReader(yaml_file.YamlReader):
 
     def _read_key(self, event: Any, events: Iterator[Any], depth: int) -> str:
         """Read a key. A number or boolean becomes text, as in the conversion to JSON."""
-        key = self.value(event, events, depth + 1)
+        key = self.read_value(event, events, depth + 1)
         self.check_characters(event, is_key=True)
         if isinstance(key, bool | int | float):
             return json.dumps(key)
         if not isinstance(key, str):
-            raise self.invalid(event, "a key must be text; put it in quotes", found=json.dumps(key)[:60])
+            raise self.error_at(event, "a key must be text; put it in quotes", found=json.dumps(key)[:60])
         return key
 
     def _merged_members(self, event: Any, value: Any) -> dict[str, Any]:
@@ -175,7 +175,7 @@ class _ManifestReader(yaml_file.YamlReader):
         sources = value if isinstance(value, list) else [value]
         for source in reversed(sources):
             if not isinstance(source, dict):
-                raise self.invalid(event, "<< needs a mapping, or a list of mappings")
+                raise self.error_at(event, "<< needs a mapping, or a list of mappings")
             members |= source
         return members
 

@@ -2,7 +2,7 @@
 
 A "set" is a list of objects that are linted together: policies with their trusted roots, keys and exceptions. Every folder
 is a set, because `prod/` and `staging/` may have policies of the same name. But a policy in `prod/` may refer to a
-TrustRoot in `shared/`, so a `Lender` adds such objects from the remaining sets.
+TrustRoot in `shared/`, so `SharedObjects` adds such objects from the remaining sets.
 """
 
 import os
@@ -86,7 +86,7 @@ def _read_folder(folder: Path, limits: Limits) -> list[Document]:
     return documents
 
 
-class Lender:
+class SharedObjects:
     """Supplies the objects that a set may refer to, but that are in a different set. TrustExceptions are never supplied."""
 
     def __init__(self, sets: Sequence[Sequence[Document]]) -> None:
@@ -97,7 +97,7 @@ class Lender:
             document for document in self._shared_objects if document.kind not in (*POLICY_KINDS, "Namespace")
         ]
 
-    def lend_to(self, documents: Sequence[Document]) -> list[Document]:
+    def missing_from(self, documents: Sequence[Document]) -> list[Document]:
         """Return the trusted roots and keys that the set `documents` lacks.
 
         A set without policies, such as a folder of TrustExceptions, also gets the policies and Namespaces.

@@ -13,7 +13,7 @@ from controller.base.structs import replace
 from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.effect import Effect
 from controller.report.denial import help_texts
-from controller.report.findings import Finding, findings, pinned_name, refusals, warned
+from controller.report.findings import Finding, findings, pinned_name, refusals, warning_findings
 from controller.report.sanitize import clean
 
 Level = Literal["error", "warning", "note"]
@@ -42,9 +42,9 @@ def of_report(report: Report, workload: str = "", file: str = "", line: int = 1)
     for level, finding in _findings_with_levels(report):
         # A finding that `denies` is no error if the policy's mode is Warn or Audit. Say so in the message.
         mode_remark = "Enforce would deny" if finding.denies and level != "error" else ""
-        problem = ": ".join(text for text in (title, finding.place, mode_remark, finding.why) if text)
+        problem = ": ".join(text for text in (title, finding.policy_and_requirement, mode_remark, finding.why) if text)
         # The step's command is a template. Fill in the image, pinned to its digest.
-        step = finding.typed_step
+        step = finding.command_line_step
         step = replace(step, command=step.command_for(pinned_name(report)))
         sentences = [problem, f"Next: {step}"]
         if level == "error":
@@ -53,7 +53,7 @@ def of_report(report: Report, workload: str = "", file: str = "", line: int = 1)
 
 
 def _image_title(report: Report, workload: str) -> str:
-    image, container = report.named.image, report.named.container
+    image, container = report.container_image.image, report.container_image.container
     details = []
     if workload:
         details.append(workload)
@@ -66,7 +66,7 @@ def _findings_with_levels(report: Report) -> Iterator[tuple[Level, Finding]]:
     """Yield every finding with its level: an error if it denies, a warning if it warns, a note if it is only audited."""
     if report.verdict is Verdict.DENY:
         yield from (("error", finding) for finding in refusals(report))
-    yield from (("warning", finding) for finding in warned(report))
+    yield from (("warning", finding) for finding in warning_findings(report))
     yield from (("note", finding) for finding in findings(report, Effect.AUDIT))
 
 

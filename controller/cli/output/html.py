@@ -111,9 +111,9 @@ def _card(title: str, report: Report) -> ImageCard:
     """Collect everything that the page shows about an image. `title` names its object, and may be empty."""
     verdict = _VERDICT_BADGES[report.verdict]
     # The image is denied only because a result is unknown, as in an outage. Do not present that as a refusal.
-    if report.verdict is Verdict.DENY and not findings.settled(report):
+    if report.verdict is Verdict.DENY and not findings.has_definite_refusal(report):
         verdict = Badge("open", "Undecided")
-    container = report.named.container
+    container = report.container_image.container
     where = f"{title} container {container}".strip() if container else title
 
     if report.verdict is Verdict.DENY:
@@ -128,8 +128,8 @@ def _card(title: str, report: Report) -> ImageCard:
 
     advice, command = [], ""
     # Only the most important finding gets advice.
-    if cause := findings.leading(report):
-        step = cause.typed_step
+    if cause := findings.leading_finding(report):
+        step = cause.command_line_step
         sentences = [templating.sentence(step.text), templating.sentence(step.more), *help_texts([report])]
         advice = [text for text in sentences if text]
         command = step.command_for(findings.pinned_name(report))
@@ -138,14 +138,14 @@ def _card(title: str, report: Report) -> ImageCard:
 
 def _facts(title: str, report: Report) -> dict[str, str]:
     """Return the rows at the top of a card. "means" is the complete reference, if the image is named by a short form."""
-    named = report.named
-    is_short_form = str(report.reference) != named.image
+    container_image = report.container_image
+    is_short_form = str(report.reference) != container_image.image
     facts = {
         "means": str(report.reference or "") if is_short_form else "",
         "digest": str(report.digest or ""),
         "object": title,
-        "container": named.container,
-        "at": named.pointer,
+        "container": container_image.container,
+        "at": container_image.pointer,
         "stale": "evaluated with earlier evidence, because the registry is unavailable" if report.stale else "",
     }
     return {name: value for name, value in facts.items() if value}
@@ -185,7 +185,7 @@ def _distinct_checks(result: RequirementResult) -> list[Check]:
 
 def _message(reason: Reason) -> str:
     """Return the message of a reason; empty if the page's line `expected` makes it redundant."""
-    only_restates_outcome = reason.message in findings.OBVIOUS
+    only_restates_outcome = reason.message in findings.OUTCOME_MESSAGES
     if only_restates_outcome and reason.expected:
         return ""
     return reason.message

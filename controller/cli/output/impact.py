@@ -30,7 +30,7 @@ def _enforced_result(report: Report) -> output_models.Result:
     """
     finding = enforced_refusal(report)
     if finding:
-        return "Refused" if finding.settled else "Undecided"
+        return "Refused" if finding.is_definite else "Undecided"
     # Nothing refuses the image. An unknown result still makes it Undecided, unless a TrustException admits it anyway.
     if report.undecided and not any(policy.exceptions for policy in report.policies):
         return "Undecided"
@@ -43,7 +43,7 @@ def _failure_text(report: Report) -> str:
     return describe(finding) if finding else str(report.undecided_reason or "")
 
 
-class Evaluated(Struct, frozen=True):
+class EvaluatedWorkload(Struct, frozen=True):
     """A workload with its team and the distinct reports of its Pods."""
 
     object: output_models.Object
@@ -68,14 +68,16 @@ class Evaluated(Struct, frozen=True):
     @property
     def reasons(self) -> list[tuple[str, str]]:
         """The images that do not pass, as pairs of image and reason."""
-        return list(dict.fromkeys((short_digests(report.named.image), _failure_text(report)) for report in self.failing))
+        return list(
+            dict.fromkeys((short_digests(report.container_image.image), _failure_text(report)) for report in self.failing)
+        )
 
 
 class ClusterImpact(Struct, frozen=True):
     """The evaluated workloads of a cluster. `gaps` describes the parts that could not be read."""
 
     cluster: output_models.Cluster
-    workloads: Sequence[Evaluated]
+    workloads: Sequence[EvaluatedWorkload]
     gaps: Sequence[str]
 
     def document(self) -> output_models.Impact:
@@ -135,7 +137,7 @@ class ClusterImpact(Struct, frozen=True):
     def _cluster_phrase(self) -> str:
         return f"in context {self.cluster.context}" if self.cluster.context else f"at {self.cluster.server}"
 
-    def _failing_by_owner(self) -> Iterator[tuple[str, list[Evaluated]]]:
+    def _failing_by_owner(self) -> Iterator[tuple[str, list[EvaluatedWorkload]]]:
         """Yield the workloads that do not pass, under a heading per owner. Workloads without an owner come last."""
         failing = sorted(
             (workload for workload in self.workloads if workload.failing),
@@ -165,14 +167,14 @@ class ClusterImpact(Struct, frozen=True):
         return f"{line}; {counts.undecided} undecided" if counts.undecided else line
 
 
-def _brief_branch(workload: Evaluated) -> Branch:
+def _brief_branch(workload: EvaluatedWorkload) -> Branch:
     fields = []
     for image, why in workload.reasons:
         fields += [Field("image", image), Field("why", why)]
     return Branch(workload.title, _failure_mark(workload), tuple(fields))
 
 
-def _detailed_branch(workload: Evaluated) -> Branch:
+def _detailed_branch(workload: EvaluatedWorkload) -> Branch:
     """Return the tree of a workload with all checks of its failing images."""
     mark = _failure_mark(workload)
     images = group(workload.title, workload.failing, brief=False).children
@@ -181,5 +183,5 @@ def _detailed_branch(workload: Evaluated) -> Branch:
     return Branch(workload.title, mark, children=tuple(marked_images))
 
 
-def _failure_mark(workload: Evaluated) -> Mark:
+def _failure_mark(workload: EvaluatedWorkload) -> Mark:
     return Mark.BAD if workload.result == "Refused" else Mark.OPEN

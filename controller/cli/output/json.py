@@ -13,7 +13,7 @@ from controller.gate.decision import report as gate_report
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
 from controller.report import output_models, output_schema
-from controller.report.findings import ends, leading, settled
+from controller.report.findings import format_expiry, has_definite_refusal, leading_finding
 
 FORMAT_VERSION: Final = 1
 """The field `version` of the published documents."""
@@ -47,7 +47,7 @@ def result(report: gate_report.Report) -> output_models.Result:
     """Return the result of an image: Undecided if it is denied only because of unknown results."""
     if report.verdict is not gate_report.Verdict.DENY:
         return "Pass"
-    return "Refused" if settled(report) else "Undecided"
+    return "Refused" if has_definite_refusal(report) else "Undecided"
 
 
 def worst(results: Iterable[output_models.Result]) -> output_models.Result:
@@ -91,10 +91,10 @@ def summary(results: Sequence[output_models.Result], warned: int = 0) -> output_
 def image(report: gate_report.Report, where: output_models.Object | None = None) -> output_models.Image:
     """Convert a report. `where` is the object that names the image."""
     return output_models.Image(
-        image=report.named.image,
+        image=report.container_image.image,
         object=where,
-        pointer=report.named.pointer,
-        container=report.named.container,
+        pointer=report.container_image.pointer,
+        container=report.container_image.container,
         reference=str(report.reference or ""),
         digest=str(report.digest or ""),
         result=result(report),
@@ -109,10 +109,10 @@ def image(report: gate_report.Report, where: output_models.Object | None = None)
 
 def reason(value: errors.Reason | None) -> output_models.Reason | None:
     """Convert a reason. Return None for None."""
-    return None if value is None else given(value)
+    return None if value is None else required_reason(value)
 
 
-def given(value: errors.Reason) -> output_models.Reason:
+def required_reason(value: errors.Reason) -> output_models.Reason:
     """Convert a reason that is known not to be None."""
     return output_models.Reason(value.code.value, value.message, value.expected, value.found)
 
@@ -125,15 +125,15 @@ def error(failure: errors.SigwardError) -> output_models.Error:
     elif isinstance(failure, errors.Refused):
         code = 1
     field = failure.field if isinstance(failure, errors.Invalid) else ""
-    return output_models.Error(FORMAT_VERSION, code, field, given(failure.reason))
+    return output_models.Error(FORMAT_VERSION, code, field, required_reason(failure.reason))
 
 
 def _next_step(report: gate_report.Report) -> str:
     """Return the next step for a denied or warned image, without its command; otherwise empty."""
-    cause = leading(report)
+    cause = leading_finding(report)
     if cause is None:
         return ""
-    step = cause.typed_step
+    step = cause.command_line_step
     return f"{step.text}; {step.more}" if step.more else step.text
 
 
@@ -173,7 +173,9 @@ def _requirement(requirement: gate_report.RequirementResult) -> output_models.Re
 def _exception(exception: TrustException | None) -> output_models.Exempting | None:
     if exception is None:
         return None
-    return output_models.Exempting(exception.name, exception.owner, exception.ticket, exception.reason, ends(exception))
+    return output_models.Exempting(
+        exception.name, exception.owner, exception.ticket, exception.reason, format_expiry(exception)
+    )
 
 
 def _check(check: gate_report.Check) -> output_models.Check:

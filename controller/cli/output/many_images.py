@@ -11,7 +11,7 @@ from controller.cli.output.tables import Table
 from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.effect import Effect
-from controller.report.findings import Finding, findings, refusals, short_digests, warned
+from controller.report.findings import Finding, findings, refusals, short_digests, warning_findings
 
 MANY: Final = 10
 """With more images than this, their trees do not fit on a screen."""
@@ -48,13 +48,13 @@ def overview(reports: Iterable[tuple[str, Report]], style: TerminalStyle) -> lis
         numbers = set()
         for mark, finding in _marked_findings(report):
             # Two findings are the same problem if they differ only in the image. A new problem gets the next number.
-            key = (mark, finding.place, _without_image(finding.why, report))
+            key = (mark, finding.policy_and_requirement, _without_image(finding.why, report))
             if key not in problems:
                 problems[key] = _SharedProblem(len(problems) + 1, mark, finding, report, images=set())
             problem = problems[key]
-            problem.images.add(report.named.image)
+            problem.images.add(report.container_image.image)
             numbers.add(problem.number)
-        row = _ImageRow(text.result_word(report), tuple(sorted(numbers)), report.named.image)
+        row = _ImageRow(text.result_word(report), tuple(sorted(numbers)), report.container_image.image)
         workloads_by_row.setdefault(row, []).append(workload)
 
     rows = []
@@ -77,8 +77,8 @@ def _rank(workload_and_report: tuple[str, Report]) -> int:
 def _marked_findings(report: Report) -> list[tuple[Mark, Finding]]:
     """Return the findings that deny, warn or are only audited, with their marks."""
     denying = refusals(report) if report.verdict is Verdict.DENY else ()
-    marked = [(Mark.BAD if finding.settled else Mark.OPEN, finding) for finding in denying]
-    marked += [(Mark.WARN, finding) for finding in warned(report)]
+    marked = [(Mark.BAD if finding.is_definite else Mark.OPEN, finding) for finding in denying]
+    marked += [(Mark.WARN, finding) for finding in warning_findings(report)]
     marked += [(Mark.NOTE, finding) for finding in findings(report, Effect.AUDIT)]
     return marked
 
@@ -93,7 +93,7 @@ def _without_image(why: str, report: Report) -> str:
 
 def _problem_branch(problem: _SharedProblem) -> Branch:
     finding, count = problem.finding, len(problem.images)
-    cause = ": ".join(filter(None, (finding.place, finding.reason.code)))
+    cause = ": ".join(filter(None, (finding.policy_and_requirement, finding.reason.code)))
     title = f"Problem {problem.number}, in {count} image{'' if count == 1 else 's'}: {cause}"
-    fields = (Field("image" if count == 1 else "example", problem.report.named.image), Field("why", finding.why))
+    fields = (Field("image" if count == 1 else "example", problem.report.container_image.image), Field("why", finding.why))
     return Branch(title, problem.mark, fields, (text.next_branch(problem.report, finding),))

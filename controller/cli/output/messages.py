@@ -9,7 +9,7 @@ from controller.base.parsing.field_errors import MAX_DESCRIBED_PROBLEMS, Invalid
 from controller.cli.output import annotations, json
 from controller.cli.output.tree import TerminalStyle, write
 from controller.report import output_schema
-from controller.report.command_advice import cluster_step, typed_step
+from controller.report.command_advice import cluster_step, command_line_step
 from controller.report.sanitize import clean
 
 
@@ -60,7 +60,7 @@ def _next_step(error: SigwardError) -> str:
         return reason.advice
     if isinstance(error, Undecided) and error.source == API_SERVER:
         return str(cluster_step(reason.code))
-    return str(typed_step(reason.code, expected=reason.expected))
+    return str(command_line_step(reason.code, expected=reason.expected))
 
 
 def note(text: str) -> None:

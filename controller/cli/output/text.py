@@ -14,7 +14,15 @@ from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.gate.decision.report import Check, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
-from controller.report.findings import OBVIOUS, Finding, ends, leading, pinned_name, settled, shown_outcome
+from controller.report.findings import (
+    OUTCOME_MESSAGES,
+    Finding,
+    format_expiry,
+    has_definite_refusal,
+    leading_finding,
+    pinned_name,
+    shown_outcome,
+)
 
 _VERDICT_MARKS = {Verdict.ALLOW: Mark.GOOD, Verdict.AUDIT: Mark.GOOD, Verdict.WARN: Mark.WARN, Verdict.DENY: Mark.BAD}
 _EFFECT_WORDS = {Effect.IGNORE: "ignored", Effect.AUDIT: "recorded", Effect.WARN: "warned about", Effect.DENY: "refused"}
@@ -29,12 +37,12 @@ def explanation(report: Report, style: TerminalStyle, *, brief: bool = False) ->
 
 def branch(report: Report, *, brief: bool = False) -> Branch:
     """Return the tree of an image."""
-    named = report.named
-    title = f"{named.image} ({named.container})" if named.container else named.image
+    container_image = report.container_image
+    title = f"{container_image.image} ({container_image.container})" if container_image.container else container_image.image
     # The location of evidence starts with its repository and a space. For the image's repository, that is not printed.
     repository_prefix = f"{report.reference.repository} " if report.reference else ""
     children = [_policy_branch(policy, repository_prefix, brief=brief) for policy in report.policies]
-    if cause := leading(report):
+    if cause := leading_finding(report):
         children.append(next_branch(report, cause))
     return Branch(title, _image_mark(report), tuple(_image_fields(report)), tuple(children))
 
@@ -65,11 +73,11 @@ def result_word(report: Report) -> str:
         case Verdict.WARN:
             return "allowed with a warning"
         case Verdict.DENY:
-            return "refused" if settled(report) else "undecided"
+            return "refused" if has_definite_refusal(report) else "undecided"
 
 
 def _image_mark(report: Report) -> Mark:
-    if report.verdict is Verdict.DENY and not settled(report):
+    if report.verdict is Verdict.DENY and not has_definite_refusal(report):
         return Mark.OPEN
     return _VERDICT_MARKS[report.verdict]
 
@@ -78,12 +86,12 @@ def _image_fields(report: Report) -> Iterator[Field]:
     """Yield the fields below the name of an image. "means" is its complete name, and "at" its JSON pointer in the object."""
     remark = " (undecided)" if result_word(report) == "undecided" else ""
     yield Field("verdict", f"{report.verdict.value}{remark}")
-    if report.reference and (full_name := _full_name(report.reference)) != report.named.image:
+    if report.reference and (full_name := _full_name(report.reference)) != report.container_image.image:
         yield Field("means", full_name)
     if report.digest:
         yield Field("digest", str(report.digest))
-    if report.named.pointer:
-        yield Field("at", report.named.pointer)
+    if report.container_image.pointer:
+        yield Field("at", report.container_image.pointer)
     if report.stale:
         yield Field("stale", "evaluated with earlier evidence, because the registry is unavailable")
     if report.reason:
@@ -98,15 +106,15 @@ def _full_name(reference: Reference) -> str:
 
 def next_branch(report: Report, cause: Finding) -> Branch:
     """Return the next step. The lines of its command can be copied into a shell."""
-    step, image = cause.typed_step, pinned_name(report)
+    step, image = cause.command_line_step, pinned_name(report)
     if cause.reason.code is Code.NOT_RECORDED:
         # A policy test lacks the stored evidence of this image, and the step is `sigward record`. The test looks up the
         # evidence by the name as written, so the command must not use the digest.
-        image = report.named.image
+        image = report.container_image.image
     # Break the command with backslashes before the image and before a second cosign command, so that its lines stay short.
     command = step.command_for("\\\n  " + image).replace(" && cosign ", " \\\n  && cosign ")
     lines = command.split("\n") if command else []
-    fields = [Field(label="", text=line, whole=True) for line in lines]
+    fields = [Field(label="", text=line, no_wrap=True) for line in lines]
     if step.more:
         fields.append(Field(label="", text=step.more))
     return Branch(step.text, Mark.NEXT, tuple(fields))
@@ -125,7 +133,7 @@ def _exception_fields(exception: TrustException | None) -> Iterator[Field]:
     """Describe the exception that admitted the image: its name, expiry, reason and owner."""
     if exception is None:
         return
-    yield Field("exception", f"{exception.name} until {ends(exception)}: {exception.reason}")
+    yield Field("exception", f"{exception.name} until {format_expiry(exception)}: {exception.reason}")
     if exception.owner or exception.ticket:
         ticket = f"({exception.ticket})" if exception.ticket else ""
         yield Field("of", " ".join(filter(None, (exception.owner, ticket))))
@@ -147,7 +155,7 @@ def _policy_branch(result: PolicyResult, repository_prefix: str, *, brief: bool)
         if result.help.message:
             fields.append(Field("help", result.help.message))
         if result.help.url:
-            fields.append(Field("see", result.help.url, whole=True))
+            fields.append(Field("see", result.help.url, no_wrap=True))
     children = []
     for requirement in result.requirements:
         children.append(_requirement_branch(requirement, repository_prefix, brief=brief))
@@ -169,7 +177,8 @@ def _requirement_branch(result: RequirementResult, repository_prefix: str, *, br
     if not passed and result.effect is not Effect.DENY:
         title += f", {_EFFECT_WORDS[result.effect]}"
     reason = result.reason
-    if reason and reason.message in OBVIOUS:  # such a message only repeats the outcome in the title, so show just its code
+    # Such a message only repeats the outcome in the title, so show just its code.
+    if reason and reason.message in OUTCOME_MESSAGES:
         title += f" ({reason.code})"
         reason = replace(reason, message="")
 

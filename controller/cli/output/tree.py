@@ -37,11 +37,11 @@ class Mark(Enum):
 
 
 class Field(Struct, frozen=True):
-    """A value with a label. The labels of a branch are aligned. The text is not wrapped if it is `whole`."""
+    """A value with a label. The labels of a branch are aligned."""
 
     label: str
     text: str
-    whole: bool = False
+    no_wrap: bool = False
 
 
 class Branch(Struct, frozen=True):
@@ -142,7 +142,7 @@ def _field_lines(fields: tuple[Field, ...], style: TerminalStyle, width: int) ->
     for field in fields:
         label = field.label.ljust(label_width) + "  " if label_width else ""
         text = clean(field.text)
-        wrapped = [text] if field.whole else _wrapped(text, width - len(label))
+        wrapped = [text] if field.no_wrap else _wrapped(text, width - len(label))
         yield style.paint(label, Mark.NOTE) + wrapped[0]
         yield from (" " * len(label) + line for line in wrapped[1:])
 

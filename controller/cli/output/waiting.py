@@ -15,7 +15,7 @@ PATIENCE: Final = 2.0
 
 
 @contextmanager
-def sign_of_life(awaited: str) -> Iterator[None]:
+def waiting_notice(awaited: str) -> Iterator[None]:
     """Print "waiting for `awaited` …" on a terminal if the block takes longer than `PATIENCE`."""
     if not sys.stderr.isatty():
         yield

@@ -159,7 +159,7 @@ def as_platform_findings(
         pieces=pieces,
         gaps=gaps,
         unreadable=unreadable,
-        uncounted=(*platform.findings.uncounted, *index_evidence.uncounted),
+        unused_documents=(*platform.findings.unused_documents, *index_evidence.unused_documents),
         index=index_evidence.digest,
         includes_index=True,
         manifest_error=index_evidence.unanswered_manifest,

@@ -18,7 +18,7 @@ from msgspec import Struct, field
 
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
-from controller.base.model.document_places import DocumentPlace, UncountedDocument
+from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.evidence import Claim, Evidence
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.verified import Agreement, Opinion, Verified
@@ -49,7 +49,7 @@ class RepositoryEvidence(Struct, frozen=True):
     pieces: tuple[VerifiedPiece, ...] = ()
     gaps: tuple[Gap, ...] = ()
     unreadable: tuple[Gap, ...] = ()
-    uncounted: tuple[UncountedDocument, ...] = ()
+    unused_documents: tuple[UnusedDocument, ...] = ()
 
 
 class DocumentSource(NamedTuple):
@@ -58,12 +58,12 @@ class DocumentSource(NamedTuple):
     Attributes:
         place: The way in which the documents are stored.
         repository: The repository with the signatures of their index or manifest.
-        is_own: Whether this is the repository of the image, and not a further repository that a policy names.
+        is_image_repository: Whether this is the repository of the image, and not a further repository that a policy names.
     """
 
     place: DocumentPlace
     repository: Repository
-    is_own: bool
+    is_image_repository: bool
 
 
 class Findings(Struct, frozen=True):
@@ -81,8 +81,8 @@ class Findings(Struct, frozen=True):
         platforms: The platforms of the index, from `Depth.PLATFORM_MANIFESTS` on.
         aliases: Digests of the same bytes by further algorithms. A revoked alias revokes the image.
         config: The digest of the image's configuration, if its manifest was read.
-        further: The evidence of the further repositories that policies name. It counts only for the policies that name the
-            repository (`with_repositories`).
+        further_repositories: The evidence of the further repositories that policies name. It counts only for the policies
+            that name the repository (`with_repositories`).
         index: The index that lists this platform. Scanners of a platform still name the index in their reports.
         siblings: For a platform, the other platforms of its index: maps a SHA-256 digest (hex) of their manifest or
             configuration to a name such as `linux/arm64`. Digests that this platform has, too, are left out.
@@ -94,7 +94,8 @@ class Findings(Struct, frozen=True):
         config_results: The results of `config` by the fingerprint of the rules, or why there is none.
         documents: The documents without a signature of their own. They count only for a requirement with a matching
             `storedAs`.
-        uncounted: The documents without a signature of their own that were listed but not read. Refusals mention them.
+        unused_documents: The documents without a signature of their own that were listed but not read. Refusals mention
+            them.
     """
 
     digest: Digest
@@ -107,7 +108,7 @@ class Findings(Struct, frozen=True):
     platforms: tuple["PlatformFindings", ...] = ()
     aliases: tuple[Digest, ...] = ()
     config: Digest | None = None
-    further: Mapping[Repository, RepositoryEvidence] = field(default_factory=dict)
+    further_repositories: Mapping[Repository, RepositoryEvidence] = field(default_factory=dict)
     index: Digest | None = None
     siblings: Mapping[str, str] = field(default_factory=dict)
     includes_index: bool = False
@@ -117,7 +118,7 @@ class Findings(Struct, frozen=True):
     now: float = 0.0
     config_results: Mapping[str, ConfigResult | Refused | Undecided] = field(default_factory=dict)
     documents: Mapping[DocumentSource, RepositoryEvidence] = field(default_factory=dict)
-    uncounted: tuple[UncountedDocument, ...] = ()
+    unused_documents: tuple[UnusedDocument, ...] = ()
 
     def with_repositories(self, repositories: Sequence[Repository]) -> "Findings":
         """Add the evidence of further repositories, for a policy that names them.
@@ -126,17 +127,19 @@ class Findings(Struct, frozen=True):
         """
         if not repositories:
             return self
-        further_evidence = [self.further[repository] for repository in repositories if repository in self.further]
+        further_evidence = [
+            self.further_repositories[repository] for repository in repositories if repository in self.further_repositories
+        ]
         pieces: dict[str, VerifiedPiece] = {}
         for piece in self.pieces:
             pieces.setdefault(piece.evidence.id, piece)
-        gaps, unreadable, uncounted = list(self.gaps), list(self.unreadable), list(self.uncounted)
+        gaps, unreadable, unused_documents = list(self.gaps), list(self.unreadable), list(self.unused_documents)
         for evidence in further_evidence:
             for piece in evidence.pieces:
                 pieces.setdefault(piece.evidence.id, piece)
             gaps += evidence.gaps
             unreadable += evidence.unreadable
-            uncounted += evidence.uncounted
+            unused_documents += evidence.unused_documents
 
         platforms = list(self.platforms)
         for position, platform in enumerate(platforms):
@@ -148,7 +151,7 @@ class Findings(Struct, frozen=True):
             pieces=tuple(pieces.values()),
             gaps=tuple(gaps),
             unreadable=tuple(unreadable),
-            uncounted=tuple(uncounted),
+            unused_documents=tuple(unused_documents),
         )
 
     @property
@@ -223,7 +226,7 @@ class Findings(Struct, frozen=True):
 
     def _results(self) -> list[VerificationResult]:
         pieces = list(self.pieces)
-        for evidence in (*self.further.values(), *self.documents.values()):
+        for evidence in (*self.further_repositories.values(), *self.documents.values()):
             pieces += evidence.pieces
         return [result for piece in pieces for result in piece.results.values()]
 

@@ -80,10 +80,11 @@ class MatchedPolicies(Struct, frozen=True):
     def key(self) -> Hashable:
         """The part of the report's cache key that identifies these policies; within a snapshot an ID names one policy.
 
-        A policy that failed differs from the same policy evaluated, and `context` identifies the request's values that its
-        expressions read. An expired exception is not part of the key, so a report that it allowed is not found again.
+        A policy that failed differs from the same policy evaluated, and `request_cache_key` identifies the request's values
+        that its expressions read. An expired exception is not part of the key, so a report that it allowed is not found
+        again.
         """
-        evaluated = tuple((policy.id, policy.context) for policy in self.evaluated)
+        evaluated = tuple((policy.id, policy.request_cache_key) for policy in self.evaluated)
         failed = tuple((policy.id, reason) for policy, reason in self.failed)
         uncertain = tuple((policy.id, reason) for policy, reason in self.uncertain)
         return evaluated, failed, uncertain, tuple(exception.name for exception in self.exceptions), self.labels
@@ -364,7 +365,7 @@ def needs_namespace(snapshot: Snapshot, namespace: str) -> bool:
     for policy in snapshot.policies:
         selector = policy.scope.namespace_selector
         selects_by_labels = selector is not None and bool(selector.keys - {NAME_LABEL})
-        reads_metadata = not policy.names.isdisjoint({"namespace.labels", "namespace.annotations"})
+        reads_metadata = not policy.cel_variables.isdisjoint({"namespace.labels", "namespace.annotations"})
         may_apply = policy.scope.namespace in {"", namespace}  # a cluster policy has the empty namespace
         if may_apply and (selects_by_labels or reads_metadata):
             return True

@@ -33,7 +33,7 @@ def evaluate_index_documents(task: Task, rule: CompiledAttestation, documents: D
     if not documents.facts:
         # With the manifest, the refusal can say that the image is an index and that its platforms may have documents.
         return [with_coverage(task.evaluate(findings), explained_at=Depth.MANIFEST)]
-    if not rule.names_images:  # such documents do not say which image they describe, so they cannot be sorted
+    if not rule.reads_image_digests:  # such documents do not say which image they describe, so they cannot be sorted
         return [task.evaluate(findings)]
     if findings.depth < Depth.PLATFORM_MANIFESTS:
         return [_evaluate_before_manifests(task, rule, documents)]
@@ -80,8 +80,8 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
         explained_at = Depth.DIGEST
     else:
         explained_at = Depth.MANIFEST  # the advice in a refusal is different for an index
-    deciding_evidence = combine_results([result, *group_results]).basis
-    result = _withhold_pass_if_unread(replace(result, basis=deciding_evidence), unread_result)
+    deciding_evidence = combine_results([result, *group_results]).deciding_evidence
+    result = _withhold_pass_if_unread(replace(result, deciding_evidence=deciding_evidence), unread_result)
     return with_coverage(result, explained_at=explained_at)
 
 
@@ -245,7 +245,7 @@ def _result_for_unread_evidence(task: Task, rule: CompiledAttestation, documents
     findings = documents.findings
     results = statement_results(task.policy, rule, findings, task.revoked)
     if reason := reasons.undecided_reason(findings, results, _EVERY_DOCUMENT):
-        return with_coverage(task.unevaluated_result(Outcome.UNDECIDED, reason), sources=(findings.digest,))
+        return with_coverage(task.unevaluated_result(Outcome.UNDECIDED, reason), source_digests=(findings.digest,))
     reason = reasons.too_much_evidence_reason(findings, _EVERY_DOCUMENT)
     # An unreadable statement is treated like a document without digests. If a group of such documents exists, the statement
     # belongs to it, and the evaluation of that group decides.
@@ -254,7 +254,7 @@ def _result_for_unread_evidence(task: Task, rule: CompiledAttestation, documents
         reason = unreadable_statement_reason(rule, results)
     if reason is None:
         return None
-    return with_coverage(task.unevaluated_result(Outcome.FAILED, reason), sources=(findings.digest,))
+    return with_coverage(task.unevaluated_result(Outcome.FAILED, reason), source_digests=(findings.digest,))
 
 
 def _withhold_pass_if_unread(result: RequirementResult, unread_result: RequirementResult | None) -> RequirementResult:

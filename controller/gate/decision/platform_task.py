@@ -80,7 +80,7 @@ class Task(Struct, frozen=True):
 
         It is undecided with an internal error. So if the gate did not do so, it would deny the image in mode Enforce.
         """
-        return with_coverage(self.unevaluated_result(Outcome.UNDECIDED, _NOT_READ), needs=depth)
+        return with_coverage(self.unevaluated_result(Outcome.UNDECIDED, _NOT_READ), needed_depth=depth)
 
     def result_if_no_platforms(self, findings: Findings, needed_depth: Depth) -> RequirementResult | None:
         """Return the result for an index with unread, unreadable or no platforms; None if they can be evaluated."""
@@ -135,10 +135,10 @@ def _merge_into(reported: RequirementResult, results: Sequence[RequirementResult
     """Give `reported` the strictest effects of the `results`, and the evidence that has decided any of them."""
     deciding_evidence = DecidingEvidence()
     for result in results:
-        deciding_evidence |= result.basis
+        deciding_evidence |= result.deciding_evidence
     return replace(
         reported,
         effect=max(result.effect for result in results),
         enforced=max(result.enforced for result in results),
-        basis=deciding_evidence,
+        deciding_evidence=deciding_evidence,
     )

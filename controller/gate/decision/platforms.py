@@ -10,8 +10,8 @@ Documents (SBOMs, scans, provenance) that are attached to an index may describe 
 evaluates them for `Index` and `IndexOrEach`.
 
 An image is read only as far as needed (`Depth`). If a result depends on a part that was not read, it names the depth that it
-needs, and the gate reads more and evaluates the image again. A result also lists its `sources`: the digests with unread
-evidence that may change it.
+needs, and the gate reads more and evaluates the image again. A result also lists its `source_digests`: the digests with
+unread evidence that may change it.
 """
 
 from collections.abc import Sequence
@@ -38,7 +38,7 @@ def evaluate_platforms(task: Task, findings: Findings) -> list[RequirementResult
 
 
 def _add_index_as_source(results: Sequence[RequirementResult], index: Findings) -> list[RequirementResult]:
-    return [with_coverage(result, sources=(index.digest, *result.coverage.sources)) for result in results]
+    return [with_coverage(result, source_digests=(index.digest, *result.coverage.source_digests)) for result in results]
 
 
 def _evaluate_with_stored_documents(task: Task, rule: CompiledAttestation, findings: Findings) -> list[RequirementResult]:
@@ -124,8 +124,8 @@ def _evaluate_index_first(task: Task, findings: Findings) -> list[RequirementRes
 
     platform_results = _evaluate_each_platform(task, findings, Depth.PLATFORM_EVIDENCE)
     if not is_empty_index and _index_explains_better(index_result, platform_results):
-        platform_sources = [digest for result in platform_results for digest in result.coverage.sources]
-        return [with_coverage(index_result, sources=(findings.digest, *platform_sources))]
+        platform_sources = [digest for result in platform_results for digest in result.coverage.source_digests]
+        return [with_coverage(index_result, source_digests=(findings.digest, *platform_sources))]
     if findings.depth < Depth.PLATFORM_EVIDENCE:  # then the only result asks the gate to read the platforms
         return platform_results
     return _add_index_as_source(platform_results, findings)

@@ -56,8 +56,8 @@ class Coverage(Struct, frozen=True, gc=False):
     """How the result of a requirement relates to the platforms of an index.
 
     Attributes:
-        sources: The digests whose unread evidence may change the result.
-        needs: The depth without which the result is undecided.
+        source_digests: The digests whose unread evidence may change the result.
+        needed_depth: The depth without which the result is undecided.
         explained_at: The depth at which the message would be more helpful, such as by naming platforms. The outcome does
             not depend on it.
         platforms: The value of the requirement's field `platforms`; None unless the image is known to be an index.
@@ -68,8 +68,8 @@ class Coverage(Struct, frozen=True, gc=False):
             document about some platform.
     """
 
-    sources: tuple[Digest, ...] = ()
-    needs: Depth = Depth.DIGEST
+    source_digests: tuple[Digest, ...] = ()
+    needed_depth: Depth = Depth.DIGEST
     explained_at: Depth = Depth.DIGEST
     platforms: Platforms | None = None
     is_shared: bool = False
@@ -115,14 +115,14 @@ class DecidingEvidence(Struct, frozen=True, gc=False):
 
     Attributes:
         evidence: The IDs of the evidence that decided. Deleting any other evidence would not change the outcome.
-        needs_all: Whether a further statement could turn a pass into a failure.
+        needs_all_statements: Whether a further statement could turn a pass into a failure.
     """
 
     evidence: frozenset[str] = frozenset()
-    needs_all: bool = False
+    needs_all_statements: bool = False
 
     def __or__(self, other: "DecidingEvidence") -> "DecidingEvidence":
-        return DecidingEvidence(self.evidence | other.evidence, self.needs_all or other.needs_all)
+        return DecidingEvidence(self.evidence | other.evidence, self.needs_all_statements or other.needs_all_statements)
 
 
 class Evaluation(Struct, frozen=True):
@@ -195,7 +195,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
             (`select: All`).
         signed: The trusted signers that meet the requirement, for the signer history.
         demand: The evidence that the requirement asks for; empty if there is no `reason`.
-        basis: The statements on which the outcome depends.
+        deciding_evidence: The statements on which the outcome depends.
         coverage: How the result relates to the platforms of an index.
     """
 
@@ -213,7 +213,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
     needs_removal: bool = False
     signed: tuple[SignedBy, ...] = ()
     demand: Demand = Demand()
-    basis: DecidingEvidence = DecidingEvidence()
+    deciding_evidence: DecidingEvidence = DecidingEvidence()
     coverage: Coverage = Coverage()
 
 
@@ -258,7 +258,7 @@ class PolicyResult(Struct, frozen=True, gc=False):
         return tuple(dict.fromkeys(exception for exception in used if exception))
 
 
-class NamedImage(Struct, frozen=True, gc=False):
+class ContainerImage(Struct, frozen=True, gc=False):
     """The image as the Kubernetes object names it.
 
     Attributes:
@@ -281,7 +281,7 @@ class Report(Struct, frozen=True, gc=False):
     """The verdict on an image with its explanation.
 
     Attributes:
-        named: The image as the object names it.
+        container_image: The image as the object names it.
         verdict: The verdict.
         reference: The parsed name; None if it is invalid.
         digest: The digest; None if it was not needed or is unknown.
@@ -290,13 +290,15 @@ class Report(Struct, frozen=True, gc=False):
         stale: Whether the registry is unavailable and earlier evidence was used.
         cached_until: How long the report may be reused (POSIX seconds); 0 if never.
         labels: The labels of the Pod that the object selectors of policies have read.
-        listed: The digests of the possible attestations that the registry has listed. Set only if the report is stale or
-            undecided. In an outage, the gate compares them to see whether an earlier report is based on more evidence.
+        listed_digests: The digests of the possible attestations that the registry has listed. Set only if the report is
+            stale or undecided. In an outage, the gate compares them to see whether an earlier report is based on more
+            evidence.
         tag_kept_by: The policies that let Pods keep this image's tag (`unsafeKeepTag`), with their reasons.
-        uncompared: The lookup error that prevented comparing the image with the revoked digests of a cluster policy.
+        revocation_check_error: The lookup error that prevented comparing the image with the revoked digests of a cluster
+            policy.
     """
 
-    named: NamedImage
+    container_image: ContainerImage
     verdict: Verdict
     reference: Reference | None = None
     digest: Digest | None = None
@@ -305,9 +307,9 @@ class Report(Struct, frozen=True, gc=False):
     stale: bool = False
     cached_until: float = 0.0
     labels: tuple[tuple[str, str], ...] = ()
-    listed: frozenset[Digest] = frozenset()
+    listed_digests: frozenset[Digest] = frozenset()
     tag_kept_by: tuple[tuple[PolicyId, str], ...] = ()
-    uncompared: Reason | None = None
+    revocation_check_error: Reason | None = None
 
     @property
     def enforced(self) -> Verdict:
@@ -342,7 +344,7 @@ class Report(Struct, frozen=True, gc=False):
 
         The tag may move, so the node may pull an image that was not verified.
         """
-        by_tag = self.named.in_pod and self.reference is not None and self.reference.digest is None
+        by_tag = self.container_image.in_pod and self.reference is not None and self.reference.digest is None
         return by_tag and any(policy.mode is Mode.ENFORCE or policy.revokes for policy in self.policies)
 
     @property

@@ -52,7 +52,7 @@ def evaluate_requirement(
     if policy.new_signers < Effect.WARN:
         return result
     known_signers_result = _evaluate_rule(policy, requirement, refuse_new_signers(policy, findings), revoked)
-    result = replace(result, basis=result.basis | known_signers_result.basis)
+    result = replace(result, deciding_evidence=result.deciding_evidence | known_signers_result.deciding_evidence)
     if known_signers_result.outcome is Outcome.PASS:
         return result
     return _apply_new_signers(policy, requirement, findings, result, known_signers_result)
@@ -131,7 +131,7 @@ def _evaluate_rule(
         needs_removal=selects_all and has_failing_statement,
         signed=_passing_signers(evaluation),
         demand=_required_evidence(policy, requirement) if reason else Demand(),
-        basis=evaluation.deciding_evidence,
+        deciding_evidence=evaluation.deciding_evidence,
     )
 
 

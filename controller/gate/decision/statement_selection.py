@@ -17,7 +17,7 @@ from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.policy.api.field_types import Select
 from controller.policy.compile.requirements import CompiledAttestation, CompiledSbom
-from controller.policy.predicates.markers import EMPTY
+from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 
 NO_PROVEN_TIME: Final = Reason(Code.TIME_NOT_PROVEN, "nothing proves which is the newest", expected="a proven time of each")
 _COMPONENT_PROBLEMS: Final = frozenset(
@@ -69,7 +69,7 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
 
 def _only_empty_sboms_pass(sboms: Sequence[Verified]) -> bool:
     """Whether an SBOM passes, and no passing SBOM lists components."""
-    return {fact.content for fact in sboms if fact.problem is None} == {EMPTY}
+    return {fact.content for fact in sboms if fact.problem is None} == {EMPTY_SBOM_CONTENT}
 
 
 def _has_component_problem(sbom: Verified) -> bool:
@@ -81,7 +81,7 @@ def _select_any(facts: Sequence[Verified]) -> Selection:
     if not passing:
         return Selection(failing=tuple(facts), needs_all=False)
     # An empty SBOM cannot decide: it does not outvote a failing SBOM once the passing SBOMs with components are deleted.
-    not_empty = tuple(fact for fact in passing if fact.content != EMPTY)
+    not_empty = tuple(fact for fact in passing if fact.content != EMPTY_SBOM_CONTENT)
     return Selection(passing=passing[:1], deciding=not_empty[:1], needs_all=False)
 
 

@@ -23,7 +23,7 @@ from controller.gate.decision.document_checks import document_checks
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results
 from controller.gate.decision.report import Check, DecidingEvidence, Evaluation, Outcome
 from controller.gate.decision.statement_selection import NO_PROVEN_TIME, select_statements
-from controller.gate.decision.uncounted_documents import mention_uncounted
+from controller.gate.decision.unused_documents import mention_unused_documents
 from controller.gate.decision.vex import VexStatements
 from controller.policy.api.field_types import Select
 from controller.policy.api.predicate_types import matches_type
@@ -83,7 +83,7 @@ def evaluate_attestation(
     # 2. Choose the statements that decide, as `select` says.
     selection = select_statements(rule, facts)
     deciding_ids = frozenset(fact.evidence for fact in selection.deciding)
-    deciding_evidence = deciding_vex | DecidingEvidence(deciding_ids, needs_all=selection.needs_all)
+    deciding_evidence = deciding_vex | DecidingEvidence(deciding_ids, needs_all_statements=selection.needs_all)
     attestation_results = [result for result in results if reasons.stated_type(result) != COSIGN_SIGN_PREDICATE]
     checks = (*document_checks(attestation_results, partial(is_document, rule), facts, selection.failing), *vex_checks)
 
@@ -119,14 +119,14 @@ def evaluate_attestation(
     if reason:
         return Evaluation(kind.field, Outcome.FAILED, reason, checks)
     reason = _missing_reason(rule, attestation_results, expected, findings)
-    return Evaluation(kind.field, Outcome.MISSING, mention_uncounted(reason, rule, findings), checks)
+    return Evaluation(kind.field, Outcome.MISSING, mention_unused_documents(reason, rule, findings), checks)
 
 
 def statement_results(
     policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: frozenset[str]
 ) -> list[AuthorityResult]:
     """Return the results of the requirement's authorities for all evidence."""
-    authorities = rule.content_verifiers or tuple(policy.authorities[index] for index in rule.of)
+    authorities = rule.wrapped_authorities or tuple(policy.authorities[index] for index in rule.of)
     return [result for authority in authorities for result in authority_results(findings, authority, revoked)]
 
 

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from msgspec import Struct
 
 from controller.base.model.attachments import Gap
-from controller.base.model.document_places import DocumentPlace, UncountedDocument
+from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.structs import replace
 from controller.gate.decision.findings import (
     Findings,
@@ -82,7 +82,7 @@ def add_stored_documents(
     index_findings = replace(
         index_findings,
         pieces=tuple(piece for piece in index_findings.pieces if piece.evidence.id not in moved_ids),
-        uncounted=(*index_findings.uncounted, *index_documents.uncounted),
+        unused_documents=(*index_findings.unused_documents, *index_documents.unused_documents),
         platforms=tuple(platforms),
     )
     if not with_platform_evidence and findings.depth >= Depth.PLATFORM_MANIFESTS:
@@ -112,7 +112,7 @@ def _add_evidence(findings: Findings, evidence: RepositoryEvidence) -> Findings:
         findings,
         pieces=(*findings.pieces, *evidence.pieces),
         gaps=(*findings.gaps, *evidence.gaps),
-        uncounted=(*findings.uncounted, *evidence.uncounted),
+        unused_documents=(*findings.unused_documents, *evidence.unused_documents),
     )
 
 
@@ -122,15 +122,17 @@ def _documents_in(
     """Return the documents in these places, from the image's repository and the policy's further repositories."""
     pieces: dict[str, VerifiedPiece] = {}
     gaps: list[Gap] = []
-    uncounted: list[UncountedDocument] = []
+    unused_documents: list[UnusedDocument] = []
     for source, evidence in findings.documents.items():
-        is_accepted_repository = source.is_own or source.repository in task.policy.repositories
+        is_accepted_repository = source.is_image_repository or source.repository in task.policy.repositories
         if source.place in places and is_accepted_repository:
             pieces.update((piece.evidence.id, piece) for piece in evidence.pieces)
             gaps += evidence.gaps
-            uncounted += evidence.uncounted
+            unused_documents += evidence.unused_documents
     documents = replace(findings, pieces=tuple(pieces.values()), gaps=tuple(gaps))
-    return RepositoryEvidence(documents.pieces, gaps=_relevant_gaps(task, rule, documents), uncounted=tuple(uncounted))
+    return RepositoryEvidence(
+        documents.pieces, gaps=_relevant_gaps(task, rule, documents), unused_documents=tuple(unused_documents)
+    )
 
 
 def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) -> tuple[Gap, ...]:
@@ -152,7 +154,7 @@ def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) ->
 
 def _has_trusted_fact(task: Task, rule: CompiledAttestation, findings: Findings) -> bool:
     """Whether an authority of the rule has verified any piece, with a signer that is not revoked."""
-    for authority in rule.content_verifiers:
+    for authority in rule.wrapped_authorities:
         if any(result.facts for result in authority_results(findings, authority, task.revoked)):
             return True
     return False

@@ -23,7 +23,7 @@ from controller.gate.decision.exceptions import apply_exceptions
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
 from controller.gate.decision.policy_results import evaluate_policy, evaluate_without_digest, fail_policy
-from controller.gate.decision.report import VERDICTS, Depth, NamedImage, PolicyResult, Report, Verdict
+from controller.gate.decision.report import VERDICTS, ContainerImage, Depth, PolicyResult, Report, Verdict
 from controller.gate.decision.requirements import ALLOW_UNSIGNED
 from controller.gate.decision.revoked_digests import check_revoked, is_treated_as_revoked
 from controller.gate.decision.signature_conditions import next_change_by_age
@@ -41,7 +41,7 @@ _NEVER_CACHED: Final = 0.0
 
 
 def decide(
-    image: NamedImage, reference: Reference, policies: MatchedPolicies, findings: Findings, unmatched: Unmatched
+    image: ContainerImage, reference: Reference, policies: MatchedPolicies, findings: Findings, unmatched: Unmatched
 ) -> Report:
     """Return the verdict on a digest from its verified evidence (`findings`)."""
     # A cluster policy revokes signers for all policies, in every mode. If it is invalid, its readable part still revokes.
@@ -65,7 +65,7 @@ def decide(
 
 
 def unresolved(
-    image: NamedImage, reference: Reference, policies: MatchedPolicies, error: Refused | Undecided, unmatched: Unmatched
+    image: ContainerImage, reference: Reference, policies: MatchedPolicies, error: Refused | Undecided, unmatched: Unmatched
 ) -> Report:
     """Return the verdict on an image with an unknown digest or manifest.
 
@@ -82,18 +82,18 @@ def unresolved(
     return _build_report(image, reference, policies, unmatched, results, manifest_error=error)
 
 
-def without_evidence(image: NamedImage, reference: Reference, policies: MatchedPolicies, unmatched: Unmatched) -> Report:
+def without_evidence(image: ContainerImage, reference: Reference, policies: MatchedPolicies, unmatched: Unmatched) -> Report:
     """Return the verdict on an image that no policy matches, or only policies that fail without evaluation."""
     return _build_report(image, reference, policies, unmatched, evaluated_results=[])
 
 
-def invalid(image: NamedImage, reason: Reason) -> Report:
+def invalid(image: ContainerImage, reason: Reason) -> Report:
     """Deny a text that is not an image reference: no node could run it, and no policy could match it."""
     return Report(image, Verdict.DENY, reason=reason)
 
 
 def _build_report(
-    image: NamedImage,
+    image: ContainerImage,
     reference: Reference,
     policies: MatchedPolicies,
     unmatched: Unmatched,
@@ -147,7 +147,7 @@ def _build_report(
         stale=findings.stale if findings else False,
         cached_until=math.inf if findings else _NEVER_CACHED,
         labels=policies.labels,
-        uncompared=revocation_check_error,
+        revocation_check_error=revocation_check_error,
         tag_kept_by=policies.tag_kept_by,
     )
 
@@ -186,7 +186,7 @@ def _add_policy_details(result: PolicyResult, policy: CompiledPolicy, policies: 
         revokes=policy.is_cluster and bool(policy.revoked.digests),
         help=policy.help,
         is_invalid=policy.invalid_reason is not None,
-        reads_object=any(variable.startswith(("object", "request.")) for variable in policy.names),
+        reads_object=any(variable.startswith(("object", "request.")) for variable in policy.cel_variables),
     )
 
 

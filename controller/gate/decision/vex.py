@@ -78,17 +78,17 @@ class VexStatements:
         """Return the OpenVEX documents on which the suppressions in these scans depend, for the caches.
 
         If a document is unreadable, nothing is suppressed, and the result depends on this document alone. Once there is any
-        document, a further one could withdraw a suppression (`needs_all`).
+        document, a further one could withdraw a suppression (`needs_all_statements`).
         """
         # The `content` of a scan is its findings. OpenVEX matters only for a scan that has findings and no other problem.
         if not any(scan.content and scan.problem is None for scan in scans):
             return DecidingEvidence()
         if self._unreadable_facts:
-            return DecidingEvidence(frozenset({self._unreadable_facts[0].evidence}), needs_all=True)
+            return DecidingEvidence(frozenset({self._unreadable_facts[0].evidence}), needs_all_statements=True)
         statements = [statement for fact in self._facts for statement in fact.content]
         evidence_by_statement = {id(statement): fact.evidence for fact in self._facts for statement in fact.content}
         evidence_ids = [evidence_by_statement[id(statement)] for statement in vex_matching.deciding_statements(statements)]
-        return DecidingEvidence(frozenset(evidence_ids), needs_all=bool(self._facts))
+        return DecidingEvidence(frozenset(evidence_ids), needs_all_statements=bool(self._facts))
 
     def apply(self, scan: Verified) -> Verified:
         """Return the scan without suppressed findings. It fails if a finding remains."""

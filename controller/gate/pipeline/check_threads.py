@@ -13,7 +13,8 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget, Share
-from controller.base.concurrency.cache import SharedLookups, current_requesters
+from controller.base.concurrency.cache import SharedLookups
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import STOP_EXCEPTIONS, Code, Refused, Undecided
 from controller.base.model.reference import Digest
 from controller.base.model.verified import (
@@ -24,7 +25,7 @@ from controller.base.model.verified import (
 )
 from controller.base.settings import Limits
 from controller.gate.decision.findings import VerificationResult
-from controller.verify.keys.public import limit_work
+from controller.verify.keys.work import limit_work
 
 Check = Callable[[], tuple[Verified, ...]]
 

@@ -11,7 +11,8 @@ from functools import partial
 from itertools import product
 
 from controller.base.concurrency.budgets import Budget, Share
-from controller.base.concurrency.cache import LruCache, SharedLookups, current_requesters, gather
+from controller.base.concurrency.cache import LruCache, SharedLookups, gather
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits, Settings

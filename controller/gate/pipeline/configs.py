@@ -12,7 +12,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from controller.base.concurrency.cache import LruCache, SharedLookups, current_requesters, gather
+from controller.base.concurrency.cache import LruCache, SharedLookups, gather
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Reference, Repository

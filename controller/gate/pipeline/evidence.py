@@ -18,7 +18,7 @@ from typing import Final
 from controller.base.concurrency.budgets import Budget
 from controller.base.concurrency.cache import SharedLookups, gather
 from controller.base.errors import Undecided
-from controller.base.model.attachments import Gap, Listed
+from controller.base.model.attachments import Gap, ListingEntryId
 from controller.base.model.reference import Digest
 from controller.base.model.source import Source
 from controller.base.settings import Settings
@@ -110,7 +110,7 @@ class EvidenceStore:
                 partly_cached.append(location)
             elif cached and (accepts_shared or cached.shared_at is None):
                 evidence[location] = cached
-            elif location.wants:
+            elif location.evidence_kinds:
                 missing.append(location)
             if accepts_shared and not refresh:  # a second attempt for the same image is not counted again
                 self._count("evidence", "hit" if location in evidence else "miss")
@@ -188,7 +188,7 @@ class EvidenceStore:
         """Ask the registry, and parse its answers. `cached_at` is the time of the evidence that the cache already has."""
         limits, budget = self._settings.limits, self.payload_bytes
         repository, image_repository = location.repository, location.image_repository
-        digest, wants = location.digest, location.wants
+        digest, evidence_kinds = location.digest, location.evidence_kinds
         listed_digests: set[Digest] = set()
 
         # These two callbacks update the cached evidence as soon as a listing arrives. At the end of the lookup it would be
@@ -197,13 +197,13 @@ class EvidenceStore:
             listed_digests.update(digests)
             self.cache.note_listed_digests(source, location, digests)
 
-        def on_listing(listing: str, present: Iterable[Listed]) -> None:
+        def on_listing(listing: str, present: Iterable[ListingEntryId]) -> None:
             self.cache.note_listing(source, location, listing, present, if_fetched_at=cached_at)
 
         # The search with a hint returns None if it could not fetch a signature. The full search then follows.
         hinted = None
         if first_place:
-            search = Search(source, digest, wants, limits, budget, on_listed, on_listing)
+            search = Search(source, digest, evidence_kinds, limits, budget, on_listed, on_listing)
             hinted = await discover_signatures(search, repository, image_repository, first_place, limits.lookup_timeout)
         if hinted:
             discovery = hinted.discovery
@@ -211,7 +211,15 @@ class EvidenceStore:
             discovery = await DocumentSearch(source, query, limits, budget, on_listed, on_listing).first_round()
         else:
             discovery = await discover(
-                source, (repository,), digest, wants, limits, budget, image_repository, on_listed, on_listing=on_listing
+                source,
+                (repository,),
+                digest,
+                evidence_kinds,
+                limits,
+                budget,
+                image_repository,
+                on_listed,
+                on_listing=on_listing,
             )
 
         (fetched,) = await self.parser.parse(source, location, [discovery])

@@ -12,7 +12,7 @@ import math
 from collections.abc import Callable, Hashable, Iterable, Mapping
 
 from controller.base.concurrency.cache import Entry, LruCache
-from controller.base.model.attachments import Listed
+from controller.base.model.attachments import ListingEntryId
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Source
 from controller.base.settings import CacheSettings
@@ -51,7 +51,7 @@ class EvidenceCache:
         cached = self._cache.get((source.scope, location))
         return cached.since if cached else math.inf
 
-    def removed_entries(self, source: Source, location: Location) -> frozenset[Listed]:
+    def removed_entries(self, source: Source, location: Location) -> frozenset[ListingEntryId]:
         """Return the entries of the cached evidence that the registry has stopped listing."""
         cached = self._cache.get((source.scope, location))
         return cached.value.removed_entries if cached else frozenset()
@@ -83,7 +83,7 @@ class EvidenceCache:
             self._replace_evidence(key, cached, replace(evidence, listed_unfetched=evidence.listed_unfetched | new_digests))
 
     def note_listing(
-        self, source: Source, location: Location, listing: str, present: Iterable[Listed], *, if_fetched_at: float
+        self, source: Source, location: Location, listing: str, present: Iterable[ListingEntryId], *, if_fetched_at: float
     ) -> None:
         """Record the entries that have disappeared from a listing. `present` is its complete current content.
 
@@ -96,7 +96,7 @@ class EvidenceCache:
 
     def record_result(self, source: Source, location: Location, *, passed: bool) -> float:
         """Store whether the image passed, drop long payloads, and return when the evidence expires."""
-        if not location.wants:  # no evidence was requested, so none can expire
+        if not location.evidence_kinds:  # no evidence was requested, so none can expire
             return math.inf
         key = (source.scope, location)
         cached = self._cache.get(key)

@@ -12,8 +12,8 @@ from functools import partial
 from typing import Final, TypeVar
 
 from controller.base.concurrency.budgets import Budget
-from controller.base.concurrency.cache import current_requesters
 from controller.base.concurrency.heap import HeapTrimmer
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Attachment, Discovery, Gap
@@ -23,7 +23,7 @@ from controller.base.model.source import Source
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.gate.pipeline.fetched import EntryAndPieceId, FetchedEvidence, Location
-from controller.verify.formats import damaged, needs_artifact, read, stored_documents, with_artifact
+from controller.verify.formats import damaged, needs_image_manifest, read, stored_documents, with_image_manifest
 
 T = TypeVar("T")
 
@@ -52,7 +52,7 @@ class EvidenceParser:
         """Pair unsigned documents (`storedAs`) with the signatures of the manifest or index that holds them."""
         pieces_by_id: dict[str, Evidence] = {}
         gaps = list(discovery.gaps)
-        unused_documents = list(discovery.uncounted)
+        unused_documents = list(discovery.unused_documents)
         entries: list[EntryAndPieceId] = []
         signature_entries: list[EntryAndPieceId] = []
         for documents in discovery.documents:
@@ -64,13 +64,13 @@ class EvidenceParser:
             if gap:
                 gaps.append(gap)
             if not pieces:
-                unused_documents += stored_documents.unsigned(documents)
+                unused_documents += stored_documents.describe_unsigned(documents)
         return FetchedEvidence(
             pieces=tuple(pieces_by_id.values()),
             gaps=tuple(gaps),
             entries=tuple(entries),
             signature_entries=tuple(signature_entries),
-            uncounted=tuple(unused_documents),
+            unused_documents=tuple(unused_documents),
         )
 
     async def _parse_attachments(self, discovery: Discovery, repository: Repository) -> FetchedEvidence:
@@ -102,7 +102,7 @@ class EvidenceParser:
             gaps=discovery.gaps,
             unreadable=tuple(unreadable),
             entries=tuple(entries),
-            uncounted=tuple(stored_documents.among_referrers(discovery, repository)),
+            unused_documents=tuple(stored_documents.describe_unsigned_referrers(discovery, repository)),
         )
 
     async def _run_in_thread(self, parse: Callable[[], T]) -> T:
@@ -132,7 +132,7 @@ def _needs_image_manifest(parsed: list[FetchedEvidence]) -> bool:
     """Whether a signature covers the bytes, media type or size of the image's manifest, and not only its digest."""
     for fetched in parsed:
         for piece in fetched.pieces:
-            if needs_artifact(piece):
+            if needs_image_manifest(piece):
                 return True
     return False
 
@@ -147,6 +147,8 @@ async def _add_image_manifest(parsed: list[FetchedEvidence], source: Source, loc
         return [replace(fetched, gaps=(*fetched.gaps, gap)) for fetched in parsed]
     completed = []
     for fetched in parsed:
-        pieces = [with_artifact(piece, manifest=manifest.raw, media_type=manifest.media_type) for piece in fetched.pieces]
+        pieces = [
+            with_image_manifest(piece, manifest=manifest.raw, media_type=manifest.media_type) for piece in fetched.pieces
+        ]
         completed.append(replace(fetched, pieces=tuple(pieces)))
     return completed

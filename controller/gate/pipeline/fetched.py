@@ -13,8 +13,8 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.errors import UNAVAILABLE, Code, Reason
-from controller.base.model.attachments import EvidenceKind, Gap, Listed
-from controller.base.model.document_places import DocumentPlace, UncountedDocument
+from controller.base.model.attachments import EvidenceKind, Gap, ListingEntryId
+from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest, Repository
 from controller.base.structs import replace, shared
@@ -26,7 +26,7 @@ from controller.registry.stored_documents import DocumentQuery
 _DIGEST_BYTES: Final = 256
 """The memory of a digest in a set."""
 
-EntryAndPieceId = tuple[Listed | None, str]
+EntryAndPieceId = tuple[ListingEntryId | None, str]
 """An entry of a listing, and the ID of a piece that it holds. The entry is None if no listing has named the piece."""
 
 
@@ -36,16 +36,17 @@ class Location(Struct, frozen=True, gc=False):
     Attributes:
         repository: The repository to search.
         digest: The digest of the image, or of a platform.
-        wants: The kinds of evidence to fetch.
+        evidence_kinds: The kinds of evidence to fetch.
         image_repository: The repository of the image. It differs from `repository` if that is a signature repository.
         document_place: Usually None. If it is set, the lookup is for *documents*, such as SBOMs, that are not signed
             themselves (`storedAs`), and this field says where they are. A document is trusted if its *holder*, the manifest
-            or index that contains it, is signed. `wants` then names the kinds of signatures to fetch for the holders.
+            or index that contains it, is signed. `evidence_kinds` then names the kinds of signatures to fetch for the
+            holders.
     """
 
     repository: Repository
     digest: Digest
-    wants: frozenset[EvidenceKind]
+    evidence_kinds: frozenset[EvidenceKind]
     image_repository: Repository
     document_place: DocumentPlace | None = None
 
@@ -54,14 +55,14 @@ class Location(Struct, frozen=True, gc=False):
         """The search for its documents, if it has a `document_place`."""
         if self.document_place is None:
             return None
-        return DocumentQuery(self.document_place, self.digest, self.image_repository, self.repository, self.wants)
+        return DocumentQuery(self.document_place, self.digest, self.image_repository, self.repository, self.evidence_kinds)
 
     @property
     def document_source(self) -> DocumentSource | None:
         """The key of its documents in `Findings.documents`, if it has a `document_place`."""
         if self.document_place is None:
             return None
-        return DocumentSource(self.document_place, self.repository, is_own=not self.is_signature_repository)
+        return DocumentSource(self.document_place, self.repository, is_image_repository=not self.is_signature_repository)
 
     @property
     def is_signature_repository(self) -> bool:
@@ -71,7 +72,7 @@ class Location(Struct, frozen=True, gc=False):
     @property
     def shared_cache_name(self) -> tuple[str, ...]:
         """All fields as text, equal in every process."""
-        name = str(self.repository), str(self.digest), ",".join(sorted(self.wants)), str(self.image_repository)
+        name = str(self.repository), str(self.digest), ",".join(sorted(self.evidence_kinds)), str(self.image_repository)
         return (*name, self.document_place) if self.document_place else name
 
 
@@ -98,13 +99,15 @@ def document_locations(
     policies: Sequence[CompiledPolicy], image_repository: Repository, digest: Digest, *, in_index: bool
 ) -> list[Location]:
     """Return where `storedAs` accepts documents for a digest: inside it if `in_index`, or else among its referrers."""
-    wants: dict[tuple[Repository, DocumentPlace], frozenset[EvidenceKind]] = {}
+    evidence_kinds: dict[tuple[Repository, DocumentPlace], frozenset[EvidenceKind]] = {}
     for policy in policies:
         for place, kinds in policy.document_places.items():
             if place.is_in_index is in_index:
                 for repository in (image_repository, *policy.repositories):
-                    wants[repository, place] = wants.get((repository, place), frozenset()) | kinds
-    return [Location(repository, digest, kinds, image_repository, place) for (repository, place), kinds in wants.items()]
+                    evidence_kinds[repository, place] = evidence_kinds.get((repository, place), frozenset()) | kinds
+    return [
+        Location(repository, digest, kinds, image_repository, place) for (repository, place), kinds in evidence_kinds.items()
+    ]
 
 
 class FetchedEvidence(Struct, frozen=True, gc=False):
@@ -123,7 +126,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         signature_entries: For documents, the entries that hold a signature of the document's holder.
         removed_entries: The entries that a later lookup did not find in their listing any more. If that lookup fails, this
             evidence stays cached, and must be used without them.
-        uncounted: Documents that were seen, but not used as evidence.
+        unused_documents: Documents that were seen, but not used as evidence.
         is_partial: Whether only the `.sig` tag or only the referrers were asked for signatures. Such evidence can admit an
             image, but never deny it.
     """
@@ -137,8 +140,8 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
     shared_at: float | None = None
     entries: tuple[EntryAndPieceId, ...] = ()
     signature_entries: tuple[EntryAndPieceId, ...] = ()
-    removed_entries: frozenset[Listed] = frozenset()
-    uncounted: tuple[UncountedDocument, ...] = ()
+    removed_entries: frozenset[ListingEntryId] = frozenset()
+    unused_documents: tuple[UnusedDocument, ...] = ()
     is_partial: bool = False
 
     @property
@@ -161,10 +164,10 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         """The size of all payloads and entries in bytes."""
         payload_bytes = sum(piece.size for piece in self.pieces if piece.id not in self.ids_without_payload)
         digest_count = len(self.listed) + len(self.listed_unfetched)
-        digest_count += len(self.entries) + len(self.signature_entries) + len(self.uncounted)
+        digest_count += len(self.entries) + len(self.signature_entries) + len(self.unused_documents)
         return payload_bytes + digest_count * _DIGEST_BYTES + sum(gap.weight for gap in self.gaps)
 
-    def all_entries(self) -> set[Listed]:
+    def all_entries(self) -> set[ListingEntryId]:
         """Return the entries that were read, and the entries that the gaps record as listed but unread."""
         entries = {entry for entry, _ in (*self.entries, *self.signature_entries) if entry}
         for gap in self.gaps:
@@ -179,7 +182,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
                 unfetched.update(gap.unfetched)
         return replace(self, listed=frozenset(digests - unfetched), listed_unfetched=frozenset(digests & unfetched))
 
-    def with_listing(self, listing: str, present: Iterable[Listed]) -> "FetchedEvidence":
+    def with_listing(self, listing: str, present: Iterable[ListingEntryId]) -> "FetchedEvidence":
         """Return a copy with `removed_entries` updated for a listing. `present` is its complete current content."""
         earlier_content = {entry for entry in self.all_entries() if entry.listing == listing}
         removed_from_other_listings = frozenset(entry for entry in self.removed_entries if entry.listing != listing)
@@ -189,7 +192,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         """Return a copy without the entries that the registry has stopped listing."""
         return self.without(self.removed_entries)
 
-    def without(self, deleted: Container[Listed | None]) -> "FetchedEvidence":
+    def without(self, deleted: Container[ListingEntryId | None]) -> "FetchedEvidence":
         """Return a copy without the deleted entries, and without the pieces that only they held.
 
         A document is also removed if all entries with a signature of its holder are deleted.

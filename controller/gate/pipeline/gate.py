@@ -26,7 +26,7 @@ from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision import verdict
 from controller.gate.decision.matching import Candidates, MatchedPolicies, PolicyIndex, PolicySelector
-from controller.gate.decision.report import NamedImage, Report
+from controller.gate.decision.report import ContainerImage, Report
 from controller.gate.pipeline.digests import DigestResolver
 from controller.gate.pipeline.image import ImageEvaluator, PendingImage
 from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
@@ -128,7 +128,7 @@ class Gate:
         for position, subject in enumerate(subjects):
             workload = subject.workload
             in_pod = workload.kind == "Pod"
-            named_image = NamedImage(subject.image, subject.pointer, subject.container, in_pod, workload.namespace)
+            named_image = ContainerImage(subject.image, subject.pointer, subject.container, in_pod, workload.namespace)
 
             # 1. Images.
             try:
@@ -162,14 +162,14 @@ class Gate:
                 reports |= new_reports
         return tuple([reports[position] for position in range(len(subjects))])
 
-    def _find_cached_report(self, key: _ReportKey, named_image: NamedImage, policies: MatchedPolicies) -> Report | None:
+    def _find_cached_report(self, key: _ReportKey, named_image: ContainerImage, policies: MatchedPolicies) -> Report | None:
         """Return the cached report, adapted to the container that names the image; None if it is missing or expired."""
         # With `unsafeKeepTag`, the node pulls whatever the tag names at that moment, so no cached report may be used.
         is_pulled_by_tag = key.is_tag_in_pod and bool(policies.tag_kept_by)
         cached = None if is_pulled_by_tag else self._reports.get(key)
         if cached and self._clock() < cached.cached_until:
             self._count("report", "hit")
-            return cached if cached.named == named_image else replace(cached, named=named_image)
+            return cached if cached.container_image == named_image else replace(cached, container_image=named_image)
         self._count("report", "miss")
         return None
 
@@ -204,7 +204,7 @@ class Gate:
             is_pinned_later = True
             for image in images:
                 keeps_tag = bool(image.policies.tag_kept_by)  # a policy has `unsafeKeepTag`, so no digest replaces the tag
-                if keeps_tag and image.named.in_pod:
+                if keeps_tag and image.container_image.in_pod:
                     # The node pulls by this tag, so the manifest that the tag names at this moment must be read.
                     return await self._digests.resolve_now(caller, reference)
                 if keeps_tag or image.needs_present_digest:

@@ -19,7 +19,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.decision import verdict
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.decision.report import NamedImage, Report, Verdict
+from controller.gate.decision.report import ContainerImage, Report, Verdict
 from controller.gate.pipeline.absent_images import find_absence_error
 from controller.gate.pipeline.config_checks import ConfigChecks
 from controller.gate.pipeline.configs import ImageConfigs
@@ -45,7 +45,7 @@ class PendingImage(Struct, frozen=True):
     """An image after steps 1 and 2, if its registry must be contacted.
 
     Attributes:
-        named: The image as the Kubernetes object names it.
+        container_image: The image as the Kubernetes object names it.
         reference: The parsed name.
         origin: The name after remapping (setting `remap`). Its repository stores the evidence. A signature that
             contains a name must contain this name.
@@ -55,7 +55,7 @@ class PendingImage(Struct, frozen=True):
         is_volume: Whether the image is mounted, and not started.
     """
 
-    named: NamedImage
+    container_image: ContainerImage
     reference: Reference
     origin: Reference
     policies: MatchedPolicies
@@ -70,7 +70,7 @@ class PendingImage(Struct, frozen=True):
         Then the tag must be resolved to a manifest that Sigward has fetched and hashed. A digest that the registry only
         states in a header, or that is left from before an outage, is not enough.
         """
-        return self.named.in_pod and any(policy.would_pin for policy in self.policies.all)
+        return self.container_image.in_pod and any(policy.would_pin for policy in self.policies.all)
 
 
 class ImageEvaluator:
@@ -219,10 +219,10 @@ class ImageEvaluator:
         unmatched = self._settings.unmatched_images
         unread_locations = [location for location, fetched in evidence.items() if fetched.has_unread_entries]
         if not unread_locations:
-            return verdict.decide(image.named, image.reference, image.policies, findings, unmatched=unmatched)
+            return verdict.decide(image.container_image, image.reference, image.policies, findings, unmatched=unmatched)
 
         # The registry lists more evidence than was fetched. Repeat steps 4 to 6 for it while it may change the verdict.
-        decide = partial(verdict.decide, image.named, image.reference, image.policies, unmatched=unmatched)
+        decide = partial(verdict.decide, image.container_image, image.reference, image.policies, unmatched=unmatched)
         pending = PendingVerdict(caller, image.policies.evaluated, unread_locations, decide)
         return await self._older.decide(pending, findings)
 
@@ -297,7 +297,9 @@ class ImageEvaluator:
 
     def report_failed_lookup(self, image: PendingImage, error: Refused | Undecided) -> Report:
         """Return the report of an image that could not be looked up."""
-        return verdict.unresolved(image.named, image.reference, image.policies, error, self._settings.unmatched_images)
+        return verdict.unresolved(
+            image.container_image, image.reference, image.policies, error, self._settings.unmatched_images
+        )
 
     def expire(self, repository: Repository | None) -> None:
         """Fetch the evidence of a repository anew when it is needed next; None stands for all."""
@@ -322,4 +324,4 @@ def _as_uncached(report: Report, evidence: EvidenceByLocation) -> Report:
 
     During an outage, `outage.py` compares this list with the attestations that the operator has seen.
     """
-    return replace(report, cached_until=0.0, listed=listed_entries(evidence))
+    return replace(report, cached_until=0.0, listed_digests=listed_entries(evidence))

@@ -16,7 +16,7 @@ from cachetools import LRUCache
 from msgspec import Struct
 
 from controller.base.errors import Code, Reason, Refused, Undecided
-from controller.base.model.document_places import DocumentPlace, StoredAs, UncountedDocument
+from controller.base.model.document_places import DocumentPlace, StoredAs, UnusedDocument
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.structs import replace
@@ -71,7 +71,7 @@ class Layout(Struct, frozen=True):
     error: Refused | Undecided | None = None
     is_late: bool = False
     configs: Awaitable[Configs] | None = None
-    unused_documents: tuple[UncountedDocument, ...] | None = None
+    unused_documents: tuple[UnusedDocument, ...] | None = None
 
     def locations(self, repository: Repository) -> list[Location]:
         """Return the locations of the evidence that this depth needs. `repository` is the image's, after remapping."""
@@ -110,13 +110,15 @@ class Layout(Struct, frozen=True):
             )
             if self.is_late:
                 findings = _with_timeouts_as_busy(findings)
-            findings = replace(findings, uncounted=(*findings.uncounted, *unused_documents), config=manifest.config)
+            findings = replace(
+                findings, unused_documents=(*findings.unused_documents, *unused_documents), config=manifest.config
+            )
             platforms.append(PlatformFindings(name, findings, digest))
 
         findings = await verification.verify_manifest(self.manifest, evidence, authorities, origin, caller)
         return replace(
             findings,
-            uncounted=(*findings.uncounted, *unused_documents),
+            unused_documents=(*findings.unused_documents, *unused_documents),
             platforms=tuple(platforms),
             config=self.manifest.config,
             is_index=self.manifest.is_index,
@@ -168,7 +170,7 @@ class Layouts:
         """
         for policy in layout.policies.evaluated:
             for requirement in policy.requirements:
-                if isinstance(requirement.rule, CompiledAttestation) and requirement.rule.names_images:
+                if isinstance(requirement.rule, CompiledAttestation) and requirement.rule.reads_image_digests:
                     return await self._read_to_depth(caller, layout, Depth.MANIFEST)
         return layout
 
@@ -202,7 +204,7 @@ class Layouts:
                     depth = max(depth, result.coverage.explained_at)
         return depth
 
-    async def _list_documents_in_index(self, caller: Caller, layout: Layout) -> tuple[UncountedDocument, ...]:
+    async def _list_documents_in_index(self, caller: Caller, layout: Layout) -> tuple[UnusedDocument, ...]:
         """Return the documents in the first attestation manifest. They only explain a refusal, so errors are ignored."""
         repository, index = layout.reference.repository, layout.manifest
         reference = Reference(repository, digest=index.attestation_manifests[0])
@@ -211,7 +213,7 @@ class Layouts:
         except (Refused, Undecided):
             return ()
         return tuple(
-            UncountedDocument(DocumentPlace.SIGNED_INDEX, predicate_type, repository, index.digest)
+            UnusedDocument(DocumentPlace.SIGNED_INDEX, predicate_type, repository, index.digest)
             for predicate_type in manifest.document_types
         )
 
@@ -253,7 +255,7 @@ def needed_depth(report: Report) -> Depth:
     depth = Depth.DIGEST
     for policy in report.policies:
         for result in policy.requirements:
-            depth = max(depth, result.coverage.needs)
+            depth = max(depth, result.coverage.needed_depth)
     return depth
 
 
@@ -285,14 +287,14 @@ def _with_timeouts_as_busy(findings: Findings) -> Findings:
     """Turn the timeouts of all lookups into `Busy`: the registry was asked too late to be blamed for them."""
     in_signature_repositories = {
         repository: replace(evidence, gaps=replace_timeouts(evidence.gaps, _ASKED_LATE))
-        for repository, evidence in findings.further.items()
+        for repository, evidence in findings.further_repositories.items()
     }
     documents = {
         source: replace(evidence, gaps=replace_timeouts(evidence.gaps, _ASKED_LATE))
         for source, evidence in findings.documents.items()
     }
     gaps = replace_timeouts(findings.gaps, _ASKED_LATE)
-    return replace(findings, gaps=gaps, further=in_signature_repositories, documents=documents)
+    return replace(findings, gaps=gaps, further_repositories=in_signature_repositories, documents=documents)
 
 
 def _combines_index_and_platforms(policies: MatchedPolicies) -> bool:

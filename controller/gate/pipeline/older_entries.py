@@ -13,7 +13,7 @@ from typing import Final
 
 from controller.base.concurrency.cache import LruCache, SharedLookups
 from controller.base.errors import Code, Reason, Undecided
-from controller.base.model.attachments import Gap, Listed, Unread
+from controller.base.model.attachments import Gap, ListingEntryId, UnreadEntry
 from controller.base.model.evidence import Evidence
 from controller.base.model.source import Source
 from controller.base.model.verified import EvidenceVerifier
@@ -25,7 +25,7 @@ from controller.gate.pipeline.evidence import EvidenceStore
 from controller.gate.pipeline.fetched import FetchedEvidence, Location
 from controller.gate.pipeline.lookups import AcceptedAnswers, Caller, SharedCache, registry_lookups
 from controller.gate.pipeline.verification import PayloadDropped, Verification
-from controller.registry.holder_signatures import is_of_holder
+from controller.registry.holder_signatures import is_holder_signature_entry
 from controller.registry.reading_order import TYPE_HINTS
 from controller.registry.rounds import fetch_round, next_round, remaining_gaps
 from controller.registry.stored_documents import DocumentSearch
@@ -91,7 +91,7 @@ class OlderEntries:
             fetched_at |= {piece.id: cached.since for piece in cached.value.pieces}
         return _with_contents(evidence, contents), fetched_at
 
-    def _time_to_live(self, location: Location, entry: Unread, content: FetchedEvidence, max_age: float) -> float:
+    def _time_to_live(self, location: Location, entry: UnreadEntry, content: FetchedEvidence, max_age: float) -> float:
         """Return for how many seconds the cached content of an entry may be used."""
         cache = self._settings.cache
         # The content of a digest never changes, but missing content (a gap) may appear.
@@ -102,7 +102,8 @@ class OlderEntries:
         # added or removed at any time, so the entries of such a location expire sooner.
         if content.pieces:
             return min(ttl, cache.evidence_ttl)
-        if is_of_holder(entry.listed):  # it was read as a possible signature of the holder, and is none: that cannot change
+        # It was read as a possible signature of the holder, and is none: that cannot change.
+        if is_holder_signature_entry(entry.listed):
             return ttl
         return min(ttl, cache.refusal_ttl)
 
@@ -137,7 +138,7 @@ class OlderEntries:
         return evidence, True
 
     async def _read_entries(
-        self, caller: Caller, location: Location, entries: Sequence[Unread], authorities: Sequence[EvidenceVerifier]
+        self, caller: Caller, location: Location, entries: Sequence[UnreadEntry], authorities: Sequence[EvidenceVerifier]
     ) -> _EvidenceByEntryId:
         """Fetch, verify and cache entries. This continues after the caller's deadline, so every attempt makes progress."""
         lookup_deadline = asyncio.get_running_loop().time() + self._settings.limits.lookup_timeout
@@ -160,13 +161,13 @@ class OlderEntries:
         return contents
 
     async def _fetch_entries(
-        self, caller: Caller, location: Location, entries: Sequence[Unread]
+        self, caller: Caller, location: Location, entries: Sequence[UnreadEntry]
     ) -> tuple[dict[str, FetchedEvidence], float]:
         """Return the evidence by the ID of its entry, and when the registry was asked."""
         limits, budget = self._settings.limits, self._store.payload_bytes
         started = self._clock()
 
-        def on_listing(listing: str, present: Iterable[Listed]) -> None:
+        def on_listing(listing: str, present: Iterable[ListingEntryId]) -> None:
             """Note in the cached entries which of their parts have disappeared from a listing."""
             listed = frozenset(present)
             for entry in entries:
@@ -178,7 +179,7 @@ class OlderEntries:
             if query := location.query:
                 discoveries = await DocumentSearch(source, query, limits, budget, on_listing=on_listing).read(entries)
             else:
-                discoveries = await fetch_round(source, entries, location.digest, location.wants, limits, budget)
+                discoveries = await fetch_round(source, entries, location.digest, location.evidence_kinds, limits, budget)
             parsed = await self._store.parser.parse(source, location, discoveries.values())
             return dict(zip(discoveries, parsed, strict=True))
 

@@ -165,8 +165,8 @@ def _needed_locations(
                 continue
             for location in pending.locations:
                 manifest_findings = findings_by_digest[location.digest]
-                # `coverage.sources` holds the digests (of the image or its platforms) that the result depends on.
-                if not _uses_location(policy, location) or manifest_findings.digest not in result.coverage.sources:
+                # `source_digests` are the digests (of the image or its platforms) that the result depends on.
+                if not _uses_location(policy, location) or manifest_findings.digest not in result.coverage.source_digests:
                     continue
                 if next_round(_evidence_at(manifest_findings, location).gaps):
                     yield location
@@ -206,7 +206,7 @@ def _evidence_at(findings: Findings, location: Location) -> RepositoryEvidence:
     if source := location.document_source:
         return findings.documents[source]
     if location.is_signature_repository:
-        return findings.further[location.repository]
+        return findings.further_repositories[location.repository]
     return RepositoryEvidence(findings.pieces, findings.gaps, findings.unreadable)
 
 
@@ -215,7 +215,7 @@ def _with_evidence(findings: Findings, location: Location, evidence: RepositoryE
     if source := location.document_source:
         return replace(findings, documents={**findings.documents, source: evidence})
     if location.is_signature_repository:
-        return replace(findings, further={**findings.further, location.repository: evidence})
+        return replace(findings, further_repositories={**findings.further_repositories, location.repository: evidence})
     return replace(findings, pieces=evidence.pieces, gaps=evidence.gaps, unreadable=evidence.unreadable)
 
 
@@ -235,7 +235,7 @@ def _deciding_ids(report: Report) -> set[str]:
     piece_ids: set[str] = set()
     for policy in report.policies:
         for result in policy.requirements:
-            piece_ids.update(result.basis.evidence)
+            piece_ids.update(result.deciding_evidence.evidence)
     return piece_ids
 
 
@@ -254,7 +254,8 @@ def _without_pieces(findings: Findings, piece_ids: Container[str]) -> Findings:
         return tuple(piece for piece in pieces if piece.evidence.id not in piece_ids)
 
     in_signature_repositories = {
-        repository: replace(evidence, pieces=remaining(evidence.pieces)) for repository, evidence in findings.further.items()
+        repository: replace(evidence, pieces=remaining(evidence.pieces))
+        for repository, evidence in findings.further_repositories.items()
     }
     documents = {
         source: replace(evidence, pieces=remaining(evidence.pieces)) for source, evidence in findings.documents.items()
@@ -268,7 +269,7 @@ def _without_pieces(findings: Findings, piece_ids: Container[str]) -> Findings:
     return replace(
         findings,
         pieces=remaining(findings.pieces),
-        further=in_signature_repositories,
+        further_repositories=in_signature_repositories,
         documents=documents,
         platforms=tuple(platforms),
     )

@@ -189,7 +189,7 @@ class OutageGate(Gate):
         if stored.digest != live.digest:
             # The stored digest of the tag may be used only if `/mutate` will pin the Pods to it, and the registry has not
             # just named a different digest.
-            will_be_pinned = self._settings.mutate and not live.named.in_pod and not live.tag_kept_by
+            will_be_pinned = self._settings.mutate and not live.container_image.in_pod and not live.tag_kept_by
             has_current_digest = live.digest is not None and not live.stale
             if not will_be_pinned or has_current_digest:
                 return False
@@ -279,7 +279,7 @@ def _with_unread_statements(live: Report, stored: Report) -> Report:
     has_passed_from_memory = live.stale and live.passed
     if not has_passed_from_memory or stored.digest != live.digest:
         return live
-    unseen_attestations = stored.listed - live.listed
+    unseen_attestations = stored.listed_digests - live.listed_digests
     if not unseen_attestations:
         return live
     stored_results = {policy.policy: policy.requirements for policy in stored.policies}
@@ -312,7 +312,8 @@ def _puts_in_doubt(undecided: RequirementResult, passed: RequirementResult) -> b
     # A result without a platform is about the whole index, which overlaps with every platform.
     if undecided.platform and passed.platform and undecided.platform != passed.platform:
         return False
-    if passed.basis.needs_all:  # the pass needs all statements, so a further statement can overturn it
+    # A further statement can overturn the pass.
+    if passed.deciding_evidence.needs_all_statements:
         return True
     may_be_index = not undecided.coverage.is_single
     return passed.coverage.needs_all_if_index and may_be_index

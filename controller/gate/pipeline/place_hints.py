@@ -32,7 +32,7 @@ class PlaceHints:
         if location.document_place is not None:  # a lookup of unsigned documents
             return None
         # Hints are only for signatures, and the `.sig` tag exists only for SHA-256 digests.
-        if location.wants != {EvidenceKind.SIGNATURES} or location.digest.algorithm != "sha256":
+        if location.evidence_kinds != {EvidenceKind.SIGNATURES} or location.digest.algorithm != "sha256":
             return None
         if location.repository in self._by_repository:
             return self._by_repository[location.repository]

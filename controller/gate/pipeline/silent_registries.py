@@ -116,13 +116,13 @@ class SilenceAwareGate(OutageGate):
                 earlier = await super().resolve_for_pinning(caller, reference)
                 if self._hosts.is_silent(registry):  # checked again: it may have answered a probe meanwhile
                     return earlier
-        timer = self._call_when_slow(caller.deadline, partial(self._hosts.suspect, registry))
+        timer = self._call_when_slow(caller.deadline, partial(self._hosts.start_probing, registry))
         try:
             resolved = await super().resolve_for_pinning(caller, reference)
         finally:
             timer.cancel()
         if resolved.stale:
-            self._hosts.suspect(registry)
+            self._hosts.start_probing(registry)
         return resolved
 
     def _call_when_slow(self, deadline: float, call: Callable[[], None]) -> asyncio.TimerHandle:
@@ -133,7 +133,7 @@ class SilenceAwareGate(OutageGate):
     def _suspect_registries(self, subjects: Iterable[Subject], snapshot: Snapshot) -> None:
         for subject in subjects:
             for registry in self._all_registries(subject, snapshot):
-                self._hosts.suspect(registry)
+                self._hosts.start_probing(registry)
 
     def _has_only_silent_registries(self, subject: Subject, snapshot: Snapshot) -> bool:
         registries = self._all_registries(subject, snapshot)

@@ -43,7 +43,7 @@ from controller.gate.pipeline.revocation import CertificateStatuses, server_name
 from controller.gate.pipeline.shared_statement import SharedStatement, followers_by_leader, without_predicates
 from controller.policy.predicates.validations import ValidationAuthority
 from controller.registry.certificate_status import StatusSource
-from controller.verify.keys.public import limit_work
+from controller.verify.keys.work import limit_work
 
 if TYPE_CHECKING:
     from controller.gate.statement_worker import offloading
@@ -150,10 +150,10 @@ class Verification:
             stale=manifest.stale,
             reference=reference,
             index=index,
-            further=in_signature_repositories,
+            further_repositories=in_signature_repositories,
             now=self._clock(),
             documents=documents,
-            uncounted=in_image_repository.uncounted,
+            unused_documents=in_image_repository.unused_documents,
         )
 
     async def verify_pieces(
@@ -178,7 +178,7 @@ class Verification:
             if piece.defect is None or any(map(_may_be_trusted, results.values())):
                 pieces.append(VerifiedPiece(piece, results))
         gaps = tuple(gap for gap in fetched.gaps if not gap.is_deleted)
-        return RepositoryEvidence(tuple(pieces), gaps, fetched.unreadable, fetched.uncounted)
+        return RepositoryEvidence(tuple(pieces), gaps, fetched.unreadable, fetched.unused_documents)
 
     async def verify(
         self,

@@ -173,14 +173,14 @@ class _Fetcher(FetcherInterface):
 
     def _pool_for(self, url: str) -> urllib3.PoolManager:
         """Return the connection pool for a URL. Every proxy has a pool, and direct connections have the key None."""
-        proxy = self._proxies.of(URL(url))
+        proxy = self._proxies.proxy_for(URL(url))
         if proxy not in self._pools:
             self._pools[proxy] = self._create_proxy_pool(proxy) if proxy else urllib3.PoolManager()
         return self._pools[proxy]
 
     def _create_proxy_pool(self, proxy: URL) -> urllib3.ProxyManager:
         """Create a connection pool that sends its requests through this proxy."""
-        tls = self._proxies.trust(client_context())
+        tls = self._proxies.add_proxy_ca(client_context())
         login = f"{proxy.user}:{proxy.password or ''}" if proxy.user else None
         headers = urllib3.make_headers(proxy_basic_auth=login)
         return urllib3.ProxyManager(str(proxy.origin()), proxy_headers=headers, ssl_context=tls, proxy_ssl_context=tls)

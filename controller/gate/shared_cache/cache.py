@@ -20,7 +20,7 @@ from cachetools import LRUCache
 from msgspec import DecodeError, Struct, msgpack
 
 from controller import __version__
-from controller.base.concurrency.cache import current_requesters
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import SigwardError, Undecided
 from controller.base.model.source import Source
 from controller.base.settings import Settings, SharedCacheSettings

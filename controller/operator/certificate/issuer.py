@@ -63,7 +63,7 @@ Warn = Callable[[str, str, str, str], None]
 """Receives the namespace and name of a Secret, a reason (one word) and a text for people."""
 
 
-class Places(Struct, frozen=True):
+class ObjectNames(Struct, frozen=True):
     """Names of objects. `service` is the Service that the API server calls; both configurations are named `webhooks`."""
 
     namespace: str
@@ -126,7 +126,7 @@ class CertificateIssuer:
         self,
         client: ClusterClient,
         writer: Writer,
-        places: Places,
+        places: ObjectNames,
         settings: Settings,
         telemetry: Telemetry,
         warn: Warn,
@@ -146,7 +146,7 @@ class CertificateIssuer:
         self._issues_certificates = settings.certificates.source is CertificateSource.OWN
 
         def watch(resource: ApiResource, name: str, namespace: str = "") -> Watch:
-            wanted = WatchedObjects(resource, resources.whole, namespace, name)
+            wanted = WatchedObjects(resource, resources.without_managed_fields, namespace, name)
             return Reflector(client, wanted, self._changed.set, settings.limits, failed=telemetry.count_disconnection)
 
         self._serving_watch = watch(resources.SECRETS, places.tls_secret, places.namespace)
@@ -275,12 +275,12 @@ class CertificateIssuer:
         serving certificate just after replacing that certificate, and would wrongly conclude that the CA has yet to sign.
         """
         watched = _watched_object(reflector)
-        written = self._written.get(reflector.wanted.name)
+        written = self._written.get(reflector.watched.name)
         if written is None:
             return watched
         if written.is_newer_than(_resource_version(watched)):
             return written.value
-        del self._written[reflector.wanted.name]
+        del self._written[reflector.watched.name]
         return watched
 
     def _seconds_trusted(self, stored: StoredCertificates) -> float:
@@ -300,7 +300,7 @@ class CertificateIssuer:
     async def _write_ca_bundle(self, bundle: bytes) -> None:
         encoded = base64.b64encode(bundle).decode()
         for reflector in self._webhook_watches:
-            configuration, resource = _watched_object(reflector) or {}, reflector.wanted.resource
+            configuration, resource = _watched_object(reflector) or {}, reflector.watched.resource
             hooks = [
                 {"name": hook["name"], "clientConfig": {"caBundle": encoded}} for hook in configuration.get("webhooks") or ()
             ]
@@ -313,7 +313,7 @@ class CertificateIssuer:
         self, reflector: Watch, pair: KeyPair, trusted: bytes, message: str, *, last_signer: str = ""
     ) -> None:
         """Create a Secret, or replace exactly the version that was read."""
-        name, namespace = reflector.wanted.name, self._places.namespace
+        name, namespace = reflector.watched.name, self._places.namespace
         contents = {
             "tls.crt": pair.certificate,
             "tls.key": pair.key,
@@ -336,7 +336,7 @@ class CertificateIssuer:
         older_versions = frozenset({_resource_version(before)})
         if name in self._written:
             older_versions |= self._written[name].older_versions
-        secret = resources.whole(resources.SECRETS, written)
+        secret = resources.without_managed_fields(resources.SECRETS, written)
         self._written[name] = _WrittenSecret(older_versions, secret, until=time.monotonic() + _CATCH_UP)
         _LOG.info("Secret %s/%s: %s", namespace, name, message)
 
@@ -358,7 +358,7 @@ class CertificateIssuer:
         expiry = format_time(certificate.expires)
         text = f"the webhook's {role} certificate {'expires' if seconds_left > 0 else 'expired'} at {expiry}"
         _LOG.warning("%s", text)
-        self._warn(self._places.namespace, reflector.wanted.name, "CertificateExpiring", text)
+        self._warn(self._places.namespace, reflector.watched.name, "CertificateExpiring", text)
 
 
 def _watched_object(reflector: Watch) -> Mapping[str, Any] | None:

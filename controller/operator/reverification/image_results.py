@@ -13,7 +13,7 @@ from controller.operator.reverification.policy_reports import ReportResult
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
 from controller.report.enforcement import describe, enforced_refusal
-from controller.report.findings import settled
+from controller.report.findings import has_definite_refusal
 from controller.report.sanitize import clip
 from controller.report.status_models import FailingImage, WorkloadState
 
@@ -65,7 +65,7 @@ def summarize_report(workload: Regarding, report: Report) -> WorkloadImageResult
         undecided=report.undecided,
         outcomes=tuple((result.policy, result.outcome) for result in report.policies),
         exceptions=tuple(exceptions),
-        results=tuple(_report_entry(result, workload, report.named.image) for result in report.policies),
+        results=tuple(_report_entry(result, workload, report.container_image.image) for result in report.policies),
         failure=report if is_refused else None,
     )
 
@@ -121,14 +121,14 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
     for report in reports:
         finding = enforced_refusal(report)
         if finding is not None:
-            # "Settled" means that another attempt would have the same result, unlike with an unreachable registry.
-            state: WorkloadState = "WouldBeRefused" if finding.settled else "Undecided"
+            # "Definite" means that another attempt would have the same result, unlike with an unreachable registry.
+            state: WorkloadState = "WouldBeRefused" if finding.is_definite else "Undecided"
             # The present mode denies the image already. `pod.refusal` is a denial that the owner's status has recorded.
-            if report.verdict is Verdict.DENY and (settled(report) or pod.refusal):
+            if report.verdict is Verdict.DENY and (has_definite_refusal(report) or pod.refusal):
                 state = "CannotStart" if pod.waiting else "CannotRestart"
-            yield failure(report.named.image, state, finding.reason.code, describe(finding))
+            yield failure(report.container_image.image, state, finding.reason.code, describe(finding))
         elif unknown := report.undecided_reason:
-            yield failure(report.named.image, "Undecided", unknown.code, str(unknown))
+            yield failure(report.container_image.image, "Undecided", unknown.code, str(unknown))
     # The owner's status shows that Sigward denied its Pod, but no image here explains it. So the entry has no image and no
     # code.
     if pod.refusal and not any(report.verdict is Verdict.DENY for report in reports):

@@ -70,7 +70,7 @@ class Tally:
         """
         self.remove(pod.key)
         workload = workload or pod.owner
-        image_results = {(pod.owner, report.named.image): summarize_report(workload, report) for report in reports}
+        image_results = {(pod.owner, report.container_image.image): summarize_report(workload, report) for report in reports}
         if failures := tuple(failing_images(pod, reports, workload, owner)):
             self._failures[pod.key] = workload, failures
         if _depends_on_status(pod, reports):
@@ -302,7 +302,7 @@ def _depends_on_status(pod: Pod, reports: Sequence[Report]) -> bool:
         if pod.is_mirror:  # the spec of a static Pod proves nothing, so its result always rests on the status
             return True
         if image.is_pinned:
-            if report.named.image != image.written:  # the kubelet reports another digest than the spec has
+            if report.container_image.image != image.written:  # the kubelet reports another digest than the spec has
                 return True
         elif was_changed or not image.is_reported:
             return True

@@ -27,7 +27,7 @@ from controller.kube.owners import Owners
 from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod, PodKey, PodWatch
-from controller.kube.waiting_workloads import WaitingWorkloads
+from controller.kube.waiting_workloads import PodsAndTemplates
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.new_failures import NewFailures
@@ -110,7 +110,7 @@ class Reverification:
         image_table = ImageTable(settings.image_paths, settings.limits)
         self._pod_watch = PodWatch(client, settings.limits, telemetry, self._pod_changed, self._request_round)
         # Lists and reads Pods, and also the templates of workloads, which are represented as a `Pod` too.
-        self._workloads = WaitingWorkloads(
+        self._workloads = PodsAndTemplates(
             client, image_table, settings.limits, telemetry, self._pod_changed, self._request_round
         )
         self._owners = Owners(client, image_table)

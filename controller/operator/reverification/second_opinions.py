@@ -70,4 +70,4 @@ def _opinions_in(report: Report, workload: Regarding) -> Iterator[_EvidenceOpini
         for requirement in policy.requirements:
             for check in requirement.checks:
                 if check.second_opinion is not None:
-                    yield _EvidenceOpinion(workload, report.named.image, check.evidence, check.second_opinion)
+                    yield _EvidenceOpinion(workload, report.container_image.image, check.evidence, check.second_opinion)

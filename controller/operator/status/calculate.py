@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from controller.base.errors import Reason
 from controller.base.model.validity import format_time
-from controller.base.model.verified import Incomplete, ListsTrusted, Trusted
+from controller.base.model.verified import HasTrustedKeys, Incomplete, TrustedKey
 from controller.kube.events import Regarding
 from controller.operator.webhooks.watcher import Bypass
 from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
@@ -130,9 +130,9 @@ def next_expiry(state: State) -> float:
     return min((moment for moment in warnings + expiries if moment > state.now), default=float("inf"))
 
 
-def keys_of(authority: CompiledAuthority) -> tuple[Trusted, ...]:
+def keys_of(authority: CompiledAuthority) -> tuple[TrustedKey, ...]:
     """Return the keys and CA certificates that an authority trusts. A keyless authority has none."""
-    return authority.verifier.trusted if isinstance(authority.verifier, ListsTrusted) else ()
+    return authority.verifier.trusted if isinstance(authority.verifier, HasTrustedKeys) else ()
 
 
 def active_exceptions(snapshot: Snapshot, now: float) -> tuple[TrustException, ...]:
@@ -250,7 +250,7 @@ def _no_images_warning(policy: CompiledPolicy, counts: Mapping[str, Any]) -> lis
     return [_condition(WARNING, "True", "NoImages", message)]
 
 
-def _key_entry(key: Trusted) -> dict[str, Any]:
+def _key_entry(key: TrustedKey) -> dict[str, Any]:
     entry = {"sha256": key.sha256}
     if key.until is not None:
         entry["notAfter"] = format_time(key.until)

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from controller.kube import resources
 from controller.kube.client import ClusterClient
-from controller.kube.responses import failed
+from controller.kube.responses import status_error
 from controller.policy.api.installation_check import PROBE_NAME
 
 POLICY_WEBHOOK: Final = "policies.sigward.dev"
@@ -85,7 +85,7 @@ async def check_webhook(client: ClusterClient, namespace: str) -> Failure | None
         return None  # a replica has found the policy invalid, as it should
     if f'failed calling webhook "{POLICY_WEBHOOK}"' in message:
         return Failure(likely_cause(message), message)
-    raise failed(answer.what, answer.status, message)
+    raise status_error(answer.what, answer.status, message)
 
 
 def likely_cause(message: str) -> str:

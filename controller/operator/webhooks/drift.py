@@ -35,7 +35,7 @@ _DEFAULT_TIMEOUT: Final = 10
 _PODS: Final = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "scope": "Namespaced"}
 VALIDATING_WEBHOOK: Final = "validate.sigward.dev"
 """The webhook that verifies images."""
-MINIMUM: Final[RenderedWebhooks] = {
+MINIMAL_WEBHOOKS: Final[RenderedWebhooks] = {
     resources.VALIDATING_WEBHOOKS.kind: (
         {"name": VALIDATING_WEBHOOK, "rules": [{**_PODS, "resources": ["pods", "pods/ephemeralcontainers"]}]},
     )
@@ -128,7 +128,7 @@ def find_drift(
             drift.append(Difference(name, "missing", f"{cause}: nothing is sent to it"))
             continue
         differences = {"rules": _describe_missing_rules(hook, live_hook)}
-        if "clientConfig" in hook:  # `MINIMUM` has none, and only its rules are compared
+        if "clientConfig" in hook:  # `MINIMAL_WEBHOOKS` has none, and only its rules are compared
             comparable_hook = _without_platform_exclusions(live_hook, hook.get("platformMayExclude") or ())
             differences |= _describe_changed_fields(hook, comparable_hook)
             if live_hook.get("failurePolicy") == "Ignore":  # with `Fail`, an error denies the object: nothing is missed

@@ -26,7 +26,7 @@ from controller.kube.writer import Writer
 from controller.operator.webhooks.check import Failure, check_webhook
 from controller.operator.webhooks.drift import VALIDATING_WEBHOOK, Difference
 
-CONDITION: Final = "installation-is-checked"
+OPEN_START_CONDITION: Final = "installation-is-checked"
 """The name of the match condition that reads the RoleBinding."""
 RETRY: Final = 1.0
 """Seconds between two checks while the installation is open, or no check has had a result."""
@@ -114,9 +114,9 @@ class OpenStart(Struct, frozen=True):
         Raises:
             Undecided: The API server does not answer, or a permission is missing.
         """
-        return await self.own_grant() or await self._other_grant()
+        return await self.find_initial_role_binding() or await self._other_grant()
 
-    async def own_grant(self) -> tuple[Difference, ...]:
+    async def find_initial_role_binding(self) -> tuple[Difference, ...]:
         """Return a difference if the RoleBinding of the first installation exists.
 
         Raises:
@@ -140,7 +140,7 @@ class OpenStart(Struct, frozen=True):
         for configuration in await self._configurations():
             for hook in configuration.get("webhooks") or ():
                 conditions += hook.get("matchConditions") or ()
-        if not any(condition.get("name") == CONDITION for condition in conditions):
+        if not any(condition.get("name") == OPEN_START_CONDITION for condition in conditions):
             return ()  # without the match condition, no grant has an effect
         if not await self._allows("start-open"):
             return ()
@@ -209,7 +209,7 @@ class OpenStart(Struct, frozen=True):
             Undecided: The check could not run, or the RoleBinding could not be deleted.
         """
         failure = await check_webhook(self.client, self.namespace)
-        if failure is None and await self.own_grant():
+        if failure is None and await self.find_initial_role_binding():
             answer = await self.client.request("DELETE", _BINDINGS.path(self.namespace, self._grant_name))
             if answer.status != NOT_FOUND:
                 answer.json()  # raises if the request failed
@@ -239,7 +239,7 @@ class OpenStart(Struct, frozen=True):
     async def _check_if_needed(self, progress: _Progress) -> Failure | None:
         """Run the check if it has never passed, or if the RoleBinding exists. None means passed, or not needed."""
         try:
-            progress.own_grant = await self.own_grant()
+            progress.own_grant = await self.find_initial_role_binding()
             return await self.check_and_enforce() if progress.needs_check else None
         except SigwardError as error:
             return Failure("the check could not run", str(error.reason))

@@ -46,7 +46,9 @@ class WebhookRemoval:
         self._changed = asyncio.Event()
 
         def watch(resource: ApiResource, name: str) -> Reflector[Mapping[str, Any]]:
-            return Reflector(client, WatchedObjects(resource, resources.whole, name=name), self._changed.set, limits)
+            return Reflector(
+                client, WatchedObjects(resource, resources.without_managed_fields, name=name), self._changed.set, limits
+            )
 
         self._namespace = watch(resources.NAMESPACES, namespace)
         self._configurations = (watch(resources.VALIDATING_WEBHOOKS, name), watch(resources.MUTATING_WEBHOOKS, name))
@@ -70,8 +72,8 @@ class WebhookRemoval:
 
     async def _update(self, reflector: Reflector[Mapping[str, Any]]) -> bool:
         """Delete a configuration or set its owner, if necessary. Return False if the request failed."""
-        resource, name = reflector.wanted.resource, reflector.wanted.name
-        namespace_name = self._namespace.wanted.name
+        resource, name = reflector.watched.resource, reflector.watched.name
+        namespace_name = self._namespace.watched.name
         # A reflector stores objects by (namespace, name). The first part is empty for these cluster-scoped objects.
         namespace = (self._namespace.objects or {}).get(("", namespace_name))
         live = (reflector.objects or {}).get(("", name))

@@ -95,7 +95,7 @@ class WebhookWatch:
         self._reflectors = tuple(
             Reflector[Mapping[str, Any]](
                 client,
-                WatchedObjects(resource, resources.whole, name=name),
+                WatchedObjects(resource, resources.without_managed_fields, name=name),
                 self._changed.set,
                 limits,
                 failed=telemetry.count_disconnection,
@@ -136,7 +136,7 @@ class WebhookWatch:
         for reflector in self._reflectors:
             if reflector.objects is None:  # not read yet: nothing is known
                 continue
-            resource = reflector.wanted.resource
+            resource = reflector.watched.resource
             live = next(iter(reflector.objects.values()), None)
             differences = self._find_differences(resource, live)
             self._export(differences)

@@ -125,7 +125,7 @@ class YamlReader:
     In all methods, `events` yields the events that are not read yet, and `depth` is the nesting level, 0 at the top.
     """
 
-    doubtful_as_text = False
+    is_lenient = False
     """True in the lenient subclass for Kubernetes manifests, which reads `0644` and `yes` as text."""
 
     def __init__(self, file_name: str, max_values: int) -> None:
@@ -146,9 +146,9 @@ class YamlReader:
                 line = _line_of(first_event)
                 self._anchors = {}
                 self.lines = Lines(document_line=line)
-                yield Parsed(self.value(first_event, events, depth=0), line, self.lines)
+                yield Parsed(self.read_value(first_event, events, depth=0), line, self.lines)
 
-    def value(self, event: Any, events: Iterator[Any], depth: int) -> Any:
+    def read_value(self, event: Any, events: Iterator[Any], depth: int) -> Any:
         """Return the value that begins with `event`."""
         self._count_against_limits(event, values=1, depth=depth)
         if isinstance(event, yaml.AliasEvent):
@@ -164,16 +164,16 @@ class YamlReader:
         self._deepest_level = max(self._deepest_level, depth)
         if depth > _MAX_DEPTH:
             expected = f"at most {_MAX_DEPTH} levels"
-            raise self.invalid(event, "the document is nested too deeply", expected=expected, code=Code.LIMIT_EXCEEDED)
+            raise self.error_at(event, "the document is nested too deeply", expected=expected, code=Code.LIMIT_EXCEEDED)
         if self._value_count > self._max_values:
             expected = f"at most {self._max_values}"
-            raise self.invalid(event, "the document has too many values", expected=expected, code=Code.LIMIT_EXCEEDED)
+            raise self.error_at(event, "the document has too many values", expected=expected, code=Code.LIMIT_EXCEEDED)
 
     def _resolve_alias(self, event: Any, depth: int) -> Any:
         anchored = self._anchors.get(event.anchor)
         if anchored is None:
             found = f"*{event.anchor[:60]}; {_QUOTE_STAR_ADVICE}"
-            raise self.invalid(event, "this alias has no anchor before it", found=found)
+            raise self.error_at(event, "this alias has no anchor before it", found=found)
         self._count_against_limits(event, values=anchored.nested_values, depth=depth + anchored.nested_levels)
         return anchored.value
 
@@ -181,7 +181,7 @@ class YamlReader:
         """Refuse a tag, unless it marks text."""
         tag = getattr(event, "tag", None)
         if tag is not None and tag not in _TEXT_TAGS:
-            raise self.invalid(event, "tags are not supported", found=str(tag)[:60])
+            raise self.error_at(event, "tags are not supported", found=str(tag)[:60])
 
     def _build_anchored_value(self, event: Any, events: Iterator[Any], depth: int) -> Any:
         """Build a value, and remember it with its size for later aliases."""
@@ -197,12 +197,12 @@ class YamlReader:
 
     def _build_value(self, event: Any, events: Iterator[Any], depth: int) -> Any:
         if isinstance(event, yaml.ScalarEvent):
-            return self.scalar(event)
+            return self.read_scalar(event)
         if isinstance(event, yaml.SequenceStartEvent):
             return self._build_list(event, events, depth)
-        return self.mapping(event, events, depth)
+        return self.read_mapping(event, events, depth)
 
-    def scalar(self, event: Any) -> Any:
+    def read_scalar(self, event: Any) -> Any:
         """Return a text, a number, a boolean or None."""
         self.check_characters(event, is_key=False)
         text: str = event.value
@@ -218,19 +218,19 @@ class YamlReader:
 
     def _parse_number_or_text(self, event: Any, text: str) -> int | float | str:
         if yaml_scalars.is_ambiguous(text):
-            if self.doubtful_as_text:
+            if self.is_lenient:
                 return text
             message = "YAML 1.1 and 1.2 read this differently; write true or false, or put it in quotes"
-            raise self.invalid(event, message, found=text[:60])
+            raise self.error_at(event, message, found=text[:60])
         if yaml_scalars.is_integer(text):
             return int(text)
         if not yaml_scalars.is_float(text):
             return text
         number = float(text)
         if math.isinf(number):
-            if self.doubtful_as_text:  # in a manifest, 1234e567 is probably a short commit hash
+            if self.is_lenient:  # in a manifest, 1234e567 is probably a short commit hash
                 return text
-            raise self.invalid(event, "the number is out of range", found=text[:60])
+            raise self.error_at(event, "the number is out of range", found=text[:60])
         return number
 
     def _build_list(self, start: Any, events: Iterator[Any], depth: int) -> list[Any]:
@@ -238,30 +238,30 @@ class YamlReader:
         line_by_index = self.lines.begin(items, _line_of(start))
         while not isinstance(event := next(events), yaml.SequenceEndEvent):
             line_by_index[len(items)] = _line_of(event)
-            items.append(self.value(event, events, depth + 1))
+            items.append(self.read_value(event, events, depth + 1))
         return items
 
-    def mapping(self, start: Any, events: Iterator[Any], depth: int) -> dict[str, Any]:
+    def read_mapping(self, start: Any, events: Iterator[Any], depth: int) -> dict[str, Any]:
         """Return the mapping that begins with the event `start`."""
         mapping: dict[str, Any] = {}
         line_by_key = self.lines.begin(mapping, _line_of(start))
         while not isinstance(event := next(events), yaml.MappingEndEvent):
-            key = self.value(event, events, depth + 1)
+            key = self.read_value(event, events, depth + 1)
             if not isinstance(key, str):
-                raise self.invalid(event, "a key must be text; put it in quotes", found=json.dumps(key, default=str)[:60])
+                raise self.error_at(event, "a key must be text; put it in quotes", found=json.dumps(key, default=str)[:60])
             if key == "<<" and _is_unquoted_scalar(event):
-                raise self.invalid(event, "merge keys are not supported; write out the fields", found="<<")
+                raise self.error_at(event, "merge keys are not supported; write out the fields", found="<<")
             self.check_characters(event, is_key=True)
             if key in mapping:
-                raise self.invalid(event, "a key occurs twice in one mapping", found=repr(key[:60]))
+                raise self.error_at(event, "a key occurs twice in one mapping", found=repr(key[:60]))
             line_by_key[key] = _line_of(event)
-            mapping[key] = self.member(key, events, depth)
+            mapping[key] = self.read_member_value(key, events, depth)
         return mapping
 
-    def member(self, key: str, events: Iterator[Any], depth: int) -> Any:
+    def read_member_value(self, key: str, events: Iterator[Any], depth: int) -> Any:
         """Return the value after `key`, in a mapping at `depth`."""
         self._enclosing_keys.append(key)
-        value = self.value(next(events), events, depth + 1)
+        value = self.read_value(next(events), events, depth + 1)
         self._enclosing_keys.pop()
         return value
 
@@ -277,17 +277,17 @@ class YamlReader:
         character = yaml_scalars.find_pasted_character(event.value)
         if character is not None:
             description = text_files.describe(character)
-            raise self.invalid(event, f"the text has {description}, or put the text in quotes if it is intended")
+            raise self.error_at(event, f"the text has {description}, or put the text in quotes if it is intended")
 
     def _is_in_free_text_field(self) -> bool:
         """Whether the present value may contain any character."""
         if not self._enclosing_keys:
             return False
-        if self.doubtful_as_text:  # in a manifest, all fields but the identifiers are free text
+        if self.is_lenient:  # in a manifest, all fields but the identifiers are free text
             return not any(key in _IDENTIFIER_FIELDS for key in self._enclosing_keys)
         return any(key in _FREE_TEXT_FIELDS for key in self._enclosing_keys)
 
-    def invalid(
+    def error_at(
         self, event: Any, message: str, *, expected: str = "", found: str = "", code: Code = Code.INVALID_FILE
     ) -> Invalid:
         """Return an error with the file and the line of `event`."""

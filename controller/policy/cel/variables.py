@@ -20,7 +20,7 @@ IMAGE: Final[Mapping[str, str]] = MappingProxyType(
     }
 )
 """The image that is evaluated."""
-PLACE: Final[Mapping[str, str]] = MappingProxyType(
+ADMISSION_CONTEXT: Final[Mapping[str, str]] = MappingProxyType(
     {
         "object": "dyn",
         "namespace.name": "string",
@@ -52,7 +52,7 @@ STATEMENT: Final[Mapping[str, str]] = MappingProxyType(
     }
 )
 """A verified in-toto statement, and its signer."""
-CONDITION: Final[Mapping[str, str]] = MappingProxyType({**IMAGE, **PLACE, **NOW})
+CONDITION: Final[Mapping[str, str]] = MappingProxyType({**IMAGE, **ADMISSION_CONTEXT, **NOW})
 """The variables of a match condition."""
 VALIDATION: Final[Mapping[str, str]] = MappingProxyType({**CONDITION, **STATEMENT})
 """The variables of a validation of a statement."""

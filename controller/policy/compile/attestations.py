@@ -96,7 +96,7 @@ def _compile_attestation(
             _add_validations(authority, types, validations, context) for authority in content_verifiers
         )
     return CompiledAttestation(
-        authority_indexes, types, content_verifiers, rule.select, names_images=reads_image_digest, stored_as=stored_as
+        authority_indexes, types, content_verifiers, rule.select, reads_image_digests=reads_image_digest, stored_as=stored_as
     )
 
 
@@ -129,7 +129,7 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
         context, authority_indexes, types, max_age=rule.max_age, reader=sbom_rule, stored_as=stored_as
     )
     return CompiledSbom(
-        authority_indexes, types, verifiers, rule.select or Select.ANY, names_images=True, stored_as=stored_as
+        authority_indexes, types, verifiers, rule.select or Select.ANY, reads_image_digests=True, stored_as=stored_as
     )
 
 
@@ -181,7 +181,7 @@ def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: Requir
         vulnerabilities.TYPES,
         scan_verifiers,
         rule.select,
-        names_images=True,
+        reads_image_digests=True,
         stored_as=stored_as,
         vex=vex_indexes,
         vex_verifiers=vex_verifiers,

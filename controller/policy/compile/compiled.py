@@ -168,7 +168,8 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         origin: File and line of the policy, if it comes from a file.
         request_variables: Variables of the request (not of the evidence) that its validations use. Without any, results do
             not depend on the request.
-        context: Part of the cache key of results. `for_request` sets it from the request's values that validations read.
+        request_cache_key: Part of the cache key of results. `for_request` sets it from the request's values that validations
+            read.
         usage: The share of the limits of its namespace that the policy uses.
         repositories: Further repositories with evidence, in addition to the image's own. Only in a ClusterTrustPolicy.
         warnings: Warnings about its authorities. They do not affect results.
@@ -190,7 +191,7 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
     each_platform: bool = False
     origin: str = ""
     request_variables: frozenset[str] = frozenset()
-    context: str = ""
+    request_cache_key: str = ""
     usage: NamespaceUsage = NamespaceUsage()
     repositories: tuple[Repository, ...] = ()
     warnings: tuple[PolicyWarning, ...] = ()
@@ -208,22 +209,22 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         return self.mode is not Mode.AUDIT or bool(self.revoked.digests)
 
     @property
-    def names(self) -> frozenset[str]:
+    def cel_variables(self) -> frozenset[str]:
         """Names of the CEL variables that the policy reads: `request_variables`, and those in its match conditions."""
         return self.request_variables.union(*(condition.expression.variables for condition in self.scope.conditions))
 
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledPolicy":
         """Return a copy in which CEL validations see the variables of a request and an image.
 
-        `values` are these variables, and `hashes` hashes them. The copy's `context` is equal for requests in which the
-        validations read the same values, so that cached results are shared only between such requests.
+        `values` are these variables, and `hashes` hashes them. The copy's `request_cache_key` is equal for requests in which
+        the validations read the same values, so that cached results are shared only between such requests.
         """
         requirements = tuple(requirement.for_request(values, hashes) for requirement in self.requirements)
         verifiers = content_verifiers(requirements)
         contexts = [verifier.context for verifier in verifiers if isinstance(verifier, ValidationAuthority)]
         contexts += [rules.fingerprint for rules in config_rules(requirements)]
         # `dict.fromkeys` drops duplicates: all authorities of one requirement have the same context.
-        return replace(self, requirements=requirements, context=repr(tuple(dict.fromkeys(contexts))))
+        return replace(self, requirements=requirements, request_cache_key=repr(tuple(dict.fromkeys(contexts))))
 
     @cached_property
     def verifiers(self) -> tuple[EvidenceVerifier, ...]:
@@ -231,7 +232,7 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         authorities: list[CompiledAuthority] = []
         for requirement in self.requirements:
             rule = requirement.rule
-            if isinstance(rule, CompiledAttestation) and rule.content_verifiers:
+            if isinstance(rule, CompiledAttestation) and rule.wrapped_authorities:
                 authorities += rule.content_authorities  # these wrap the plain authorities, and so replace them
             elif isinstance(rule, (CompiledSignature, CompiledAttestation)):
                 authorities += (self.authorities[index] for index in rule.of)
@@ -360,7 +361,7 @@ class Snapshot(Struct, frozen=True):
         tuf_repositories: The TUF repositories of TrustRoots to which policies refer.
         match_condition_counts: Number of policies with match conditions by namespace; "" for ClusterTrustPolicies.
         kms_keys: The keys that ClusterTrustPolicies name in key management services.
-        written: The raw documents of the policies.
+        policy_documents: The raw documents of the policies.
     """
 
     number: int
@@ -373,7 +374,7 @@ class Snapshot(Struct, frozen=True):
     tuf_repositories: Mapping[str, Tuf] = field(default_factory=dict)
     match_condition_counts: Mapping[str, int] = field(default_factory=dict)
     kms_keys: frozenset[KmsKeyName] = frozenset()
-    written: tuple[Document, ...] = ()
+    policy_documents: tuple[Document, ...] = ()
 
     @property
     def named_registries(self) -> frozenset[str]:

@@ -45,21 +45,21 @@ class ObjectRef(Struct, frozen=True):
         return f"{self.kind} {self.namespace}/{self.name}"
 
 
-Keys = Mapping[str, int]
+MaxBytesByKey = Mapping[str, int]
 """Referenced keys in the data of an object, with the maximum length of their texts in bytes."""
 
-Names = Mapping[ObjectRef, Keys]
+KeysByObject = Mapping[ObjectRef, MaxBytesByKey]
 """Referenced objects, with the referenced keys in their data."""
 
-ReferenceCache = dict[Hashable, Names]
+ReferenceCache = dict[Hashable, KeysByObject]
 """References of documents that were read before, by the content of the document."""
 
 
 class Referenced(Struct, frozen=True):
     """Objects to read: for cluster-scoped resources, and for the TrustPolicies of every namespace."""
 
-    cluster: Names
-    namespaces: Mapping[str, Names]
+    cluster: KeysByObject
+    namespaces: Mapping[str, KeysByObject]
 
     @property
     def objects(self) -> frozenset[ObjectRef]:
@@ -108,8 +108,8 @@ def find_references(documents: Iterable[Document], limits: Limits, cache: Refere
 
 
 def _share_among_namespaces(
-    references_by_namespace: Mapping[str, Names], *, max_total: int, max_per_namespace: int
-) -> Mapping[str, Names]:
+    references_by_namespace: Mapping[str, KeysByObject], *, max_total: int, max_per_namespace: int
+) -> Mapping[str, KeysByObject]:
     """Take the first object of every namespace, then the second of every namespace, and so on, up to `max_total`."""
     queues = [
         [(namespace, ref) for ref in list(references)[:max_per_namespace]]
@@ -117,13 +117,13 @@ def _share_among_namespaces(
     ]
     # `zip_longest` pads the shorter queues with None.
     interleaved = (entry for turn in itertools.zip_longest(*queues) for entry in turn if entry is not None)
-    shares: dict[str, dict[ObjectRef, Keys]] = {}
+    shares: dict[str, dict[ObjectRef, MaxBytesByKey]] = {}
     for namespace, ref in itertools.islice(interleaved, max_total):
         shares.setdefault(namespace, {})[ref] = references_by_namespace[namespace][ref]
     return shares
 
 
-def references_of(document: Document, limits: Limits) -> Names:
+def references_of(document: Document, limits: Limits) -> KeysByObject:
     """Return the objects to which a policy or TrustRoot refers, in the order of its fields, without forbidden references."""
     if is_oversized_trust_policy(document, limits):
         return {}
@@ -174,7 +174,7 @@ class _ReferenceSearch:
         _merge_references({ObjectRef(kind, namespace, name): keys}, into=self.references)
 
 
-def _merge_references(references: Names, *, into: dict[ObjectRef, dict[str, int]]) -> None:
+def _merge_references(references: KeysByObject, *, into: dict[ObjectRef, dict[str, int]]) -> None:
     """Add `references` to `into`. A key that both have keeps the larger maximum length."""
     for ref, keys in references.items():
         merged_keys = into.setdefault(ref, {})
@@ -186,7 +186,7 @@ ReferencedTexts = Mapping[str, Mapping[str, str | Reason]]
 """The referenced texts in `data`, `stringData` and `binaryData` of an object, or the reason why a text is not kept."""
 
 
-def keep_referenced_texts(value: Mapping[str, Any], keys: Keys, *, secret: bool) -> ReferencedTexts:
+def keep_referenced_texts(value: Mapping[str, Any], keys: MaxBytesByKey, *, secret: bool) -> ReferencedTexts:
     """Return only the referenced texts of an object, and leave out texts that are too long."""
     texts: dict[str, dict[str, str | Reason]] = {}
     for field, is_base64 in _is_base64_by_field(secret=secret).items():

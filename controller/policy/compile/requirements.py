@@ -65,19 +65,19 @@ class CompiledAttestation(Struct, frozen=True):
     Attributes:
         of: Indexes of the authorities that count.
         predicate_types: The accepted predicate types.
-        content_verifiers: The authorities in `of`, in the same order, wrapped to check the content of a statement, too.
+        wrapped_authorities: The authorities in `of`, in the same order, wrapped to check the content of a statement, too.
             Empty if the requirement only checks the signer.
         select: Which attestations must pass if a platform has several.
-        names_images: Whether the content checks read the image digests inside a document, such as an SBOM. These decide
-            for which platform of an index the document counts.
+        reads_image_digests: Whether the content checks read the image digests inside a document, such as an SBOM. These
+            decide for which platform of an index the document counts.
         stored_as: The accepted ways to store a document.
     """
 
     of: tuple[int, ...]
     predicate_types: tuple[str, ...]
-    content_verifiers: tuple[CompiledAuthority, ...] = ()
+    wrapped_authorities: tuple[CompiledAuthority, ...] = ()
     select: Select = Select.ANY
-    names_images: bool = False
+    reads_image_digests: bool = False
     stored_as: frozenset[StoredAs] = frozenset({StoredAs.ATTESTATION})
 
     @property
@@ -92,8 +92,8 @@ class CompiledAttestation(Struct, frozen=True):
 
     @property
     def content_authorities(self) -> tuple[CompiledAuthority, ...]:
-        """The same as `content_verifiers`. `CompiledVulnerabilities` adds the authorities for OpenVEX."""
-        return self.content_verifiers
+        """The same as `wrapped_authorities`. `CompiledVulnerabilities` adds the authorities for OpenVEX."""
+        return self.wrapped_authorities
 
     @property
     def authority_indexes(self) -> tuple[int, ...]:
@@ -130,7 +130,7 @@ class CompiledVulnerabilities(CompiledAttestation, frozen=True):
     @property
     def content_authorities(self) -> tuple[CompiledAuthority, ...]:
         """All authorities that check scans or OpenVEX statements."""
-        return (*self.content_verifiers, *self.vex_verifiers)
+        return (*self.wrapped_authorities, *self.vex_verifiers)
 
     @property
     def authority_indexes(self) -> tuple[int, ...]:
@@ -200,20 +200,20 @@ class CompiledRequirement(Struct, frozen=True):
         # Requests with the same values at all paths get the same cache key, and so share cached results.
         cache_key = repr([(path, hashes.of(path, values)) for path in paths])
         authorities: list[CompiledAuthority] = []
-        for authority in rule.content_verifiers:
+        for authority in rule.wrapped_authorities:
             if isinstance(authority.verifier, ValidationAuthority):
                 authorities.append(replace(authority, verifier=authority.verifier.for_request(values, cache_key)))
             else:
                 authorities.append(authority)
-        return replace(self, rule=replace(rule, content_verifiers=tuple(authorities)))
+        return replace(self, rule=replace(rule, wrapped_authorities=tuple(authorities)))
 
 
 def _request_paths(rule: CompiledAttestation) -> Collection[tuple[str, ...]]:
     """Return the parts of a request that the rule's validations read, such as `("namespace", "labels")`."""
-    if not rule.content_verifiers:
+    if not rule.wrapped_authorities:
         return ()
     # All authorities of a requirement have the same validations, so it is enough to look at the first.
-    verifier = rule.content_verifiers[0].verifier
+    verifier = rule.wrapped_authorities[0].verifier
     return verifier.paths if isinstance(verifier, ValidationAuthority) else ()
 
 
@@ -233,7 +233,7 @@ def content_verifiers(requirements: Iterable[CompiledRequirement]) -> list[Evide
     verifiers: list[EvidenceVerifier] = []
     for requirement in requirements:
         if isinstance(requirement.rule, CompiledAttestation):
-            verifiers += [authority.verifier for authority in requirement.rule.content_verifiers]
+            verifiers += [authority.verifier for authority in requirement.rule.wrapped_authorities]
     return verifiers
 
 

@@ -34,9 +34,9 @@ def compile_policies(
     documents: Iterable[Document],
     number: int,
     limits: Limits,
-    built_in: ReadBuiltInRoot | None = None,
-    mirrored: ReadTufRoot | None = None,
-    memory: CompilationCache | None = None,
+    read_built_in_root: ReadBuiltInRoot | None = None,
+    read_tuf_root: ReadTufRoot | None = None,
+    cache: CompilationCache | None = None,
 ) -> Snapshot:
     """Compile all policies, TrustRoots and TrustExceptions, and keep the labels of Namespaces.
 
@@ -48,14 +48,14 @@ def compile_policies(
         documents: The documents from a directory or the cluster.
         number: The number of the snapshot, higher than the number of the last snapshot.
         limits: Includes `policies`, `policies_per_namespace` and `trust_policies`.
-        built_in: Returns the built-in trusted roots. By default, these are the roots in this version of Sigward.
-        mirrored: Returns trusted roots from TUF repositories. By default, none has been fetched.
-        memory: The results of the last compilation with the same `limits`, to be used for unchanged documents.
+        read_built_in_root: Returns the built-in trusted roots. By default, these are the roots in this version of Sigward.
+        read_tuf_root: Returns trusted roots from TUF repositories. By default, none has been fetched.
+        cache: The results of the last compilation with the same `limits`, to be used for unchanged documents.
     """
     sorted_documents = sorted(documents, key=lambda document: (document.kind, document.namespace, document.name))
     cluster_policies = [document for document in sorted_documents if document.kind == "ClusterTrustPolicy"]
-    compilation = (memory or CompilationCache()).start()
-    roots = Roots.read(sorted_documents, limits, built_in, mirrored, compilation)
+    compilation = (cache or CompilationCache()).start()
+    roots = Roots.read(sorted_documents, limits, read_built_in_root, read_tuf_root, compilation)
     compiler = _Compiler(roots, limits, compilation)
     policies = compiler.compile_namespace(_CLUSTER_SCOPE, cluster_policies, max_policies=limits.policies)
     policies += compiler.compile_trust_policies(document for document in sorted_documents if document.kind == "TrustPolicy")
@@ -80,7 +80,7 @@ def compile_policies(
         match_condition_counts=MappingProxyType(
             Counter(policy.scope.namespace for policy in policies if policy.scope.conditions)
         ),
-        written=tuple(document for document in sorted_documents if document.kind in POLICY_KINDS),
+        policy_documents=tuple(document for document in sorted_documents if document.kind in POLICY_KINDS),
     )
 
 

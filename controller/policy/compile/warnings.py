@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from controller.base import on_demand
 from controller.base.model.kms import DisabledKey, KmsKeyName
-from controller.base.model.verified import EvidenceVerifier, ListsTrusted
+from controller.base.model.verified import EvidenceVerifier, HasTrustedKeys
 from controller.policy.api.authorities import X509, Authority, Identity, Key, Keyring, ValuePattern
 from controller.policy.api.resources import Spec
 from controller.policy.compile.compiled import PolicyWarning
@@ -105,7 +105,7 @@ def _find_used_authorities(requirements: Sequence[CompiledRequirement]) -> set[i
 def _list_signers(authority: Authority, verifier: EvidenceVerifier) -> Iterator[_ComparableSigner]:
     """Yield the signers of an authority. `verifier` is its compiled form, which has the parsed keys and certificates."""
     has_keys = bool(authority.keys or authority.openpgp)
-    if has_keys and isinstance(verifier, ListsTrusted):
+    if has_keys and isinstance(verifier, HasTrustedKeys):
         for key in verifier.trusted:
             yield _ComparableSigner(SHARED_KEY, identity=key.sha256, description=f"SHA256:{key.sha256[:12]}…")
     # Two authorities with the same source share a key, even while that key cannot be read.

@@ -12,7 +12,7 @@ from typing import Final
 from controller.base.errors import Code
 from controller.base.model.kms import KmsKeyName
 from controller.base.model.validity import format_time
-from controller.base.model.verified import Incomplete, ListsTrusted
+from controller.base.model.verified import HasTrustedKeys, Incomplete
 from controller.policy.api.authorities import Authority, Identity, ValuePattern
 from controller.policy.api.field_types import TransparencyLog
 from controller.policy.compile.warnings import DISABLED_KEY
@@ -122,7 +122,7 @@ def _check_kms_keys(policy: LintedPolicy, authority: Authority, field: str) -> I
 def _check_expiry(policy: LintedPolicy, index: int, field: str, now: float, soon: float) -> Iterator[LintFinding]:
     """Report expired keys and trust anchors. They matter less if the authority also has a key that is valid for longer."""
     verifier = policy.compiled.authorities[index].verifier
-    keys = verifier.trusted if isinstance(verifier, ListsTrusted) else ()
+    keys = verifier.trusted if isinstance(verifier, HasTrustedKeys) else ()
     report_until = now + soon
     has_lasting_key = any(key.until is None or key.until > report_until for key in keys)
     for key in keys:

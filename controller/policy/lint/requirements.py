@@ -7,7 +7,7 @@ a requirement, such as `spec.require[0]`. A requirement accepts the authorities 
 from collections.abc import Iterator
 
 from controller.base.model.document_places import StoredAs
-from controller.base.model.verified import ListsTrusted
+from controller.base.model.verified import HasTrustedKeys
 from controller.policy.api.authorities import Authority
 from controller.policy.api.field_types import OnFinding, Select
 from controller.policy.api.predicate_types import ALIASES, OPENVEX, matches_type
@@ -208,7 +208,7 @@ def _possible_signers(policy: LintedPolicy, index: int) -> frozenset[str]:
     An authority without a fixed list of keys gets a unique placeholder, so it can always contribute a signer.
     """
     verifier = policy.compiled.authorities[index].verifier
-    if policy.spec.authorities[index].keys and isinstance(verifier, ListsTrusted) and verifier.trusted:
+    if policy.spec.authorities[index].keys and isinstance(verifier, HasTrustedKeys) and verifier.trusted:
         return frozenset(key.sha256 for key in verifier.trusted)
     return frozenset({f"*{index}"})
 
@@ -247,7 +247,7 @@ def _check_revoked_keys(policy: LintedPolicy) -> Iterator[LintFinding]:
     }
     for index, authority in enumerate(policy.compiled.authorities):
         verifier = authority.verifier
-        if not isinstance(verifier, ListsTrusted):
+        if not isinstance(verifier, HasTrustedKeys):
             continue
         for key in verifier.trusted:
             if key.sha256 in revoked_hashes:

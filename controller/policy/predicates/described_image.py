@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from controller.base.errors import Refused
 from controller.policy.api.predicate_types import CYCLONEDX, IN_TOTO_VULNS, SPDX, VULN, matches_type
-from controller.policy.predicates.digests import of_text
+from controller.policy.predicates.digests import sha256_in_text
 from controller.policy.predicates.fields import member, read_document, text, texts
 from controller.policy.predicates.sbom import spdx, spdx3
 from controller.policy.predicates.scans import cyclonedx_subject, grype, trivy
@@ -80,7 +80,7 @@ def _trivy_image_ids(document: Mapping[str, Any]) -> set[str]:
             continue
         for remark in _package_remarks(package):
             if remark.startswith(_IMAGE_ID_PREFIX):
-                digests.add(of_text(remark.removeprefix(_IMAGE_ID_PREFIX)))
+                digests.add(sha256_in_text(remark.removeprefix(_IMAGE_ID_PREFIX)))
     return digests - {""}
 
 

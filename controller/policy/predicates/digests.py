@@ -9,7 +9,7 @@ _IMAGE_PURL_PREFIXES: Final = ("pkg:oci/", "pkg:docker/")
 _SHA256_NAMES: Final = frozenset({"sha256", "sha-256"})
 
 
-def of_text(value: Any) -> str:
+def sha256_in_text(value: Any) -> str:
     """Return the hex digits of `sha256:…` or `…@sha256:…`, or an empty text for any other value."""
     if not isinstance(value, str):
         return ""
@@ -20,16 +20,16 @@ def of_text(value: Any) -> str:
     return digits if _SHA256.fullmatch(digits) else ""
 
 
-def of_purl(value: Any) -> str:
+def sha256_in_purl(value: Any) -> str:
     """Return the hex digits in the package URL of an image (purl-spec, types `oci` and `docker`), escaped or not."""
     if not isinstance(value, str) or not value.strip().lower().startswith(_IMAGE_PURL_PREFIXES):
         return ""
     without_subpath = value.partition("#")[0]
     without_qualifiers = without_subpath.partition("?")[0]
-    return of_text(unquote(without_qualifiers))
+    return sha256_in_text(unquote(without_qualifiers))
 
 
-def of_hash(algorithm: Any, value: Any) -> str:
+def sha256_in_hash(algorithm: Any, value: Any) -> str:
     """Return the hex digits of a hash if its algorithm is `SHA-256` (CycloneDX), `SHA256` (SPDX) or `sha-256` (OpenVEX)."""
     if not isinstance(algorithm, str) or not isinstance(value, str) or algorithm.strip().lower() not in _SHA256_NAMES:
         return ""

@@ -47,10 +47,10 @@ def read_document(predicate: Any, label: str, members: Sequence[str] = ()) -> Ma
         predicate = read_json(raw, label, limit=len(raw), fold_names=False)
     if members:
         wrappers.refuse_if_wrapped(predicate, label, members)
-    return mapping(predicate, label)
+    return as_object(predicate, label)
 
 
-def mapping(value: Any, label: str) -> Mapping[str, Any]:
+def as_object(value: Any, label: str) -> Mapping[str, Any]:
     """Return `value` as an object. No two of its names may differ only in letter case, because Go programs ignore it.
 
     Raises:
@@ -68,7 +68,7 @@ def _is_unique_ignoring_case(names: tuple[str, ...]) -> bool:
     return len({name.casefold() for name in names}) == len(names)
 
 
-def listed(value: Any, label: str) -> Sequence[Any]:
+def as_list(value: Any, label: str) -> Sequence[Any]:
     """Return `value` as a list, which is empty for null or a missing member.
 
     Raises:
@@ -88,7 +88,7 @@ def member(value: Any, name: str) -> Mapping[str, Any]:
         Refused: `Ambiguous` if two of its names differ only in letter case.
     """
     inner = value.get(name) if isinstance(value, dict) else None
-    return mapping(inner, name) if isinstance(inner, dict) else _EMPTY
+    return as_object(inner, name) if isinstance(inner, dict) else _EMPTY
 
 
 def text(value: Any) -> str:

@@ -23,7 +23,7 @@ from controller.base.structs import replace
 from controller.policy.cel import StepBudget, Timestamp
 from controller.policy.cel.expression import Path
 from controller.policy.cel.values import SECOND, EvaluationError
-from controller.policy.cel.variables import PLACE
+from controller.policy.cel.variables import ADMISSION_CONTEXT
 from controller.policy.predicates.validations import CompiledValidation, PathHashes, check_rule, request_paths
 
 _DOCUMENT_NAME: Final = "image configuration"
@@ -177,7 +177,7 @@ def _check_config_rule(rule: CompiledValidation, values: Mapping[str, Any], budg
         return None
     is_false = problem.code is Code.VALIDATION_FAILED
     # An error, such as a missing label, must come from the image if the rule reads nothing about the workload.
-    reads_workload = not rule.expression.variables.isdisjoint(PLACE)
+    reads_workload = not rule.expression.variables.isdisjoint(ADMISSION_CONTEXT)
     is_error_of_image = problem.code is Code.EXPRESSION_FAILED and not reads_workload
     if is_false or is_error_of_image:
         return replace(problem, code=Code.WRONG_CONFIG)

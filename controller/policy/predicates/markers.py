@@ -2,7 +2,7 @@
 
 from typing import Final
 
-UNKNOWN: Final = "unknown build type"
+UNKNOWN_BUILD_TYPE: Final = "unknown build type"
 """Describes provenance whose parameters have no known meaning."""
 ONLY_RECOGNIZED: Final = "only recognised licences"
 """The expectation in the refusal of a licence that is refused only because it is not recognised."""
@@ -10,7 +10,7 @@ ALLOW_EMPTY: Final = "at least one component, or sbom.allowEmpty in the policy"
 """`Reason.expected` for a document without components."""
 IN_JSON: Final = "CycloneDX or SPDX in JSON"
 """`Reason.expected` for a document that must be converted."""
-EMPTY: Final = ("no components",)
+EMPTY_SBOM_CONTENT: Final = ("no components",)
 """`Verified.content` of a document that needs `allowEmpty`."""
 ONLY_IMAGES: Final = "only images"
 """`Reason.found` for an SBOM that lists images instead of their software."""

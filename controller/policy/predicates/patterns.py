@@ -39,7 +39,7 @@ class UriPattern:
         return self._regex.fullmatch(value) is not None
 
 
-def stands_for(pattern: str, name: str) -> bool:
+def matches_wildcard(pattern: str, name: str) -> bool:
     """Whether a pattern for names matches a name. `*` matches any characters, also `/`. There are no other wildcards."""
     # `fnmatch` would treat `[` and `?` as wildcards. Writing them as `[[]` and `[?]` makes them plain characters.
     return fnmatchcase(name, pattern.replace("[", "[[]").replace("?", "[?]"))

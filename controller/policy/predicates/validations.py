@@ -28,7 +28,7 @@ from controller.base.structs import replace
 from controller.policy.api.predicate_types import matches_type
 from controller.policy.cel import CompiledExpression, StepBudget, Timestamp
 from controller.policy.cel.expression import Path
-from controller.policy.cel.variables import IMAGE, PLACE
+from controller.policy.cel.variables import ADMISSION_CONTEXT, IMAGE
 from controller.policy.predicates.fields import is_wrapped
 
 _VERSION: Final = "validations 4"
@@ -38,7 +38,7 @@ _MAX_EXPRESSION_LENGTH: Final = 120
 """Characters of an expression in a message."""
 _DIGEST_VARIABLE: Final = "image.digest"
 """The digest is known without a request: it is the subject of the statement."""
-_REQUEST_VARIABLES: Final = frozenset({*IMAGE, *PLACE} - {_DIGEST_VARIABLE})
+_REQUEST_VARIABLES: Final = frozenset({*IMAGE, *ADMISSION_CONTEXT} - {_DIGEST_VARIABLE})
 """Variables with values from the request and not from the evidence."""
 _AUTHORITY_VARIABLE: Final = "signer.authority"
 """The authority's name in the policy."""

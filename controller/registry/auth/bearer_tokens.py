@@ -14,7 +14,7 @@ from cachetools import LRUCache
 from msgspec import Struct
 from yarl import URL
 
-from controller.base.concurrency.cache import begin_lookup, current_lookup, current_requesters
+from controller.base.concurrency.lookup import begin_lookup, current_lookup, current_requesters
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import DEFAULT_REGISTRY

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from cachetools import LRUCache
 
-from controller.base.concurrency.cache import current_lookup
+from controller.base.concurrency.lookup import current_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Repository
 from controller.base.settings import Limits

@@ -20,7 +20,7 @@ import msgspec
 from cachetools import TTLCache
 from msgspec import Struct
 
-from controller.base.concurrency.cache import current_lookup, current_requesters
+from controller.base.concurrency.lookup import current_lookup, current_requesters
 from controller.base.concurrency.requesters import InternalDelay, Requesters
 from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.model.reference import Repository

@@ -23,7 +23,7 @@ from aiohttp.tracing import Trace
 from publicsuffixlist import PublicSuffixList
 
 from controller.base.concurrency.budgets import Budget, Reservation, Share
-from controller.base.concurrency.cache import current_requesters
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.settings import Limits
 
 _GLOBAL_V6: Final = ipaddress.IPv6Network("2000::/3")

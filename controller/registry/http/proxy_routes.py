@@ -101,7 +101,7 @@ class ProxyRoutes:
             ResolverBusyError: For the reasons that `SystemResolver.resolve` lists.
             Undecided: `Unreachable`: the name was not resolved, and the proxy may not resolve it.
         """
-        proxy = self._proxies.of(url)
+        proxy = self._proxies.proxy_for(url)
         if proxy is None:
             return None
         registry = call.endpoint
@@ -145,7 +145,7 @@ class ProxyRoutes:
 
     def _tls_context(self, ca_file: Path | None) -> ssl.SSLContext:
         if ca_file not in self._contexts:
-            context = self._proxies.trust(client_context())
+            context = self._proxies.add_proxy_ca(client_context())
             if ca_file:
                 context.load_verify_locations(ca_file)
             self._contexts[ca_file] = context

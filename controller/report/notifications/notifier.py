@@ -79,9 +79,9 @@ class Notifier:
         self._read_key()  # only to fail at startup if the key cannot be read
         self._context = _tls_context(settings)
         proxies = Proxies(proxy)
-        self._proxy = proxies.of(URL(settings.url))
+        self._proxy = proxies.proxy_for(URL(settings.url))
         if self._proxy:
-            proxies.trust(self._context)
+            proxies.add_proxy_ca(self._context)
 
     def notify(self, kind: str, document: Mapping[str, Any]) -> None:
         """Queue a notification if the settings include its `kind`. Above the rate limit it is dropped. Never waits or fails.

@@ -15,7 +15,7 @@ from controller.base.parsing.strict_json import decode64, object_member, optiona
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.tools.artifacts.signed import ORIGIN, Piece, digests_of, wrap_signature
-from controller.verify.formats import bundle, dsse, statement, with_artifact
+from controller.verify.formats import bundle, dsse, statement, with_image_manifest
 
 _COSIGN_BUNDLE: Final = "cosign bundle"
 _CERTIFICATE: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----")
@@ -94,7 +94,7 @@ def _to_piece(content: bytes, evidence: Evidence, limits: Limits) -> Piece:
     sha256, sha512 = digests_of(content)
     # A plain signature is over the file itself, so the verifier needs its bytes.
     if not isinstance(evidence.content, Envelope):
-        return Piece(with_artifact(evidence, content), sha256)
+        return Piece(with_image_manifest(evidence, content), sha256)
     subjects = statement.parse(evidence.content.payload, limits).subjects
     for digest in (sha256, sha512):
         if any(subject.is_about(digest) for subject in subjects):

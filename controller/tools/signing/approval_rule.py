@@ -21,7 +21,7 @@ from controller.base.model.reference import Digest
 from controller.base.model.verified import (
     EvidenceVerifier,
     Facts,
-    ListsTrusted,
+    HasTrustedKeys,
     NeedsStatus,
     StatusResponses,
     Verified,
@@ -88,17 +88,17 @@ class FilteredVerifier(Struct, frozen=True):
 
 
 @runtime_checkable
-class _NamesSigners(Protocol):
-    def names(self, fact: Verified) -> bool:
+class _RecognizesSigners(Protocol):
+    def recognizes_signer(self, fact: Verified) -> bool:
         """Return whether the authority lists the signer of another authority's fact, even if it rejects this signature."""
 
 
 def lists_signer(verifier: EvidenceVerifier, fact: Verified) -> bool:
     """Whether an authority lists the key or subject of a signature, regardless of its further conditions."""
     keys = {fact.signer.key, *fact.signer.other_keys}
-    if isinstance(verifier, ListsTrusted) and any(trusted.sha256 in keys for trusted in verifier.trusted):
+    if isinstance(verifier, HasTrustedKeys) and any(trusted.sha256 in keys for trusted in verifier.trusted):
         return True
-    return isinstance(verifier, _NamesSigners) and verifier.names(fact)
+    return isinstance(verifier, _RecognizesSigners) and verifier.recognizes_signer(fact)
 
 
 class ApprovalRule:

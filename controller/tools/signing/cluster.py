@@ -125,7 +125,7 @@ class ApiCluster:
         for name in sorted(names):
             root = await self._get(resources.TRUST_ROOTS, name)
             if root:
-                documents.append(Document(resources.trimmed(resources.TRUST_ROOTS, root)))
+                documents.append(Document(resources.policy_fields(resources.TRUST_ROOTS, root)))
         return documents
 
     async def _read_secrets_and_config_maps(self, referring_documents: list[Document]) -> list[Document]:
@@ -150,8 +150,8 @@ class ApiCluster:
             documents,
             number=1,  # a serial number of the snapshot, which the signing service does not use
             limits=self._limits,
-            built_in=roots.find,
-            mirrored=lambda name, tuf: roots.find_mirrored(name, tuf.url, tuf.root),
+            read_built_in_root=roots.find,
+            read_tuf_root=lambda name, tuf: roots.find_mirrored(name, tuf.url, tuf.root),
         )
         self._built_in_roots.update(snapshot.built_in_roots)
         self._mirrored_roots |= {

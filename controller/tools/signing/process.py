@@ -16,7 +16,7 @@ from typing import Final
 from aiohttp import web
 
 from controller.base.concurrency.background import cancel, run_with_restarts
-from controller.base.concurrency.lifecycle import live
+from controller.base.concurrency.lifecycle import run_until_signal
 from controller.base.errors import Code, Invalid
 from controller.base.logs import AuditLog
 from controller.base.net.proxies import Proxies
@@ -29,7 +29,7 @@ from controller.kube.client import ClusterClient
 from controller.kube.events import EventRecorder, NewEvent, Regarding, host_name
 from controller.kube.serving_certificate import CertificateSecret
 from controller.kube.writer import Writer
-from controller.operator.certificate.issuer import CertificateIssuer, Places
+from controller.operator.certificate.issuer import CertificateIssuer, ObjectNames
 from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
 from controller.report.notifications import Notifier
@@ -79,7 +79,9 @@ class _Service:
         certificates = settings.certificates.model_copy(update={"source": CertificateSource.OWN})
         self._settings = settings.model_copy(update={"certificates": certificates})
         self._client, self._options, self._audit = client, options, audit
-        self._object_names = Places(namespace, service=name, tls_secret=f"{name}-tls", ca_secret=f"{name}-ca", webhooks=name)
+        self._object_names = ObjectNames(
+            namespace, service=name, tls_secret=f"{name}-tls", ca_secret=f"{name}-ca", webhooks=name
+        )
 
         telemetry = Telemetry()
         telemetry.add_operator_metrics()
@@ -201,8 +203,7 @@ async def run(settings: Settings, options: SigningOptions, audit: AuditLog) -> N
     async with client, AsyncExitStack() as stack:
         service = _Service(client, settings, options, audit)
 
-        async def stop(_keep_serving: bool) -> None:  # noqa: FBT001 - `live` passes it by position
+        async def stop(_keep_serving: bool) -> None:  # noqa: FBT001 - `run_until_signal` passes it by position
             await stack.aclose()
 
-        # `live` calls `start`, waits for a signal, and then calls `stop`.
-        await live(start=partial(service.start, stack), stop=stop)
+        await run_until_signal(start=partial(service.start, stack), stop=stop)

@@ -160,7 +160,7 @@ def _find_valid_chain(chains: Iterable[Chain], verified_proofs: Proofs, now: flo
     for chain in chains:
         periods = (Period(certificate.window, f"certificate {certificate.subject}") for certificate in chain)
         try:
-            validity.check(verified_proofs.at(now), periods)
+            validity.check(verified_proofs.times_or_now(now), periods)
         except Refused as error:
             refusal = merge_refusals(refusal, error)
         else:

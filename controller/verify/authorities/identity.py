@@ -189,7 +189,7 @@ def read(certificate: Certificate) -> CertifiedIdentity:
             `CertificateInvalid` if the two issuer extensions (.1.8, .1.1) differ.
     """
     # Fulcio writes the issuer into two extensions. Equal values count once.
-    issuers = list(dict.fromkeys(certificate.issuers))
+    issuers = list(dict.fromkeys(certificate.oidc_issuers))
     if len(issuers) > 1:
         found = " and ".join(issuers)[:200]
         raise Refused(Code.CERTIFICATE_INVALID, "the certificate names two issuers", expected="one", found=found)

@@ -121,7 +121,7 @@ class KeylessAuthority:
         )
         self.fingerprint = hashlib.sha256(repr(trusted).encode()).hexdigest()
 
-    def names(self, fact: Verified) -> bool:
+    def recognizes_signer(self, fact: Verified) -> bool:
         """Return whether an identity has the signer's subject, regardless of issuer, claims and trusted root.
 
         `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.
@@ -304,13 +304,13 @@ def _check_validity(verified_proofs: Proofs, now: float, periods: Sequence[Perio
             log entry or timestamp does not count.
     """
     try:
-        validity.check(verified_proofs.at(now), periods)
+        validity.check(verified_proofs.times_or_now(now), periods)
     except Refused as error:
         if verified_proofs.times:
             raise
         # Most likely the certificate has expired, which is normal for Fulcio. The real fault is that no signing time is
         # proven, so report that. Keep the earlier of the two times at which verifying again may succeed (`until`).
-        no_time_error = verified_proofs.skipped or proofs.not_proven()  # `skipped`: why a log entry or timestamp was ignored
+        no_time_error = verified_proofs.ignored_proof_error or proofs.not_proven()
         no_time_error.until = min(no_time_error.until, error.until)
         raise no_time_error from error
 

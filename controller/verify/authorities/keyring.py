@@ -24,7 +24,7 @@ from controller.base.settings import Limits
 from controller.verify.authorities import openpgp_certificate
 from controller.verify.authorities.openpgp_certificate import KeyState, OpenPgpCertificate, key_id, key_name
 from controller.verify.keys.openpgp import SignaturePacket
-from controller.verify.keys.public import limit_work, spend_work
+from controller.verify.keys.work import limit_work, spend_work
 
 if TYPE_CHECKING:
     from pysequoia import Cert

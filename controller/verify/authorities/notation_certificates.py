@@ -19,7 +19,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from controller.base.errors import Code, Refused
 from controller.verify.certificates import Certificate
-from controller.verify.keys.public import spend_work
+from controller.verify.keys.work import spend_work
 from controller.verify.pki.chain import Chain
 
 _HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {"256": hashes.SHA256(), "384": hashes.SHA384(), "512": hashes.SHA512()}

@@ -15,7 +15,7 @@ from typing import Any, Final
 from controller.base.errors import Code, Invalid, Refused
 from controller.base.model.evidence import Claim, Evidence, OpenPgpMessage
 from controller.base.model.reference import Digest, Reference
-from controller.base.model.verified import Signer, Trusted, Verified, fail_closed
+from controller.base.model.verified import Signer, TrustedKey, Verified, fail_closed
 from controller.base.parsing.strict_json import json_type, read_object, string_member
 from controller.base.settings import Limits
 from controller.base.structs import replace
@@ -45,7 +45,7 @@ class OpenPgpAuthority:
         self.fingerprint = hashlib.sha256(f"{_CHECKS_VERSION}\n{ring.fingerprint}".encode()).hexdigest()
 
     @property
-    def trusted(self) -> tuple[Trusted, ...]:
+    def trusted(self) -> tuple[TrustedKey, ...]:
         """Return the usable primary keys and subkeys that can be written as SubjectPublicKeyInfo."""
         trusted = []
         for certificate in self._ring.certificates:
@@ -53,10 +53,10 @@ class OpenPgpAuthority:
                 if state.revoked or state.problem or not state.key.spki_sha256:
                     continue
                 expires = None if math.isinf(state.expires) else state.expires
-                trusted.append(Trusted(state.key.spki_sha256, expires))
+                trusted.append(TrustedKey(state.key.spki_sha256, expires))
         return tuple(trusted)
 
-    def names(self, fact: Verified) -> bool:
+    def recognizes_signer(self, fact: Verified) -> bool:
         """Return whether the key ring contains a key of the signer, even if that key is revoked or unusable.
 
         `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.

@@ -178,8 +178,8 @@ def _find_revoked_keys(revocation: _Revocation, groups: list[_PacketGroup]) -> l
     was appended to a key ring may follow an unrelated key. So the target is searched among all certificates:
 
     1. A key over which the revocation is a valid signature by the primary key.
-    2. Otherwise the keys that fit the first two bytes of the hash, which the packet states (`is_about` compares them). The
-       issuer may be a designated revoker outside the key ring, so the signature itself cannot be verified.
+    2. Otherwise the keys that fit the first two bytes of the hash, which the packet states (`digest_start_matches` compares
+       them). The issuer may be a designated revoker outside the key ring, so the signature itself cannot be verified.
     3. Otherwise the preceding key.
 
     Raises:
@@ -200,9 +200,9 @@ def _find_revoked_keys(revocation: _Revocation, groups: list[_PacketGroup]) -> l
     if signed_key is not None:
         return [signed_key]
     # 2. The first two bytes of the hash. The preceding key has priority.
-    if signature.is_about(preceding_key):
+    if signature.digest_start_matches(preceding_key):
         return [preceding_key]
-    matching_keys = [key for group in groups for key in _framed_keys(group) if signature.is_about(key)]
+    matching_keys = [key for group in groups for key in _framed_keys(group) if signature.digest_start_matches(key)]
     # 3. The position.
     return matching_keys or [preceding_key]
 
@@ -216,7 +216,7 @@ def _find_signed_key(revocation: SignaturePacket, preceding_key: bytes, groups: 
         if follows_other_certificate and not _has_supported_hash(revocation):
             raise _unknown_target(issuer=group.key)
         for key in (preceding_key, *_framed_keys(group)):
-            if revocation.is_about(key) and _is_made_by(group.key, revocation, key):
+            if revocation.digest_start_matches(key) and _is_made_by(group.key, revocation, key):
                 return key
     return None
 
@@ -279,7 +279,7 @@ def _read_subkey(subkey: _Subkey, primary: KeyState, *, revoked: bool) -> KeySta
         return KeyState(key, expires=expires, revoked=revoked)
     # A signing subkey must sign both keys, too, or a primary key could claim the key of another signer. This "back
     # signature" is a subpacket of the binding.
-    back_signature = SignaturePacket.parse(binding.hints.get(Subpacket.EMBEDDED_SIGNATURE, b""))
+    back_signature = SignaturePacket.parse(binding.all_subpackets.get(Subpacket.EMBEDDED_SIGNATURE, b""))
     if (
         back_signature is None
         or back_signature.kind != _PRIMARY_KEY_BINDING
@@ -324,7 +324,7 @@ def _is_made_by(key: KeyPacket, signature: SignaturePacket, signed: bytes) -> bo
         return False
     if key.is_post_quantum:
         # Only the start of the hash is compared here. `pysequoia` verifies the self-signature later, with every message.
-        return signature.is_about(signed)
+        return signature.digest_start_matches(signed)
     return key.verifies(signature, signed, allow_sha1=True)
 
 

@@ -22,7 +22,7 @@ from controller.base.model import validity
 from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Period
-from controller.base.model.verified import Signer, Trusted, Verified, fail_closed
+from controller.base.model.verified import Signer, TrustedKey, Verified, fail_closed
 from controller.base.settings import Limits
 from controller.base.units import KIB
 from controller.verify import signed_content
@@ -125,9 +125,9 @@ class KeyedAuthority:
         self.fingerprint = _hash_trust(self._keys, root, log_required=log_required)
 
     @property
-    def trusted(self) -> tuple[Trusted, ...]:
+    def trusted(self) -> tuple[TrustedKey, ...]:
         """Return the trusted keys and certificates."""
-        return tuple(Trusted(trusted_key.key.spki_sha256, trusted_key.window.end) for trusted_key in self._keys)
+        return tuple(TrustedKey(trusted_key.key.spki_sha256, trusted_key.window.end) for trusted_key in self._keys)
 
     @fail_closed
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
@@ -225,7 +225,7 @@ class KeyedAuthority:
             evidence.material, signature, self._root, log_required=self._log_required, limits=self._limits
         )
         validity.check_future(verified_proofs.times, now, self._limits.clock_skew)
-        validity.check(verified_proofs.at(now), (period,))
+        validity.check(verified_proofs.times_or_now(now), (period,))
         until = math.inf if verified_proofs.times else validity.earliest_end((period,))
         return _KeyedSignatureValidity(
             until=until, signed_at=validity.earliest(verified_proofs.times), depends_on=verified_proofs.depends_on
@@ -250,7 +250,7 @@ def _hash_trust(keys: Sequence[NamedKey], root: TrustedRoot | None, *, log_requi
     """Return the authority's fingerprint. The order of the keys and their names in the policy do not change it."""
     key_lines = []
     for trusted_key in keys:
-        signature_schemes = "|".join(trusted_key.key.names)
+        signature_schemes = "|".join(trusted_key.key.scheme_names)
         window = trusted_key.window
         key_lines.append(f"{trusted_key.key.spki_sha256} {signature_schemes} {window.start} {window.end}")
     lines = [_CHECKS_VERSION, f"root={root.fingerprint if root else ''}", f"log={log_required}", *sorted(key_lines)]

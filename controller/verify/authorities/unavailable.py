@@ -15,7 +15,7 @@ from typing import Final
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
-from controller.base.model.verified import EvidenceVerifier, ListsTrusted, Trusted, Verified
+from controller.base.model.verified import EvidenceVerifier, HasTrustedKeys, TrustedKey, Verified
 
 _CORRECT_ROOT_ADVICE: Final = "ask the platform team to correct this TrustRoot"
 
@@ -96,9 +96,9 @@ class IncompleteAuthority:
         self.fingerprint = hashlib.sha256(f"incomplete 1\n{known.fingerprint}\n{missing.fingerprint}".encode()).hexdigest()
 
     @property
-    def trusted(self) -> tuple[Trusted, ...]:
+    def trusted(self) -> tuple[TrustedKey, ...]:
         """Return the keys that could be loaded."""
-        return self._loaded.trusted if isinstance(self._loaded, ListsTrusted) else ()
+        return self._loaded.trusted if isinstance(self._loaded, HasTrustedKeys) else ()
 
     def undecided(self) -> Undecided:
         """Return why the authority cannot refuse evidence."""

@@ -22,7 +22,7 @@ from controller.base.model.verified import (
     Signer,
     StatusRequest,
     StatusResponses,
-    Trusted,
+    TrustedKey,
     Verified,
     fail_closed,
 )
@@ -121,11 +121,11 @@ class X509Authority:
         self.fingerprint = _fingerprint(self._trust, log_required=log_required)
 
     @property
-    def trusted(self) -> tuple[Trusted, ...]:
+    def trusted(self) -> tuple[TrustedKey, ...]:
         """Return the trusted keys and certificates: the trust anchors for signers and for timestamps."""
         stores = self._trust.stores
         anchors = dict.fromkeys((*stores.ca, *stores.signing_authority, *stores.tsa))
-        return tuple(Trusted(anchor.sha256, anchor.window.end) for anchor in anchors)
+        return tuple(TrustedKey(anchor.sha256, anchor.window.end) for anchor in anchors)
 
     @property
     def signer_anchors(self) -> frozenset[str]:
@@ -133,7 +133,7 @@ class X509Authority:
         stores = self._trust.stores
         return frozenset(anchor.sha256 for anchor in (*stores.ca, *stores.signing_authority))
 
-    def names(self, fact: Verified) -> bool:
+    def recognizes_signer(self, fact: Verified) -> bool:
         """Return whether the signer has a subject of this authority, regardless of times, logs and revocation.
 
         `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.

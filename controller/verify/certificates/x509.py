@@ -5,7 +5,7 @@ key and signature algorithm, and without duplicate extensions. Unknown critical 
 
 `parse` returns a `Certificate` with the values that the checks of chains and identities need, including Fulcio's extensions.
 The parameter `what` always is the certificate's name in error messages. `spend_work` counts the effort for a piece of
-evidence, so that an attacker cannot cause unlimited work (`keys/public.py`).
+evidence, so that an attacker cannot cause unlimited work (`keys/work.py`).
 """
 
 import base64
@@ -29,7 +29,7 @@ from controller.base.model.validity import Window
 from controller.base.parsing import der
 from controller.verify import keys
 from controller.verify.keys import PublicKey
-from controller.verify.keys.public import spend_work
+from controller.verify.keys.work import spend_work
 
 CODE_SIGNING: Final = ExtendedKeyUsageOID.CODE_SIGNING.dotted_string
 TIME_STAMPING: Final = ExtendedKeyUsageOID.TIME_STAMPING.dotted_string
@@ -115,7 +115,7 @@ class Certificate:
         key: The public key.
         window: The validity period.
         names: The subject alternative names.
-        issuers: The OIDC issuers in Fulcio's extensions .1.8 and .1.1, as far as they exist.
+        oidc_issuers: The OIDC issuers in Fulcio's extensions .1.8 and .1.1, as far as they exist.
         claims: The further Fulcio extensions, by their documented names.
         subject: The subject for messages (RFC 4514).
         issuer: The name of the issuing CA for messages (RFC 4514).
@@ -135,7 +135,7 @@ class Certificate:
     key: PublicKey
     window: Window
     names: tuple[AlternativeName, ...]
-    issuers: tuple[str, ...]
+    oidc_issuers: tuple[str, ...]
     claims: Mapping[str, str]
     subject: str
     issuer: str
@@ -273,7 +273,7 @@ def _build_certificate(parsed: x509.Certificate, encoded: bytes, what: str) -> C
         key=key,
         window=Window(parsed.not_valid_before_utc.timestamp(), parsed.not_valid_after_utc.timestamp()),
         names=tuple(map(extensions.read_name, alternative_names)),
-        issuers=tuple(issuer for issuer in oidc_issuers if issuer is not None),
+        oidc_issuers=tuple(issuer for issuer in oidc_issuers if issuer is not None),
         claims={name: value for name, value in claims.items() if value is not None},
         subject=parsed.subject.rfc4514_string() or "(no name)",
         issuer=parsed.issuer.rfc4514_string() or "(no name)",

@@ -15,7 +15,7 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.verify.formats import bundle, cosign, dsse, notation, simple_signing
 
-__all__ = ["needs_artifact", "read", "with_artifact"]
+__all__ = ["needs_image_manifest", "read", "with_image_manifest"]
 
 _ENVELOPE_MEMBER: Final = b'"payloadType"'
 
@@ -48,13 +48,13 @@ def read(attachment: Attachment, limits: Limits) -> tuple[Evidence, ...]:  # noq
     return ()
 
 
-def needs_artifact(evidence: Evidence) -> bool:
+def needs_image_manifest(evidence: Evidence) -> bool:
     """Whether verification needs the image's manifest, and not only its digest."""
     return isinstance(evidence.content, MessageSignature | NotationEnvelope)
 
 
-def with_artifact(evidence: Evidence, manifest: bytes, media_type: str = "") -> Evidence:
-    """Return the evidence with the image's manifest, if `needs_artifact`; other evidence is returned unchanged.
+def with_image_manifest(evidence: Evidence, manifest: bytes, media_type: str = "") -> Evidence:
+    """Return the evidence with the image's manifest, if `needs_image_manifest`; other evidence is returned unchanged.
 
     The evidence gets a new `id`, because the result of its verification depends on the manifest.
 

@@ -17,8 +17,8 @@ from typing import Final
 
 from controller.base.errors import Code, Invalid, Reason, Refused
 from controller.base.model import media_types
-from controller.base.model.attachments import Attachment, Discovery, DocumentLayer, Gap, HeldDocuments, Listed
-from controller.base.model.document_places import DocumentPlace, UncountedDocument
+from controller.base.model.attachments import Attachment, Discovery, DocumentLayer, Gap, HeldDocuments, ListingEntryId
+from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Envelope, Evidence, Format, Holder
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Limits
@@ -47,10 +47,11 @@ def read(held: HeldDocuments, limits: Limits) -> tuple[tuple[Evidence, ...], Gap
     return tuple(pieces), gap
 
 
-def signature_entries(held: HeldDocuments, pieces: Iterable[Evidence]) -> list[tuple[Listed | None, str]]:
+def signature_entries(held: HeldDocuments, pieces: Iterable[Evidence]) -> list[tuple[ListingEntryId | None, str]]:
     """Return, for each piece from `read`, where its signature was listed, and the ID of the piece.
 
-    A `Listed` is an entry in a registry's list of attachments, such as a referrer. It is None if there is no such entry.
+    A `ListingEntryId` names an entry in a registry's list of attachments, such as a referrer. It is None if there is no such
+    entry.
     """
     entries_by_origin = {attachment.origin: attachment.listed for attachment in held.signatures}
     entries = []
@@ -71,14 +72,14 @@ def signatures_in(attachment: Attachment, limits: Limits) -> list[Evidence]:
         return []
 
 
-def unsigned(held: HeldDocuments) -> list[UncountedDocument]:
+def describe_unsigned(held: HeldDocuments) -> list[UnusedDocument]:
     """Describe the documents of a holder that has no signature, so that a message can say why they are not accepted."""
     repository, holder = held.origin.repository, held.holder.digest
     types = dict.fromkeys(layer.predicate_type for layer in held.layers if layer.content is not None)
-    return [UncountedDocument(held.place, predicate_type, repository, holder, is_unsigned=True) for predicate_type in types]
+    return [UnusedDocument(held.place, predicate_type, repository, holder, is_unsigned=True) for predicate_type in types]
 
 
-def among_referrers(discovery: Discovery, repository: Repository) -> list[UncountedDocument]:
+def describe_unsigned_referrers(discovery: Discovery, repository: Repository) -> list[UnusedDocument]:
     """Describe the unsigned documents among the image's referrers, at most one per predicate type.
 
     The search for signatures and attestations (`discovery`) skips them. A message can then point the user to `storedAs`.
@@ -94,9 +95,7 @@ def among_referrers(discovery: Discovery, repository: Repository) -> list[Uncoun
         if claimed_type:
             holders_by_type[claimed_type] = attachment.origin.manifest
     place = DocumentPlace.SIGNED_REFERRERS
-    return [
-        UncountedDocument(place, predicate_type, repository, holder) for predicate_type, holder in holders_by_type.items()
-    ]
+    return [UnusedDocument(place, predicate_type, repository, holder) for predicate_type, holder in holders_by_type.items()]
 
 
 def _distinct_signatures(held: HeldDocuments, limits: Limits) -> list[Evidence]:
@@ -105,7 +104,7 @@ def _distinct_signatures(held: HeldDocuments, limits: Limits) -> list[Evidence]:
     for attachment in held.signatures:
         with suppress(Refused):
             for parsed in signatures_in(attachment, limits):
-                signature = formats.with_artifact(parsed, held.holder.raw, held.holder.media_type)
+                signature = formats.with_image_manifest(parsed, held.holder.raw, held.holder.media_type)
                 signatures[signature.id] = signature
     return list(signatures.values())
 

@@ -5,7 +5,7 @@ Which key may sign, and until when, is decided in `verify/authorities/openpgp_ce
 `KeyPacket.verifies` checks a `SignaturePacket` over some data with the library `cryptography`. A signature carries
 *subpackets* such as its creation time, in a signed ("hashed") area and in an unsigned area. The highest bit of a subpacket's
 type marks it as *critical*: a verifier that does not know the type must reject the signature. Numbers of sections refer to
-RFC 9580. `spend_work` counts the effort against a limit (`public.py`).
+RFC 9580. `spend_work` counts the effort against a limit (`work.py`).
 """
 
 import hashlib
@@ -23,7 +23,8 @@ from cryptography.hazmat.primitives.asymmetric.utils import Prehashed, encode_ds
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from msgspec import Struct
 
-from controller.verify.keys.public import hashing_work, rsa_cost, spend_work
+from controller.verify.keys.public import rsa_cost
+from controller.verify.keys.work import hashing_work, spend_work
 
 with warnings.catch_warnings():
     warnings.filterwarnings("ignore", "DSA")  # deprecated in cryptography 51, but vendors still have such keys
@@ -91,7 +92,8 @@ class SignaturePacket(Struct, frozen=True):
     Attributes:
         head: The signed part: version, type, public-key algorithm, hash algorithm and hashed subpackets.
         hashed: The signed subpackets by type. Of several with the same type, the last applies (section 5.2.3.9).
-        hints: The signed and the unsigned subpackets together. They prove nothing: an attacker can change unsigned values.
+        all_subpackets: The signed and the unsigned subpackets together. They prove nothing: an attacker can change unsigned
+            values.
         is_understood: Whether it has a creation time, and no unknown critical subpacket such as a critical notation.
         digest_start: The first two bytes of the hash.
         salt: The salt of version 6.
@@ -100,7 +102,7 @@ class SignaturePacket(Struct, frozen=True):
 
     head: bytes
     hashed: Mapping[int, bytes]
-    hints: Mapping[int, bytes]
+    all_subpackets: Mapping[int, bytes]
     is_understood: bool
     digest_start: bytes
     salt: bytes
@@ -129,7 +131,7 @@ class SignaturePacket(Struct, frozen=True):
         return cls(
             head=body[:head_length],
             hashed=hashed,
-            hints=hints,
+            all_subpackets=hints,
             is_understood=Subpacket.CREATED in hashed and critical_types <= known_types,
             digest_start=digest_start,
             salt=salt,
@@ -175,8 +177,9 @@ class SignaturePacket(Struct, frozen=True):
     @property
     def issuer(self) -> str:
         """The fingerprint or else the key ID (hex) that it names as its signer. It is only a hint, and may be empty."""
-        fingerprint = self.hints.get(Subpacket.ISSUER_FINGERPRINT, b"")[1:]  # its first byte is the version of the key
-        return (fingerprint or self.hints.get(Subpacket.ISSUER_KEY_ID, b"")).hex()
+        # The first byte of the subpacket is the version of the key.
+        fingerprint = self.all_subpackets.get(Subpacket.ISSUER_FINGERPRINT, b"")[1:]
+        return (fingerprint or self.all_subpackets.get(Subpacket.ISSUER_KEY_ID, b"")).hex()
 
     def digest(self, data: bytes) -> bytes:
         """Return the hash that a signature over `data` signs (section 5.2.4); empty for an unknown hash algorithm."""
@@ -188,7 +191,7 @@ class SignaturePacket(Struct, frozen=True):
         state.update(self.salt + data + self.head + trailer)
         return state.finalize()
 
-    def is_about(self, data: bytes) -> bool:
+    def digest_start_matches(self, data: bytes) -> bool:
         """Return whether the stated start of the hash fits `data`. That proves nothing about the signer."""
         spend_work(1)
         return self.digest(data).startswith(self.digest_start)

@@ -15,18 +15,12 @@ The type of a key determines padding and hash, never the signed or stored data:
 ECDSA signatures are ASN.1 (RFC 3279 section 2.2.3). Only the owner of the private key can make a signature with any of these
 schemes, so a key accepts all of its schemes. MD5 and SHA-1 are not supported.
 
-An attacker chooses how many signatures a piece of evidence has, and by which keys. So the work is counted.
-
-The unit is an ECDSA P-256 verification, about a tenth of a millisecond. Code that verifies a signature calls `spend_work`.
-A caller that evaluates evidence sets the limit with `limit_work`. Without a limit nothing is counted, for example for keys
-that a user tries on the command line.
+Every verification is charged to the limit of work (`work.py`), in units of an ECDSA P-256 verification.
 """
 
 import hashlib
 import warnings
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
-from contextvars import ContextVar
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
@@ -42,9 +36,9 @@ from nacl.exceptions import CryptoError
 
 from controller.base.errors import Code, Refused
 from controller.base.model.validity import ALWAYS, Window
-from controller.base.units import KIB, MIB
 from controller.verify.keys.pem import invalid, unwrap
 from controller.verify.keys.spki import ACCEPTED, KeyInfo, read
+from controller.verify.keys.work import hashing_work, spend_work
 
 FIELD_MAX_BYTES: Final = 32 * 1024
 """The maximum length of a key. RSA with 16384 bits and ML-DSA-87 need 3 KiB as PEM."""
@@ -178,13 +172,13 @@ class PublicKey:
         return self.schemes
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, PublicKey) and other.spki == self.spki and self.names == other.names
+        return isinstance(other, PublicKey) and other.spki == self.spki and self.scheme_names == other.scheme_names
 
     def __hash__(self) -> int:
         return hash(self.spki)
 
     @property
-    def names(self) -> tuple[str, ...]:
+    def scheme_names(self) -> tuple[str, ...]:
         """The names of the schemes, in the order in which they are tried."""
         return tuple(scheme.name for scheme in self.schemes)
 
@@ -323,57 +317,3 @@ def _ed25519ph_scheme(key: Ed25519PublicKey) -> Scheme:
             raise InvalidSignature
 
     return Scheme("Ed25519ph", hash_name="", check=check)
-
-
-class Effort(Struct):
-    """The work for a piece of evidence so far (`taken`), and its `limit`."""
-
-    limit: int
-    taken: int = 0
-
-    @property
-    def exceeded(self) -> bool:
-        """Whether the verification stopped at the limit. The verification may then report a misleading error."""
-        return self.taken > self.limit
-
-
-_current_effort: Final[ContextVar[Effort | None]] = ContextVar("effort", default=None)
-
-
-@contextmanager
-def limit_work(limit: int) -> Iterator[Effort]:
-    """Limit and count the work inside the `with` block."""
-    effort = Effort(limit)
-    token = _current_effort.set(effort)
-    try:
-        yield effort
-    finally:
-        _current_effort.reset(token)
-
-
-def hashing_work(length: int) -> int:
-    """Return the work of hashing `length` bytes.
-
-    Hashing 64 KiB takes as long as a verification, so the first 256 KiB cost up to 4 units. Larger payloads are verified in
-    threads, where they delay other requests less, and add only 1 unit per MiB. A document of 64 MiB thus costs 68 units.
-    The rate is chosen so that the limit allows trying thirty keys on it, but not thirty keys for each of sixteen signatures.
-    """
-    return min(length // (64 * KIB), 4) + length // MIB
-
-
-def spend_work(cost: int) -> None:
-    """Count `cost` before a verification.
-
-    Raises:
-        Refused: `LimitExceeded` above the limit. Every later call raises it again, so that nothing more is verified.
-    """
-    effort = _current_effort.get()
-    if effort is None:
-        return
-    effort.taken += cost
-    if effort.exceeded:
-        raise Refused(
-            Code.LIMIT_EXCEEDED,
-            "the evidence needs too many signature verifications (limits.verifications)",
-            expected=f"at most {effort.limit}, counted as ECDSA P-256",
-        )

@@ -15,7 +15,7 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing import der
 from controller.verify.certificates import Certificate
 from controller.verify.keys import Message
-from controller.verify.keys.public import hashing_work, spend_work
+from controller.verify.keys.work import hashing_work, spend_work
 
 _SHA1: Final = hashes.SHA1()  # noqa: S303 - accepted only in answers that revoke, see `verify`
 # The hash of each signature algorithm, by the algorithm's object identifier.

@@ -32,7 +32,7 @@ from controller.base.model.verified import StatusRequest, StatusResponses
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.verify.certificates import Certificate
-from controller.verify.keys.public import spend_work
+from controller.verify.keys.work import spend_work
 from controller.verify.pki import crl, crl_lookup, distribution_points, ocsp
 from controller.verify.pki.chain import Chain
 from controller.verify.pki.distribution_points import ALL_REASONS, Point

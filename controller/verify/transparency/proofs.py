@@ -38,7 +38,7 @@ class Proofs(Struct, frozen=True):
         times: The proven times.
         periods: The validity periods of the logs and timestamp authorities that proved anything.
         logged: Whether a trusted log contains the signature.
-        skipped: Why a log entry or a timestamp was ignored, for the error message if a proof is missing.
+        ignored_proof_error: Why a log entry or a timestamp was ignored, for the error message if a proof is missing.
         existed_by: The earliest time (POSIX seconds) at which the signature existed for certain.
         tsa_chains: The certificate chains of the timestamp authorities.
         depends_on: The keys and certificates of the logs and timestamp authorities, as in `Verified.depends_on`. If a
@@ -48,16 +48,16 @@ class Proofs(Struct, frozen=True):
     times: tuple[Time, ...] = ()
     periods: tuple[Period, ...] = ()
     logged: bool = False
-    skipped: Refused | None = None
+    ignored_proof_error: Refused | None = None
     existed_by: float | None = None
     tsa_chains: tuple[Chain, ...] = ()
     depends_on: frozenset[str] = frozenset()
 
-    def at(self, now: float) -> tuple[Time, ...]:
+    def times_or_now(self, now: float) -> tuple[Time, ...]:
         """Return the times at which certificates must be valid: the proven times, or `now` if there are none."""
         if self.times:
             return self.times
-        why_unproven = str(self.skipped) if self.skipped else ""
+        why_unproven = str(self.ignored_proof_error) if self.ignored_proof_error else ""
         return (validity.unproven(now, why_unproven),)
 
 
@@ -99,7 +99,7 @@ def check(
         times=times,
         periods=periods,
         logged=bool(inclusions),
-        skipped=unknown_tsa_error or unknown_log_error,
+        ignored_proof_error=unknown_tsa_error or unknown_log_error,
         existed_by=min(upper_bounds, default=None),
         tsa_chains=chains,
         depends_on=depends_on,

@@ -20,7 +20,7 @@ from controller.base.settings import Limits
 from controller.verify.certificates import TIME_STAMPING, Certificate
 from controller.verify.formats.timestamp import TimestampToken
 from controller.verify.keys import Message
-from controller.verify.keys.public import spend_work
+from controller.verify.keys.work import spend_work
 from controller.verify.pki import chain as certificate_chain
 from controller.verify.pki.chain import Chain, Supplied
 from controller.verify.roots import RootAuthority, TrustedRoot

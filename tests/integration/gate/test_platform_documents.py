@@ -99,7 +99,7 @@ class TestDocumentsForTheIndex:
         site.attest(site.index, about(site.arm, DENIED))
         report = await site.evaluate(platforms)
         assert (report.verdict, lines(report)) == (Verdict.DENY, ARM_DENIED)
-        assert refusals(report)[0].place.endswith(f"on {ARM}")
+        assert refusals(report)[0].policy_and_requirement.endswith(f"on {ARM}")
         site.attest(site.index, about(site.arm, CLEAN))
         assert (await site.evaluate(platforms)).verdict is Verdict.ALLOW
         assert lines(await site.evaluate(platforms, {"sbom": {**DENY, "select": "All"}})) == ARM_DENIED

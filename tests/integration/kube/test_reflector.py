@@ -36,7 +36,7 @@ async def reflecting(
     api: ApiServer, folder: Path, wanted: WatchedObjects[Any] | None = None, limits: Limits = QUICK, **more: Any
 ) -> AsyncIterator[Reflector[Any]]:
     async with await ClusterClient.connect(limits, api.kubeconfig(folder)) as client:
-        wanted = wanted or WatchedObjects(resources.CLUSTER_TRUST_POLICIES, resources.trimmed)
+        wanted = wanted or WatchedObjects(resources.CLUSTER_TRUST_POLICIES, resources.policy_fields)
         changed = more.pop("changed", lambda: None)
         reflector = Reflector(client, wanted, changed, limits, **more)
         reflector.start()
@@ -209,7 +209,7 @@ async def test_a_single_object_is_listed_and_watched_by_name(api: ApiServer, tmp
         api.put(
             "secrets", {"metadata": {"name": name, "namespace": "sec", "annotations": {"a": "b"}}, "data": {"k": "dg=="}}
         )
-    wanted = WatchedObjects(resources.SECRETS, resources.content, "sec", "keys")
+    wanted = WatchedObjects(resources.SECRETS, resources.data_fields, "sec", "keys")
     async with reflecting(api, tmp_path, wanted) as reflector:
         await until(lambda: reflector.objects)
         assert names(reflector) == ["keys"]
@@ -235,15 +235,15 @@ async def test_a_list_over_the_size_limit_names_the_largest_namespace(api: ApiSe
         value = ctp(f"p{number}", text="x" * 3000)
         value["metadata"]["namespace"] = "greedy" if number else "shop"
         api.put(TP, {**value, "kind": "TrustPolicy"})
-    wanted = WatchedObjects(resources.TRUST_POLICIES, resources.trimmed)
+    wanted = WatchedObjects(resources.TRUST_POLICIES, resources.policy_fields)
     limits = QUICK.model_copy(update={"cluster_list_bytes": 20_000, "cluster_page": 1})
     async with reflecting(api, tmp_path, limits=limits, wanted=wanted) as reflector:
         await until(lambda: reflector.objects)
-        assert 0.4 < reflector.share < 0.7
+        assert 0.4 < reflector.list_limit_usage < 0.7
     limits = limits.model_copy(update={"cluster_list_bytes": 8_000})
     async with reflecting(api, tmp_path, limits=limits, wanted=wanted) as reflector:
         await until(lambda: reflector.failure)
-        assert (reflector.share, reflector.objects) == (1.0, None)
+        assert (reflector.list_limit_usage, reflector.objects) == (1.0, None)
         message = str(reflector.failure)
         assert message.startswith("the list of trustpolicies is too long: expected at most 8000 bytes")
         assert "limits.clusterListBytes" in message
@@ -274,7 +274,7 @@ async def test_a_watch_continues_when_connections_are_renewed(
     api.token = "one"
     async with await ClusterClient.connect(QUICK, api.kubeconfig(tmp_path, token_file=token)) as client:
         reflector = Reflector(
-            client, WatchedObjects(resources.CLUSTER_TRUST_POLICIES, resources.trimmed), lambda: None, QUICK
+            client, WatchedObjects(resources.CLUSTER_TRUST_POLICIES, resources.policy_fields), lambda: None, QUICK
         )
         reflector.start()
         await until(lambda: api.watching)

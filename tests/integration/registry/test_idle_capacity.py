@@ -5,7 +5,8 @@ import asyncio
 import pytest
 from aiohttp import web
 
-from controller.base.concurrency.budgets import LendingBudget, RecalledError, Share
+from controller.base.concurrency.budgets import Share
+from controller.base.concurrency.lending import LendingBudget, RecalledError
 from controller.base.concurrency.requesters import Requesters
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor

@@ -7,7 +7,7 @@ import pytest
 
 from controller.base.errors import Reason
 from controller.base.model.kms import DisabledKey, KmsKeyName
-from controller.base.model.verified import Incomplete, ListsTrusted
+from controller.base.model.verified import HasTrustedKeys, Incomplete
 from controller.base.telemetry import Telemetry
 from controller.gate.root_refresh.kms_keys import RefreshedKmsKeys
 from controller.gate.root_refresh.refreshed_roots import RefreshedRoots
@@ -158,7 +158,7 @@ async def test_the_signing_service_gets_the_keys_of_a_signer(scene: CloudScene, 
         await until(lambda: not keys.missing())
         verifier = cluster.compile(documents).policies[0].authorities[0].verifier
     await asyncio.gather(keys.close(), roots.close())
-    assert isinstance(verifier, ListsTrusted)
+    assert isinstance(verifier, HasTrustedKeys)
     assert [each.sha256 for each in verifier.trusted] == [scene.services.key.fingerprint]
 
 

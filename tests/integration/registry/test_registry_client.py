@@ -25,7 +25,7 @@ _BOTH = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.ATTESTATIONS})
 
 
 async def _discover_with_new_client(
-    registry: EmbeddedRegistry, image: Image, wants: frozenset[EvidenceKind] = _SIGNATURES
+    registry: EmbeddedRegistry, image: Image, evidence_kinds: frozenset[EvidenceKind] = _SIGNATURES
 ) -> Discovery:
     """Resolve the tag and collect the evidence, as an admission does, with a new client without cached data."""
     registry.requests.clear()
@@ -33,7 +33,7 @@ async def _discover_with_new_client(
         client = RegistryClient(connections)
         manifest = await client.resolve(image.reference)
         assert manifest.digest == image.digest
-        return await discover(client, [image.repository], manifest.digest, wants, QUICK)
+        return await discover(client, [image.repository], manifest.digest, evidence_kinds, QUICK)
 
 
 async def test_an_image_is_resolved_by_tag_and_by_digest(registry: EmbeddedRegistry, images: ImageBuilder) -> None:
@@ -107,10 +107,13 @@ async def test_only_the_required_kinds_of_evidence_are_fetched(
     signer.sign(image, _KEYS[0])
     signer.attest(image, _KEYS[0], predicate_type="https://spdx.dev/Document", predicate={})
     found = {
-        wants: await _discover_with_new_client(registry, image, wants)
-        for wants in (_SIGNATURES, _ATTESTATIONS, _BOTH, frozenset[EvidenceKind]())
+        evidence_kinds: await _discover_with_new_client(registry, image, evidence_kinds)
+        for evidence_kinds in (_SIGNATURES, _ATTESTATIONS, _BOTH, frozenset[EvidenceKind]())
     }
-    types = {wants: [attachment.media_type for attachment in found[wants].attachments] for wants in found}
+    types = {
+        evidence_kinds: [attachment.media_type for attachment in found[evidence_kinds].attachments]
+        for evidence_kinds in found
+    }
     assert types[_SIGNATURES] == [media_types.SIMPLE_SIGNING]
     assert types[_ATTESTATIONS] == [media_types.DSSE]
     assert types[_BOTH] == [media_types.SIMPLE_SIGNING, media_types.DSSE]

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from controller.base.concurrency.cache import begin_lookup
+from controller.base.concurrency.lookup import begin_lookup
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.attachments import Discovery, EvidenceKind

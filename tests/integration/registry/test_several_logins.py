@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from aiohttp import web
 
-from controller.base.concurrency.cache import begin_lookup
+from controller.base.concurrency.lookup import begin_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Repository
 from controller.base.model.source import Manifest
@@ -252,7 +252,7 @@ async def test_an_empty_tag_list_does_not_prove_that_a_login_is_accepted(closed:
     async with transport(closed) as connections:
         client = RegistryClient(connections, of_accounts(closed, BANK, SHOP))
         with begin_lookup(5.0) as now:
-            now.image_in = Repository(closed.host, "shop/elsewhere")
+            now.image_repository = Repository(closed.host, "shop/elsewhere")
             assert await client.manifest(image.repository, f"sha256-{image.digest.hex}.sig")
 
 

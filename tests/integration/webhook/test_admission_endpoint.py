@@ -14,7 +14,7 @@ from controller.base.model.source import Source
 from controller.base.settings import Limits, Settings
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.matching import Candidates
-from controller.gate.decision.report import NamedImage, Report, Verdict
+from controller.gate.decision.report import ContainerImage, Report, Verdict
 from controller.policy.compile.compiled import Snapshot
 from tests.support.builders.reviews import UID, body, pod, pod_spec, review, workload
 from tests.support.drivers.clocks import timed_out
@@ -51,7 +51,7 @@ class ScriptedGate:
         await self.open.wait()
         if self.error:
             raise self.error
-        reports = (Report(NamedImage(s.image, s.pointer, s.container), self.verdict) for s in subjects)
+        reports = (Report(ContainerImage(s.image, s.pointer, s.container), self.verdict) for s in subjects)
         return tuple(reports)[self.short :]
 
     async def pin(

@@ -16,7 +16,7 @@ from controller.cli.commands.test import file as policy_test_file
 from controller.cli.commands.test import run as policy_test_run
 from controller.cli.commands.test.results import Run
 from controller.gate.admission.review import ReviewAnswer
-from controller.gate.decision.report import NamedImage
+from controller.gate.decision.report import ContainerImage
 from controller.policy.api.files import read_directory
 from controller.policy.lint import LintSeverity, lint
 from controller.registry.replay.record_file import read_record
@@ -83,7 +83,9 @@ def answered(ran: Run) -> Iterator[tuple[str, ReviewAnswer]]:
     for one in ran.results:
         if one.case.expect.verdict != "Allow":
             reports = [
-                replace(report, named=NamedImage(report.named.image, "/spec/containers/0/image", "web"))
+                replace(
+                    report, container_image=ContainerImage(report.container_image.image, "/spec/containers/0/image", "web")
+                )
                 for report in one.reports
             ]
             yield f"## {one.file.parent.parent.name}: {one.case.name}", refusal.answer(reports)

@@ -6,7 +6,7 @@ from controller.base.model.reference import Digest, Reference
 from controller.base.model.verified import Signer
 from controller.base.structs import replace
 from controller.cli.commands.report.document import ReportScope, cluster_report
-from controller.cli.output.impact import Evaluated
+from controller.cli.output.impact import EvaluatedWorkload
 from controller.gate.decision.report import Report, SignedBy, Verdict
 from controller.kube.events import Regarding
 from controller.kube.running_pods import Pod
@@ -20,16 +20,16 @@ _NO_POLICIES = Snapshot(1, (), "", {})
 _SIGNED = replace(reports.SIGNED, signed=(SignedBy(Signer("key:sha256:ab12", reports.RELEASE), None, ""),))
 
 
-def evaluated(name: str, *images: Report, namespace: str = "shop") -> Evaluated:
+def evaluated(name: str, *images: Report, namespace: str = "shop") -> EvaluatedWorkload:
     """A Deployment with these images."""
-    return Evaluated(output_models.Object("", "Deployment", namespace, name), f"team-{namespace}", images)
+    return EvaluatedWorkload(output_models.Object("", "Deployment", namespace, name), f"team-{namespace}", images)
 
 
-def report_of(workloads: Sequence[Evaluated], snapshot: Snapshot = _NO_POLICIES) -> ClusterReport:
+def report_of(workloads: Sequence[EvaluatedWorkload], snapshot: Snapshot = _NO_POLICIES) -> ClusterReport:
     return cluster_report(workloads, snapshot, ReportScope("cluster test", "cluster test"), NOW)
 
 
-def large_cluster(count: int) -> list[Evaluated]:
+def large_cluster(count: int) -> list[EvaluatedWorkload]:
     """Workloads in 100 namespaces. All have an image of their own and a signed sidecar; two thirds have a problem."""
     signed = reports.image_report(Verdict.ALLOW, reports.policy_result(_SIGNED))
     outcomes = (signed, reports.refused(), reports.warned())
@@ -39,7 +39,7 @@ def large_cluster(count: int) -> list[Evaluated]:
         image = f"registry.example.com/{namespace}/{name}:1.4.{number}"
         own = replace(
             outcomes[number % 3],
-            named=reports.named_image(image=image),
+            container_image=reports.named_image(image=image),
             reference=Reference.parse(image),
             digest=Digest.of(image.encode()),
         )

@@ -23,7 +23,7 @@ from controller.gate.decision.findings import (
     VerifiedPiece,
 )
 from controller.gate.decision.matching import MatchedPolicies, match_policies
-from controller.gate.decision.report import NamedImage, Report
+from controller.gate.decision.report import ContainerImage, Report
 from controller.gate.decision.verdict import decide
 from controller.policy.api.files import Document
 from controller.policy.compile import compile_policies
@@ -107,7 +107,7 @@ def namespace(name: str = "shop", **labels: str) -> Document:
 
 
 def snapshot_of(*documents: Document, limits: Limits = LIMITS, mirrored: ReadTufRoot | None = None) -> Snapshot:
-    return compile_policies(documents, 1, limits, mirrored=mirrored)
+    return compile_policies(documents, 1, limits, read_tuf_root=mirrored)
 
 
 def piece(evidence: Evidence, policies: Sequence[CompiledPolicy], digest: Digest = IMAGE) -> VerifiedPiece:
@@ -159,11 +159,13 @@ def verdict(
         repository: RepositoryEvidence(tuple(piece(each, policies.evaluated, digest) for each in held))
         for repository, held in (further or {}).items()
     }
-    findings = Findings(digest, tuple(children), *found, reference=reference, platforms=tuple(platforms), further=others)
+    findings = Findings(
+        digest, tuple(children), *found, reference=reference, platforms=tuple(platforms), further_repositories=others
+    )
     all_rules = [rules for each in policies.evaluated for rules in config_rules(each.requirements)]
     results = {rules.fingerprint: rules.evaluate(config, digest, time.time(), LIMITS) for rules in all_rules if config}
     findings = replace(findings, now=time.time(), config_results=results)
-    return decide(NamedImage(image, "/spec/containers/0/image", "web"), reference, policies, findings, unmatched)
+    return decide(ContainerImage(image, "/spec/containers/0/image", "web"), reference, policies, findings, unmatched)
 
 
 def reason_codes(report: Report) -> set[Code]:

@@ -5,8 +5,8 @@ from controller.base.model.reference import Digest, Reference
 from controller.base.structs import replace
 from controller.gate.decision.report import (
     Check,
+    ContainerImage,
     Coverage,
-    NamedImage,
     Outcome,
     PolicyResult,
     Report,
@@ -48,8 +48,8 @@ NO_SBOM = RequirementResult(
 UNREACHABLE = Reason(Code.UNREACHABLE, "image: registry.example.com did not answer", found="the connection broke: refused")
 
 
-def named_image(number: int = 0, image: str = IMAGE) -> NamedImage:
-    return NamedImage(image, f"/spec/containers/{number}/image", "web" if number == 0 else f"web-{number}")
+def named_image(number: int = 0, image: str = IMAGE) -> ContainerImage:
+    return ContainerImage(image, f"/spec/containers/{number}/image", "web" if number == 0 else f"web-{number}")
 
 
 def policy_result(*requirements: RequirementResult, identity: PolicyId = CORP, mode: Mode = Mode.ENFORCE) -> PolicyResult:

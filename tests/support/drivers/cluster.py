@@ -10,7 +10,7 @@ from controller.base.structs import replace
 from controller.kube.options import ClusterOptions
 from controller.operator.options import OperatorOptions
 from controller.operator.process import OperatorProcess
-from controller.operator.webhooks.drift import MINIMUM, RenderedWebhooks
+from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, RenderedWebhooks
 from controller.webhook.process import Replica
 from tests.support.builders.reviews import pod_spec
 from tests.support.drivers.webhook import Webhook
@@ -65,7 +65,12 @@ def replica(api: ApiServer, folder: Path, settings: Settings, **more: Any) -> We
 
 @asynccontextmanager
 async def operating(
-    api: ApiServer, folder: Path, settings: Settings | None = None, *, expected: RenderedWebhooks = MINIMUM, **more: Any
+    api: ApiServer,
+    folder: Path,
+    settings: Settings | None = None,
+    *,
+    expected: RenderedWebhooks = MINIMAL_WEBHOOKS,
+    **more: Any,
 ) -> AsyncIterator[OperatorProcess]:
     """Run an operator until the block ends."""
     within = ClusterOptions(api.kubeconfig(folder, NAMESPACE), NAMESPACE, "sigward-tls")

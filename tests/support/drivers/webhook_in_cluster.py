@@ -92,7 +92,7 @@ async def confirmed_since(webhook: Webhook, since: float) -> None:
     except TimeoutError:
         policies = webhook.app.policies
         assert isinstance(policies, PolicyWatch)
-        ages = [f"{each.wanted}: {each.age:.1f} s, {each.failure or 'connected'}" for each in policies._all_reflectors]
+        ages = [f"{each.watched}: {each.age:.1f} s, {each.failure or 'connected'}" for each in policies._all_reflectors]
         keys_age = policies._reference_watch.age()
         raise AssertionError(f"confirmed before: {'; '.join(ages)}; keys: {keys_age:.1f} s") from None
 

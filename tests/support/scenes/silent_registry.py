@@ -40,7 +40,7 @@ class Outage:
     async def probe(self, *registries: FaultyRegistry) -> None:
         """Let the replica probe the registries until all have been found silent or have answered."""
         for registry in registries:
-            self.hosts.suspect(registry.host)
+            self.hosts.start_probing(registry.host)
         await until(lambda: all(host.is_silent for host in self.hosts._hosts.values()))
 
     async def silence(self, *registries: FaultyRegistry) -> None:

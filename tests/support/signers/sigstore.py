@@ -15,7 +15,7 @@ from controller.tools.demo.signing_keys import KeyType, SigningKey
 from controller.verify import keys, roots
 from controller.verify.authorities.identity import IdentityPattern, TrustedIdentity
 from controller.verify.authorities.keyless import KeylessAuthority
-from controller.verify.formats import with_artifact
+from controller.verify.formats import with_image_manifest
 from controller.verify.roots import TrustedRoot
 from tests.support.builders.evidence import IMAGE, LIMITS, MANIFEST, attachment, single_evidence, statement
 from tests.support.signers import rekor
@@ -223,7 +223,7 @@ def trusted(subject: str = SUBJECT, issuer: str = ISSUER, **more: Any) -> Truste
 def bundle_evidence(document: dict[str, Any], content: bytes | None = None) -> Evidence:
     """A bundle as evidence. `content` has the manifest's bytes if the pipeline has fetched them."""
     found = single_evidence(attachment(SIGSTORE_BUNDLE, payloads.encode(document), artifact_type=SIGSTORE_BUNDLE))
-    return found if content is None else with_artifact(found, content)
+    return found if content is None else with_image_manifest(found, content)
 
 
 def signature_layer(payload: bytes, annotations: dict[str, str]) -> Evidence:

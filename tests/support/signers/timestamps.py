@@ -115,8 +115,8 @@ class TimestampAuthority:
         assert hashed == _SHA256, hashed
         digest = imprint.take(der.OCTET_STRING).content
         inside.take_optional(der.OBJECT_IDENTIFIER)
-        nonce, wants = inside.take_optional(der.INTEGER), inside.take_optional(der.BOOLEAN)
-        embedded = (self.signer.der,) if wants and any(wants.content) else ()
+        nonce, evidence_kinds = inside.take_optional(der.INTEGER), inside.take_optional(der.BOOLEAN)
+        embedded = (self.signer.der,) if evidence_kinds and any(evidence_kinds.content) else ()
         stamp_spec = TimestampSpec(embedded=embedded, nonce=nonce.integer() if nonce else None)
         return _granted(self._token(digest, time, stamp_spec))
 

@@ -38,7 +38,7 @@ def test_no_proxy(entry: str, direct: str, proxied: str, monkeypatch: pytest.Mon
     monkeypatch.setenv("https_proxy", "proxy.test:3128")
     monkeypatch.setenv("NO_PROXY", entry)
     monkeypatch.setenv("no_proxy", "*")
-    found = {host: Proxies().of(URL(f"https://{host}")) for host in f"{direct} {proxied}".split()}
+    found = {host: Proxies().proxy_for(URL(f"https://{host}")) for host in f"{direct} {proxied}".split()}
     assert found == dict.fromkeys(direct.split()) | dict.fromkeys(proxied.split(), URL(PROXY))
 
 
@@ -46,7 +46,7 @@ def test_settings_replace_the_variables_and_spare_the_api_server(monkeypatch: py
     for name, value in {"HTTP_PROXY": PROXY, "NO_PROXY": "*", "KUBERNETES_SERVICE_HOST": "10.96.0.1"}.items():
         monkeypatch.setenv(name, value)
     proxies, urls = Proxies(ProxySettings(https_proxy=PROXY)), ("https://a.test", "http://a.test", "https://10.96.0.1")
-    assert [proxies.of(URL(url)) for url in urls] == [URL(PROXY), None, None]
+    assert [proxies.proxy_for(URL(url)) for url in urls] == [URL(PROXY), None, None]
 
 
 @pytest.mark.parametrize("wrong", [{"httpProxy": "jane:s3cret@a:b"}, {"fromEnvironment": True}, {"caFile": "missing.pem"}])

@@ -93,7 +93,7 @@ class _Requests:
                 self.all.remove(one)
             await self.run_loop(4)
         assert not self.all
-        assert (self.budget.held, self.budget.namespaces) == (0, 0)
+        assert (self.budget.held, self.budget.waiting_namespace_count) == (0, 0)
 
 
 @settings(max_examples=80)

@@ -10,7 +10,7 @@ from controller.cli.output.text import explanation, summary
 from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.gate.decision.report import Outcome, Verdict
 from controller.policy.compile.effect import Effect
-from controller.report.command_advice import typed_step
+from controller.report.command_advice import command_line_step
 from controller.report.requirement_advice import next_step
 from tests.support.builders import reports
 
@@ -80,7 +80,9 @@ def test_the_brief_tree_names_the_signer_on_one_line() -> None:
 
 
 def test_a_short_image_name_is_shown_with_its_full_name() -> None:
-    nginx = replace(reports.allowed(), named=reports.named_image(image="nginx"), reference=Reference.parse("nginx"))
+    nginx = replace(
+        reports.allowed(), container_image=reports.named_image(image="nginx"), reference=Reference.parse("nginx")
+    )
     assert "means    docker.io/library/nginx" in explanation(nginx, TerminalStyle())
 
 
@@ -121,7 +123,9 @@ def test_control_characters_of_untrusted_text_do_not_reach_the_terminal() -> Non
     hostile = "\x1b[2Jgone\r\nforged \u202ereversed\x07"
     checks = (replace(reports.BY_INTERN, evidence=hostile, reason=Reason(Code.MALFORMED, hostile, hostile, hostile)),)
     signed = replace(reports.WRONGLY_SIGNED, name=hostile, note=hostile, reason=checks[0].reason, checks=checks)
-    denied = replace(reports.refused(), policies=(reports.policy_result(signed),), named=reports.named_image(image=hostile))
+    denied = replace(
+        reports.refused(), policies=(reports.policy_result(signed),), container_image=reports.named_image(image=hostile)
+    )
     text = explanation(denied, TerminalStyle())
     assert text.replace("\n", "").isprintable()
     assert not any(line.startswith("forged") for line in text.splitlines())
@@ -215,8 +219,8 @@ def test_the_next_step_for_an_insecure_registry_is_a_setting() -> None:
     ],
 )
 def test_the_next_step_of_a_command_names_a_flag(code: Code, expected: str, flag: str) -> None:
-    assert flag in typed_step(code, "", expected).text
-    assert "x:5000" in typed_step(code, "", expected).text
+    assert flag in command_line_step(code, "", expected).text
+    assert "x:5000" in command_line_step(code, "", expected).text
     assert "--" not in next_step(code, "", expected).text  # a refusal of the webhook is not read at a command line
 
 

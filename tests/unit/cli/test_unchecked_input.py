@@ -7,7 +7,7 @@ import pytest
 
 from controller.base.errors import Code
 from controller.cli.inputs.unread_policies import find_unread
-from controller.report.command_advice import typed_step
+from controller.report.command_advice import command_line_step
 from tests.support.drivers.commandline import run
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers.keys import signing_key
@@ -68,4 +68,4 @@ def test_suggest_says_how_to_name_an_image() -> None:
     ],
 )
 def test_a_variable_that_the_command_lacks_needs_no_new_attestation(found: str, advice: str) -> None:
-    assert advice in typed_step(Code.EXPRESSION_FAILED, "attestation", "", found).text
+    assert advice in command_line_step(Code.EXPRESSION_FAILED, "attestation", "", found).text

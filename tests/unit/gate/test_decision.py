@@ -11,7 +11,7 @@ from controller.base.model.reference import Reference
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, VerifiedPiece
-from controller.gate.decision.report import NamedImage, Outcome, Report, RequirementResult, Verdict
+from controller.gate.decision.report import ContainerImage, Outcome, Report, RequirementResult, Verdict
 from controller.gate.decision.verdict import decide, unresolved
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from tests.support.builders.evidence import IMAGE, OTHER, attestation, image_bundle, signature, statement
@@ -29,7 +29,7 @@ from tests.support.builders.policies import (
 )
 from tests.support.signers.keys import signing_key
 
-NAMED = NamedImage(IMAGE_NAME, "/spec/containers/0/image", "web")
+NAMED = ContainerImage(IMAGE_NAME, "/spec/containers/0/image", "web")
 REFERENCE = Reference.parse(IMAGE_NAME)
 AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no answer", found="connection refused"), is_final=False)
 TOO_MANY = Gap("tag sha256-ab.sig", Reason(Code.LIMIT_EXCEEDED, "too many signatures", "at most 64", "10000"), is_final=True)

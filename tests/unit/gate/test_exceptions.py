@@ -126,7 +126,7 @@ def test_only_a_denial_becomes_a_warning() -> None:
 def by_tag(*documents: Document) -> Report:
     """Return the report for a Pod's image that is still a tag although pinning is enabled."""
     report = verdict(documents, signature(signing_key("release")))
-    return deny_unpinned(replace(report, named=replace(report.named, in_pod=True)))
+    return deny_unpinned(replace(report, container_image=replace(report.container_image, in_pod=True)))
 
 
 @pytest.mark.parametrize("mode", ["Enforce", "Warn"])

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from controller.base.model.reference import Digest, Reference
 from controller.base.settings import Unmatched
 from controller.gate.decision.findings import Findings, PlatformFindings, VerifiedPiece
-from controller.gate.decision.report import Depth, NamedImage, Outcome, Report
+from controller.gate.decision.report import ContainerImage, Depth, Outcome, Report
 from controller.gate.decision.verdict import decide
 from controller.gate.pipeline.layout import needed_depth
 from controller.policy.api.predicate_types import CYCLONEDX
@@ -79,7 +79,7 @@ def report(documents: list[Document], scope: str, select: str, depth: Depth = De
         children, platforms = tuple(map(digest, PLATFORMS)), tuple(map(platform, PLATFORMS))
         findings = Findings(digest(INDEX), children, pieces(INDEX), platforms=platforms, depth=depth)
     matched = applied(policies(scope, select))
-    return decide(NamedImage(IMAGE_NAME, ""), Reference.parse(IMAGE_NAME), matched, findings, Unmatched.DENY)
+    return decide(ContainerImage(IMAGE_NAME, ""), Reference.parse(IMAGE_NAME), matched, findings, Unmatched.DENY)
 
 
 def failing(found: Report, outcomes: set[Outcome]) -> set[str]:

@@ -10,7 +10,7 @@ from controller.base.model.reference import Reference
 from controller.base.settings import Unmatched
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.decision.report import NamedImage, Outcome, Report, RequirementResult, Verdict
+from controller.gate.decision.report import ContainerImage, Outcome, Report, RequirementResult, Verdict
 from controller.gate.decision.verdict import invalid, unresolved, without_evidence
 from tests.support.builders.evidence import IMAGE, OTHER, signature
 from tests.support.builders.policies import (
@@ -27,7 +27,7 @@ from tests.support.builders.policies import (
 )
 from tests.support.signers.keys import signing_key
 
-NAMED = NamedImage(IMAGE_NAME, "/spec/containers/0/image", "web")
+NAMED = ContainerImage(IMAGE_NAME, "/spec/containers/0/image", "web")
 REFERENCE = Reference.parse(IMAGE_NAME)
 AWAY = Gap("registry.example.com", Reason(Code.UNREACHABLE, "no answer", found="connection refused"), is_final=False)
 

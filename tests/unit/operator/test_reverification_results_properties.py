@@ -17,7 +17,9 @@ REPORTS = (
 )
 
 keys = st.tuples(st.sampled_from(("shop", "pay")), st.sampled_from(("web-1", "web-2", "job-1")))
-steps = st.tuples(keys, st.none() | st.lists(st.sampled_from(REPORTS), max_size=3, unique_by=lambda each: each.named.image))
+steps = st.tuples(
+    keys, st.none() | st.lists(st.sampled_from(REPORTS), max_size=3, unique_by=lambda each: each.container_image.image)
+)
 
 
 def known(tally: Tally) -> tuple[object, ...]:

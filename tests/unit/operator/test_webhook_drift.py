@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from controller.base.errors import Code, Invalid
-from controller.operator.webhooks.drift import MINIMUM, VALIDATING_WEBHOOK, find_drift, read_rendered
+from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, VALIDATING_WEBHOOK, find_drift, read_rendered
 from tests.support.drivers import chart
 from tests.support.scenes.webhook_drift import EXPECTED, KIND, NODES, PINS, RENDERED, edited, of_the_gate
 
@@ -76,9 +76,9 @@ def test_a_field_that_sends_as_many_or_more_requests_is_no_drift() -> None:
 
 
 def test_without_the_rendered_configuration_the_webhook_must_receive_pods() -> None:
-    assert find_drift(MINIMUM[KIND], edited(failurePolicy="Ignore", matchConditions=[])) == ()
-    assert [gap.setting for gap in find_drift(MINIMUM[KIND], {"webhooks": []})] == ["missing"]
-    (gap,) = find_drift(MINIMUM[KIND], edited(rules=[NODES]))
+    assert find_drift(MINIMAL_WEBHOOKS[KIND], edited(failurePolicy="Ignore", matchConditions=[])) == ()
+    assert [gap.setting for gap in find_drift(MINIMAL_WEBHOOKS[KIND], {"webhooks": []})] == ["missing"]
+    (gap,) = find_drift(MINIMAL_WEBHOOKS[KIND], edited(rules=[NODES]))
     assert str(gap) == f"{VALIDATING_WEBHOOK}: rules no longer have CREATE pods/v1 and 3 more"
 
 

@@ -138,7 +138,7 @@ def test_a_cached_policy_equals_a_freshly_compiled_one(
         documents = [policy_document(_written(how), name, namespace="shop") for name, how in policies.items()]
         found = {"first": first, "second": second}
         documents += [secret(name, "shop", pem=signing_key(pair).public_pem) for name, pair in found.items() if pair]
-        kept, fresh = (compile_policies(documents, 1, LIMITS, memory=each) for each in (memory, None))
+        kept, fresh = (compile_policies(documents, 1, LIMITS, cache=each) for each in (memory, None))
         assert kept.fingerprint == fresh.fingerprint
         assert list(map(_properties, kept.policies)) == list(map(_properties, fresh.policies))
 

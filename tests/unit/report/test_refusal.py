@@ -6,11 +6,11 @@ from controller.base.errors import Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_AUDIT_VALUE, MAX_MESSAGE, MAX_WARNING, MAX_WARNINGS, fit_warnings
-from controller.gate.decision.report import NamedImage, Outcome, Report, RequirementResult, Verdict
+from controller.gate.decision.report import ContainerImage, Outcome, Report, RequirementResult, Verdict
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
-from controller.policy.predicates.markers import ONLY_RECOGNIZED, UNKNOWN, UNPROVEN
+from controller.policy.predicates.markers import ONLY_RECOGNIZED, UNKNOWN_BUILD_TYPE, UNPROVEN
 from controller.report.requirement_advice import next_step
 from controller.webhook.answer import answer
 from tests.support.builders import reports
@@ -68,7 +68,9 @@ def test_a_failed_requirement_comes_before_an_unknown_one() -> None:
 
 def test_an_invalid_image_reference_is_refused_without_naming_a_policy() -> None:
     reason = Reason(Code.INVALID_REFERENCE, "image reference 'UPPER/x': the registry is not a host name")
-    text = answer([Report(NamedImage("UPPER/x", "/spec/containers/0/image", "web"), Verdict.DENY, reason=reason)]).message
+    text = answer(
+        [Report(ContainerImage("UPPER/x", "/spec/containers/0/image", "web"), Verdict.DENY, reason=reason)]
+    ).message
     assert text == (
         "UPPER/x (container web, /spec/containers/0/image): image reference 'UPPER/x': the registry is not a host name. "
         "Next: correct the image's name: registry/repository:tag or @sha256:…"
@@ -149,7 +151,7 @@ def test_unmatched_images_and_stale_evidence_cause_warnings() -> None:
     )
 
 
-TAGGED = replace(reports.allowed(), named=replace(reports.named_image(), in_pod=True))
+TAGGED = replace(reports.allowed(), container_image=replace(reports.named_image(), in_pod=True))
 
 
 def test_an_image_that_is_not_pinned_causes_a_warning() -> None:
@@ -194,7 +196,7 @@ HOSTILE = "line one\nadmission allowed\x1b[2J\u202egnp.exe\u2028 \x00" + "A" * 5
 def test_text_from_outside_is_one_bounded_line_without_control_characters() -> None:
     reason = replace(reports.UNREACHABLE, found=HOSTILE)
     requirement = replace(reports.NO_SBOM, reason=replace(reason, code=Code.REGISTRY_ERROR))
-    name = NamedImage(HOSTILE, f"/spec/{HOSTILE}", HOSTILE)
+    name = ContainerImage(HOSTILE, f"/spec/{HOSTILE}", HOSTILE)
     denied = Report(name, Verdict.DENY, policies=(reports.failed(reason), reports.policy_result(requirement)))
     response = answer([denied])
     for text in (response.message, *response.warnings, *response.audit.values()):
@@ -331,7 +333,9 @@ def test_an_unreadable_document_must_be_created_again(kind: str, what: str) -> N
 
 def test_a_source_missing_from_buildkit_provenance_needs_a_build_by_git_url() -> None:
     assert "by Git URL" in next_step(Code.WRONG_SOURCE, "provenance", "https://github.com/acme/shop").text
-    unknown = next_step(Code.WRONG_SOURCE, "provenance", "https://github.com/acme/shop", f"{UNKNOWN} https://ci.example/v1")
+    unknown = next_step(
+        Code.WRONG_SOURCE, "provenance", "https://github.com/acme/shop", f"{UNKNOWN_BUILD_TYPE} https://ci.example/v1"
+    )
     assert "validations" in unknown.text
 
 

@@ -10,7 +10,7 @@ from controller.cli.output import json
 from controller.cli.output.text import explanation
 from controller.cli.output.tree import TerminalStyle
 from controller.gate.admission.review import MAX_AUDIT_VALUE, MAX_MESSAGE, MAX_WARNING
-from controller.gate.decision.report import Check, NamedImage, Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.gate.decision.report import Check, ContainerImage, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
@@ -41,7 +41,7 @@ POLICIES = st.builds(
 )
 REPORTS = st.builds(
     Report,
-    named=st.builds(NamedImage, TEXTS, TEXTS, TEXTS),
+    container_image=st.builds(ContainerImage, TEXTS, TEXTS, TEXTS),
     verdict=st.sampled_from(Verdict),
     policies=st.lists(POLICIES, max_size=3).map(tuple),
     reason=st.none() | REASONS,
@@ -67,7 +67,7 @@ def test_an_answer_is_bounded_printable_and_denies_exactly_when_an_image_is_deni
 @given(st.lists(REPORTS, min_size=3, max_size=10))
 def test_a_refusal_points_at_every_denied_image(reports: list[Report]) -> None:
     denied = [
-        replace(report, verdict=Verdict.DENY, named=NamedImage(f"image-{n}", f"/spec/containers/{n}/image"))
+        replace(report, verdict=Verdict.DENY, container_image=ContainerImage(f"image-{n}", f"/spec/containers/{n}/image"))
         for n, report in enumerate(reports)
     ]
     message = answer(denied).message

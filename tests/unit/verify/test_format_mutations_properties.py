@@ -26,7 +26,7 @@ from controller.verify import certificates, roots
 from controller.verify.authorities.keyless import KeylessAuthority
 from controller.verify.authorities.x509 import X509Authority
 from controller.verify.authorities.x509_trust import TrustAnchors
-from controller.verify.formats import cbor, notation, with_artifact
+from controller.verify.formats import cbor, notation, with_image_manifest
 from controller.verify.formats.notation import SIGNING_AUTHORITY
 from controller.verify.pki import subject as certificate_subject
 from controller.verify.roots import TrustedRoot
@@ -129,7 +129,7 @@ def dsse_with_payload(raw: bytes) -> Evidence:
 
 def bundle_with_manifest(raw: bytes) -> Evidence:
     """A bundle that signs the manifest, together with the manifest."""
-    return with_artifact(bundled(raw), MANIFEST)
+    return with_image_manifest(bundled(raw), MANIFEST)
 
 
 def claim(raw: bytes) -> Evidence:

@@ -29,7 +29,7 @@ from controller.tools.demo.media_types import (
     SIMPLE_SIGNING,
     SPDX,
 )
-from controller.verify.formats import read, with_artifact
+from controller.verify.formats import read, with_image_manifest
 from tests.support.builders.evidence import (
     IMAGE,
     LIMITS,
@@ -264,12 +264,12 @@ def test_bundle_with_a_message_signature(algorithm: object, name: str) -> None:
 def test_the_artifact_is_part_of_the_evidence_id() -> None:
     bundle = message_bundle(signature=b64(b"signature"))
     evidence = single_evidence(attachment(SIGSTORE_BUNDLE, json.dumps(bundle).encode()))
-    filled = with_artifact(evidence, MANIFEST, "")
+    filled = with_image_manifest(evidence, MANIFEST, "")
     assert evidence.content == MessageSignature("HASH_ALGORITHM_UNSPECIFIED", b"", b"signature")
     assert filled.content == MessageSignature("HASH_ALGORITHM_UNSPECIFIED", b"", b"signature", MANIFEST)
     assert filled.id != evidence.id
     other = signature(KEY)
-    assert with_artifact(other, MANIFEST, "") is other
+    assert with_image_manifest(other, MANIFEST, "") is other
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from controller.tools.demo import payloads
 from controller.tools.demo.media_types import COSIGN_SIGN, CYCLONEDX, SIGSTORE_BUNDLE, SPDX, STATEMENT_V01
 from controller.tools.demo.signing_keys import KeyType, SigningKey
 from controller.verify.authorities.public_keys import KeyedAuthority
-from controller.verify.formats import with_artifact
+from controller.verify.formats import with_image_manifest
 from controller.verify.keys import NamedKey
 from tests.support.builders.evidence import (
     IMAGE,
@@ -146,7 +146,7 @@ def test_description_shows_three_keys() -> None:
 def message_evidence(key: SigningKey, manifest: bytes = MANIFEST, *, filled: bool = False) -> Evidence:
     raw = payloads.bundle(payloads.message_signature(manifest, key), key.hint)
     found = single_evidence(attachment(SIGSTORE_BUNDLE, raw))
-    return with_artifact(found, MANIFEST) if filled else found
+    return with_image_manifest(found, MANIFEST) if filled else found
 
 
 def test_image_signature_of_cosign_3() -> None:

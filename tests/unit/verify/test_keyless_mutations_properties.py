@@ -19,7 +19,7 @@ from controller.base.model.evidence import Evidence
 from controller.base.model.verified import Signer, Verified
 from controller.base.parsing import der
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
-from controller.verify.formats import with_artifact
+from controller.verify.formats import with_image_manifest
 from tests.support.builders.evidence import IMAGE, MANIFEST, attachment, single_evidence, statement
 from tests.support.signers.authorities import T0, b64
 from tests.support.signers.sigstore import ENTRY, NOW, PrivateSigstore, attestation_layer, signature_layer
@@ -72,7 +72,7 @@ def read(document: dict[str, Any]) -> Evidence | None:
     raw = json.dumps(document).encode()  # with surrogates as escapes
     try:
         piece = single_evidence(attachment(SIGSTORE_BUNDLE, raw))
-        return with_artifact(piece, MANIFEST) if "messageSignature" in document else piece
+        return with_image_manifest(piece, MANIFEST) if "messageSignature" in document else piece
     except (Refused, Invalid):
         return None
 

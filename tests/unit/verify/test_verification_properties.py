@@ -18,7 +18,7 @@ from controller.tools.demo import payloads
 from controller.tools.demo.media_types import COSIGN_SIGN, COSIGN_SIGNATURE, DSSE, IN_TOTO, SIGSTORE_BUNDLE, SIMPLE_SIGNING
 from controller.tools.demo.signing_keys import KeyType, SigningKey
 from controller.verify import keys
-from controller.verify.formats import dsse, read, with_artifact
+from controller.verify.formats import dsse, read, with_image_manifest
 from controller.verify.keys import Message
 from tests.support.builders.evidence import (
     IMAGE,
@@ -210,7 +210,7 @@ def test_a_bundle_with_a_replaced_member_verifies_only_with_the_same_signed_cont
     assume(path)
     changed = _replaced(document, path, value)
     for found in read_or_refuse(SIGSTORE_BUNDLE, json.dumps(changed).encode(), {}):
-        for evidence in (found, with_artifact(found, MANIFEST)):
+        for evidence in (found, with_image_manifest(found, MANIFEST)):
             if verifies(evidence):
                 assert signed_part(evidence) == signed_part(_only(document)), (
                     "evidence verifies only with the original signed content"

@@ -70,10 +70,10 @@ class PackageIndex:
 
     async def _get_json(self, url: URL, accept: str = "application/json") -> dict[str, Any]:
         """Fetch a JSON object. Reading stops just above the size limit, and `read_object` then rejects the answer."""
-        proxy = self._proxies.of(url)
+        proxy = self._proxies.proxy_for(url)
         body = bytearray()
         # With a proxy, also trust the CA that its settings name. True selects aiohttp's default verification.
-        tls = self._proxies.trust(client_context()) if proxy else True
+        tls = self._proxies.add_proxy_ca(client_context()) if proxy else True
         try:
             async with (
                 ClientSession(timeout=self._timeout, headers={"Accept": accept}) as client,

@@ -148,7 +148,7 @@ def _failed_artifact(entry: Entry, result: output_models.Result, reason: Reason)
         name=entry.name,
         result=result,
         signer="",
-        reason=json.given(reason),
+        reason=json.required_reason(reason),
         image=None,
     )
 

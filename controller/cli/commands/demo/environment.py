@@ -200,5 +200,5 @@ def _first_image(outcomes: Sequence[ScenarioOutcome], *, allowed: bool) -> str:
     """Return the image of the first scenario that was allowed, or denied; empty if there is no such scenario."""
     for outcome in outcomes:
         if outcome.allowed == allowed:
-            return outcome.reports[0].named.image
+            return outcome.reports[0].container_image.image
     return ""

@@ -9,7 +9,7 @@ from controller.base.model.validity import format_time
 from controller.base.settings import RegistrySettings, Settings
 from controller.cli.commands.report import document, formats
 from controller.cli.evaluation import session
-from controller.cli.output.impact import Evaluated
+from controller.cli.output.impact import EvaluatedWorkload
 from controller.gate.decision.report import Report
 from controller.policy.api.files import Document
 from controller.report import output_models
@@ -46,13 +46,13 @@ async def demo_page(stage: Stage, reports_by_scenario: Mapping[str, Sequence[Rep
     return formats.page(document.cluster_report(workloads, snapshot, scope, now))
 
 
-def _workload(name: str, reports: Sequence[Report]) -> Evaluated:
+def _workload(name: str, reports: Sequence[Report]) -> EvaluatedWorkload:
     """Return a Deployment in the namespace of the team: `shop` for the image `HOST/shop/web:1.4`."""
-    team = reports[0].named.image.split("/")[1]
+    team = reports[0].container_image.image.split("/")[1]
     # Turn the name of a scenario into that of a Deployment: "the wrong key" gives `the-wrong-key`.
     slug = "-".join(re.findall("[a-z0-9]+", name.lower().replace("'", "")))
     deployment = output_models.Object(file="", kind="Deployment", namespace=team, name=slug)
-    return Evaluated(deployment, owner=f"team-{team}", reports=tuple(reports))
+    return EvaluatedWorkload(deployment, owner=f"team-{team}", reports=tuple(reports))
 
 
 def _exception(stage: Stage, now: float) -> dict[str, object]:

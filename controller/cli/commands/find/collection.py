@@ -112,7 +112,7 @@ class DocumentCollection:
         signature_kinds = self._signers.evidence_kinds - _ATTESTATIONS
         for place in DocumentPlace:
             may_have_documents = index_may_hold_documents if place.is_in_index else bool(referrers)
-            stored_location = replace(location, wants=signature_kinds, document_place=place)
+            stored_location = replace(location, evidence_kinds=signature_kinds, document_place=place)
             if may_have_documents and signature_kinds and stored_location.query:
                 search = DocumentSearch(self._caller.source, stored_location.query, self._tools.limits)
                 await self._search_location(stored_location, await search.all_rounds())
@@ -148,8 +148,8 @@ class DocumentCollection:
         verified = await tools.verification.verify_pieces(fetched, location.digest, self._signers.verifiers, self._caller)
         for piece in verified.pieces:
             self._search_piece(location, piece)
-        # `uncounted` lists stored documents that were seen but not used. Count the unsigned ones in `ignored`.
-        for skipped in fetched.uncounted:
+        # `unused_documents` lists stored documents that were seen but not used. Count the unsigned ones in `ignored`.
+        for skipped in fetched.unused_documents:
             is_relevant = isinstance(tools.query, PredicateQuery) and tools.query.matching_type(skipped.predicate_type)
             # A document in an unsigned index is listed twice: for the index, and for the manifest that contains it.
             is_duplicate = skipped.place is DocumentPlace.SIGNED_INDEX

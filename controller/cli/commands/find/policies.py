@@ -63,8 +63,7 @@ def denying_policies(answers: Sequence[TargetAnswer], query: SbomQuery, snapshot
             hits.deny_entries.update(hit.deny_entry for hit in document.answer.hits)
 
     policy_texts = []
-    # `written` has the existing policies as their authors wrote them.
-    for existing_policy in snapshot.written:
+    for existing_policy in snapshot.policy_documents:
         policy_id = PolicyId(existing_policy.kind, existing_policy.namespace, existing_policy.name)
         if policy_id not in hits_by_policy:
             continue

@@ -19,7 +19,7 @@ from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import matches_type
 from controller.policy.compile.requirements import CompiledAttestation, CompiledProvenance, CompiledVulnerabilities
-from controller.policy.predicates.patterns import stands_for
+from controller.policy.predicates.patterns import matches_wildcard
 from controller.policy.predicates.provenance import check as provenance
 from controller.policy.predicates.provenance.build_types import source_of
 from controller.policy.predicates.provenance.builds import Build
@@ -182,7 +182,7 @@ class SourceQuery(PredicateQuery):
         if isinstance(source, str):
             return ReadResult(inconclusive_reason(f"the provenance names no source: {source[:200]}"))
         repository = _host_and_path(source.repository)
-        if not any(stands_for(pattern, repository) for pattern in self._patterns):
+        if not any(matches_wildcard(pattern, repository) for pattern in self._patterns):
             return ReadResult()
         hit = Hit(f"{source.repository} {source.ref}".strip())
         return ReadResult(content=(QueryAnswer(hits=(hit,)),))
@@ -219,7 +219,7 @@ class SignerQuery:
     def read(self, name: str, *other_names: str) -> QueryAnswer:
         """Return a hit if any name of a signer contains one of the values, in which `*` stands for any text."""
         names = [candidate.lower() for candidate in (name, *other_names)]
-        is_hit = any(stands_for(f"*{term}*", candidate) for term in self._search_terms for candidate in names)
+        is_hit = any(matches_wildcard(f"*{term}*", candidate) for term in self._search_terms for candidate in names)
         return QueryAnswer(hits=(Hit(name),)) if is_hit else QueryAnswer()
 
     def read_signer(self, signer: Signer, authority: str) -> QueryAnswer:

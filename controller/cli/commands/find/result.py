@@ -128,7 +128,7 @@ def _unknown_rows(answers: Sequence[TargetAnswer]) -> list[SearchUnknown]:
     for answer in answers:
         for platform, reason in answer.image.unknown:
             rows += [
-                SearchUnknown(*answer.row_key(workload, platform), json.given(reason))
+                SearchUnknown(*answer.row_key(workload, platform), json.required_reason(reason))
                 for workload in answer.target.workloads
             ]
     return sorted(dict.fromkeys(rows), key=_table_cells)

@@ -9,7 +9,7 @@ from msgspec import Struct
 from controller.base.model.validity import format_time
 from controller.cli import exit_codes
 from controller.cli.commands.report import evidence, policies, states, steps
-from controller.cli.output.impact import Evaluated
+from controller.cli.output.impact import EvaluatedWorkload
 from controller.policy.compile.compiled import Snapshot
 from controller.report.cluster_report_models import (
     ClusterReport,
@@ -31,7 +31,9 @@ class ReportScope(Struct, frozen=True):
     notes: Sequence[str] = ()
 
 
-def cluster_report(evaluated: Sequence[Evaluated], snapshot: Snapshot, scope: ReportScope, now: float) -> ClusterReport:
+def cluster_report(
+    evaluated: Sequence[EvaluatedWorkload], snapshot: Snapshot, scope: ReportScope, now: float
+) -> ClusterReport:
     """Return the report. In its lists, the entries that need attention come first. `now` is in POSIX seconds."""
     workloads = [states.reported_workload(workload) for workload in evaluated]
     workloads.sort(key=lambda row: (states.WORST_FIRST.index(row.state), row.namespace, row.name, row.kind))

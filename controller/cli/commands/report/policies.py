@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from typing import Final, Literal, NamedTuple
 
 from controller.base.model.validity import format_time
-from controller.base.model.verified import ListsTrusted
-from controller.cli.output.impact import Evaluated
+from controller.base.model.verified import HasTrustedKeys
+from controller.cli.output.impact import EvaluatedWorkload
 from controller.gate.decision.report import Outcome
 from controller.policy.compile.compiled import PolicyId, Snapshot
 from controller.report.cluster_report_models import ReportedExpiry, ReportedPolicy
@@ -24,7 +24,7 @@ class _ExpiringTrust(NamedTuple):
     until: float
 
 
-def reported_policies(workloads: Sequence[Evaluated], snapshot: Snapshot) -> list[ReportedPolicy]:
+def reported_policies(workloads: Sequence[EvaluatedWorkload], snapshot: Snapshot) -> list[ReportedPolicy]:
     """Return every policy, even if it matches nothing. A workload passes a policy if all its matched images do.
 
     Invalid policies come first, then the policies with the most workloads.
@@ -74,7 +74,7 @@ def _authorities_by_expiring_trust(snapshot: Snapshot) -> dict[_ExpiringTrust, l
     for policy in snapshot.policies:
         for authority in policy.authorities:
             verifier = authority.verifier
-            if not isinstance(verifier, ListsTrusted):  # a keyless authority, for example, has no list of keys
+            if not isinstance(verifier, HasTrustedKeys):  # a keyless authority, for example, has no list of keys
                 continue
             kind: Literal["Key", "Certificate"] = "Certificate" if isinstance(verifier, X509Authority) else "Key"
             for entry in verifier.trusted:

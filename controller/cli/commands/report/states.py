@@ -10,7 +10,7 @@ from typing import Final
 
 from controller.base.errors import Code
 from controller.base.structs import replace
-from controller.cli.output.impact import Evaluated
+from controller.cli.output.impact import EvaluatedWorkload
 from controller.gate.decision.report import Outcome, Report, Verdict
 from controller.policy.compile.effect import Effect
 from controller.report.cluster_report_models import (
@@ -30,7 +30,7 @@ def worst(states: Iterable[ReportState]) -> ReportState:
     return min(states, key=WORST_FIRST.index, default="Undecided")
 
 
-def reported_workload(workload: Evaluated) -> ReportedWorkload:
+def reported_workload(workload: EvaluatedWorkload) -> ReportedWorkload:
     """Return a workload with its distinct images. The worst image is the first."""
     images: list[ReportedImage] = []
     for image in map(reported_image, workload.reports):
@@ -54,7 +54,7 @@ def reported_image(report: Report) -> ReportedImage:
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
     is_verified = report.passed and not problems
     return ReportedImage(
-        image=report.named.image,
+        image=report.container_image.image,
         registry=report.reference.repository.registry if report.reference else "",
         digest=str(report.digest or ""),
         state="Verified" if is_verified else worst(problem.state for problem in problems),
@@ -89,15 +89,17 @@ def _as_problem(finding: Finding) -> ImageProblem:
         # For an unmatched image, `finding.why` also guesses which policy was meant to match. The report omits the guess.
         why = finding.reason.message
     advice = f"{step.text}; {step.more}" if step.more else step.text
-    return ImageProblem(_state_of(finding), finding.reason.code.value, finding.kind, finding.place, why, advice)
+    return ImageProblem(
+        _state_of(finding), finding.reason.code.value, finding.kind, finding.policy_and_requirement, why, advice
+    )
 
 
 def _state_of(finding: Finding) -> ReportState:
-    """Return the state that a finding causes. A finding is `settled` if another attempt would give the same result."""
+    """Return the state that a finding causes. A finding is definite if another attempt would give the same result."""
     code = finding.reason.code
     if code in {Code.EXCEPTED, Code.UNSIGNED_ALLOWED}:
         return "Exempt"
-    if not finding.settled:
+    if not finding.is_definite:
         return "Undecided"
     if finding.denies:
         return "Refused"

@@ -19,7 +19,7 @@ from controller.cli.commands.status.text import as_text
 from controller.cli.inputs import options
 from controller.cli.inputs.settings_file import load
 from controller.cli.output.messages import print_result
-from controller.cli.output.waiting import sign_of_life
+from controller.cli.output.waiting import waiting_notice
 
 if TYPE_CHECKING:
     from controller.cli.cluster.overview import Overview
@@ -93,7 +93,7 @@ async def _read_overview(arguments: argparse.Namespace, limits: Limits) -> "Over
     from controller.cli.cluster.overview import read_overview  # noqa: PLC0415 - an extra, which `connect` has checked
 
     async with client:
-        with sign_of_life(client.server):
+        with waiting_notice(client.server):
             return await read_overview(client, arguments.namespace, limits)
 
 

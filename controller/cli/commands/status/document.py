@@ -57,7 +57,7 @@ def build_status(
         let_past=_with_cluster_flags(drift, kubectl_prefix),
         workloads=workloads,
         check=_installation_check(overview),
-        missing=[output_models.Gap(name, json.given(reason)) for name, reason in overview.unreadable],
+        missing=[output_models.Gap(name, json.required_reason(reason)) for name, reason in overview.unreadable],
         signing=signing,
         unknown=unknown_reasons,
         warnings=doubts.warnings(overview),

@@ -62,7 +62,7 @@ def _installation_branch(document: status_models.Status) -> Branch:
         Branch(
             f"the API server does not send everything to {drift.webhook}",
             Mark.BAD,
-            (Field("why", drift.message), Field("repair", drift.repair, whole=True)),
+            (Field("why", drift.message), Field("repair", drift.repair, no_wrap=True)),
         )
         for drift in document.let_past
     ]
@@ -80,7 +80,7 @@ def _installation_branch(document: status_models.Status) -> Branch:
 def _pod_branch(pod: status_models.Running) -> Branch:
     policies = "" if pod.policy_age is None else f"{pod.snapshot or 'none'}, confirmed {pod.policy_age} s ago"
     texts = {"node": pod.node, "why": pod.why, "next": pod.next, "policies": policies}
-    fields = tuple(Field(name, text, whole=text.startswith("kubectl ")) for name, text in texts.items() if text)
+    fields = tuple(Field(name, text, no_wrap=text.startswith("kubectl ")) for name, text in texts.items() if text)
     return Branch(f"{pod.name} ({pod.component})", Mark.GOOD if pod.ready else Mark.BAD, fields)
 
 

@@ -225,7 +225,7 @@ class Survey:
             await asyncio.sleep(0)  # lets the timeout and Ctrl-C act
             try:
                 for piece in formats.read(attachment, self._settings.limits):
-                    evidence = formats.with_artifact(piece, manifest.raw, manifest.media_type)
+                    evidence = formats.with_image_manifest(piece, manifest.raw, manifest.media_type)
                     new_facts = self._finder.facts(evidence, manifest.digest, time.time(), publisher)
                     facts.update(new_facts)
                     if not new_facts:

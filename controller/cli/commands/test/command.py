@@ -110,8 +110,8 @@ def _text(test_run: Run, *, explain: bool) -> str:
 
 def _unusable_branch(unusable: UnusableInput) -> Branch:
     expected, found, *more = map(_problem_field, unusable.problems)
-    # `found` contains FILE:LINE, which editors and terminals turn into a link. `whole` keeps it from being wrapped.
-    return Branch(unusable.name, Mark.BAD, (expected, replace(found, whole=True), *more))
+    # `found` contains FILE:LINE, which editors and terminals turn into a link. Wrapping would break the link.
+    return Branch(unusable.name, Mark.BAD, (expected, replace(found, no_wrap=True), *more))
 
 
 def _result_branch(result: CaseResult, *, explain: bool) -> Branch:

@@ -10,7 +10,7 @@ from controller.cli.commands.test.file import Because, Case
 from controller.cli.commands.test.results import CaseResult, Status
 from controller.gate.decision.report import Report, Verdict
 from controller.policy.compile.effect import Effect
-from controller.report.findings import Finding, findings, refusals, settled
+from controller.report.findings import Finding, findings, has_definite_refusal, refusals
 
 _STRICTEST_FIRST: Final = ("Deny", "Undecided", "Warn", "Audit", "Allow")
 _EFFECTS: Final[Mapping[str, Effect]] = {
@@ -50,7 +50,7 @@ def verdict_with_reasons(reports: Sequence[Report]) -> tuple[str, list[Finding]]
     """
     verdicts = []
     for report in reports:
-        is_undecided = report.verdict is Verdict.DENY and not settled(report)
+        is_undecided = report.verdict is Verdict.DENY and not has_definite_refusal(report)
         verdicts.append("Undecided" if is_undecided else report.verdict.value)
     verdict = min(verdicts, key=_STRICTEST_FIRST.index, default="Allow")
     reasons: list[Finding] = []
@@ -75,8 +75,12 @@ def _reasons_with_effect(report: Report, effect: Effect) -> tuple[Finding, ...]:
 
 
 def _describe_reason(finding: Finding) -> str:
-    """Return the code of the reason, after the policy and requirement (`finding.place`) if the finding has them."""
-    return f"{finding.place}: {finding.reason.code}" if finding.place else str(finding.reason.code)
+    """Return the code of the reason, after the policy and requirement if the finding has them."""
+    return (
+        f"{finding.policy_and_requirement}: {finding.reason.code}"
+        if finding.policy_and_requirement
+        else str(finding.reason.code)
+    )
 
 
 def _matches(because: Because, finding: Finding) -> bool:
@@ -91,4 +95,5 @@ def _describe_missing_lookups(reports: Sequence[Report], folder: Path) -> Iterat
     for report in reports:
         missing = [finding.reason for finding in refusals(report) if finding.reason.code is Code.NOT_RECORDED]
         if missing:
-            yield f"missing not in {folder}: {missing[0].message}; record {report.named.image} again, with its policies"
+            image = report.container_image.image
+            yield f"missing not in {folder}: {missing[0].message}; record {image} again, with its policies"

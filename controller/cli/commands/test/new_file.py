@@ -57,10 +57,10 @@ def write(path: Path, reports: Sequence[Report], record: Path, policies: Sequenc
 
 def _case(number: int, report: Report) -> dict[str, Any]:
     """Return a test that expects the verdict of the report, and its reasons."""
-    image = report.named.image
+    image = report.container_image.image
     case: dict[str, Any] = {"name": image if len(image) <= _MAX_NAME_LENGTH else f"image {number}", "image": image}
-    if report.named.namespace:
-        case["namespace"] = report.named.namespace
+    if report.container_image.namespace:
+        case["namespace"] = report.container_image.namespace
 
     verdict, reasons = verdict_with_reasons([report])
     because = []

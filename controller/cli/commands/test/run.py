@@ -20,7 +20,7 @@ from controller.cli.commands.test.comparison import compare
 from controller.cli.commands.test.file import Case, TestFile
 from controller.cli.commands.test.results import CaseResult, RequirementId, Run, UnusableInput
 from controller.cli.evaluation import session
-from controller.cli.evaluation.undated_exceptions import created_at
+from controller.cli.evaluation.undated_exceptions import with_creation_time
 from controller.cli.inputs import manifests
 from controller.cli.inputs.files import new_namespaces, read_root_json, read_whole, with_origin
 from controller.cli.inputs.settings_file import load
@@ -207,7 +207,7 @@ class _Runner:
             self.invalid[UnusableInput(self._file.path, f"{document.kind} {full_name}", str(error))] = None
         documents += kms_documents(_recorded_kms_keys(documents, source.record))
         snapshot = compile_policies(
-            list(created_at(documents, time)), _SNAPSHOT_NUMBER, self._limits, read_built_in_root, read_tuf_root
+            list(with_creation_time(documents, time)), _SNAPSHOT_NUMBER, self._limits, read_built_in_root, read_tuf_root
         )
         for name, reason in snapshot.invalid_exceptions:
             note(f"exception {name} is invalid and has no effect: {reason}")

@@ -174,7 +174,7 @@ class _Verifier(Struct, frozen=True):
         for evidence in pieces:
             kind, predicate_type = self._classify(evidence)
             # Some signatures cover the bytes of the image's manifest, and not its digest. Their verifier needs these bytes.
-            with_manifest = formats.with_artifact(evidence, self.image.raw, self.image.media_type)
+            with_manifest = formats.with_image_manifest(evidence, self.image.raw, self.image.media_type)
             results = tuple(self._verify(with_manifest))
             yield AttachedArtifact(
                 kind, location, manifest, attachment.media_type, evidence.format.value, predicate_type, results=results

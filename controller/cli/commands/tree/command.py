@@ -19,7 +19,7 @@ from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output import json
 from controller.cli.output.messages import note, print_result, style
 from controller.cli.output.tree import Branch, Field, Mark, draw
-from controller.cli.output.waiting import sign_of_life
+from controller.cli.output.waiting import waiting_notice
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 
@@ -127,7 +127,7 @@ async def _fetch_inventory(trust: _Trust, reference: Reference, time_limit: floa
         ):
             origin = settings.origin(reference)
             needs_second_opinion = settings.second_opinion is SecondOpinion.REQUIRE
-            with sign_of_life(reference.repository.registry):
+            with waiting_notice(reference.repository.registry):
                 return await list_attachments(
                     registry_session.source,
                     reference,
@@ -219,6 +219,6 @@ def _document(
         platforms=list(inventory.platforms),
         judged=inventory.has_policies,
         attachments=attachments,
-        gaps=[output_models.Gap(gap.source, json.given(gap.reason)) for gap in inventory.gaps],
+        gaps=[output_models.Gap(gap.source, json.required_reason(gap.reason)) for gap in inventory.gaps],
         cluster=cluster,
     )

@@ -3,8 +3,8 @@
 `LicenseLists` evaluates a single licence, `LicenseEvaluation` evaluates all licences of a document.
 
 Documents state a licence as an SPDX expression (`MIT OR Apache-2.0`), in words (`Apache License, Version 2.0`), or as a
-`Stated`: a name with an address or a text. The two lists are applied differently: any hint at a denied licence denies, but a
-licence is allowed only if its identity is certain.
+`StatedLicense`: a name with an address or a text. The two lists are applied differently: any hint at a denied licence
+denies, but a licence is allowed only if its identity is certain.
 
 A *problem* is the name of the licence that is not accepted. It is an empty text if the licence is accepted.
 """
@@ -21,7 +21,7 @@ from controller.base.structs import replace
 from controller.policy.api.field_types import OnFinding
 from controller.policy.predicates.fields import first_few
 from controller.policy.predicates.licenses.enumerations import split_into_names
-from controller.policy.predicates.licenses.expression import LONGEST, NoExpressionError, is_satisfied
+from controller.policy.predicates.licenses.expression import MAX_EXPRESSION_LENGTH, NoExpressionError, is_satisfied
 from controller.policy.predicates.licenses.identifiers import is_known
 from controller.policy.predicates.licenses.list_matching import (
     covers,
@@ -32,11 +32,11 @@ from controller.policy.predicates.licenses.list_matching import (
     denies_group,
     fedora_name,
 )
-from controller.policy.predicates.licenses.names import meant, possible_identifiers
-from controller.policy.predicates.licenses.stated import NOTHING, License, Stated, is_exact
+from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
+from controller.policy.predicates.licenses.stated import NO_LICENSE_VALUES, License, StatedLicense, is_exact
 from controller.policy.predicates.licenses.texts import licences_in_text
 from controller.policy.predicates.markers import ONLY_RECOGNIZED
-from controller.policy.predicates.patterns import stands_for
+from controller.policy.predicates.patterns import matches_wildcard
 
 _IDENTIFIER: Final = re.compile(r"[A-Za-z0-9.-]+\+?(:[A-Za-z0-9.-]+)?", re.ASCII)
 _IDENTIFIER_ENTRY: Final = re.compile(r"[a-z0-9.*+:-]+")
@@ -98,12 +98,12 @@ class LicenseLists(Struct, frozen=True):
         """Return the problem of a licence if only the `deny` list is applied."""
         return LicenseLists(deny=self.deny).problem(licence)
 
-    def _inexact_name_problem(self, licence: Stated) -> str:
+    def _inexact_name_problem(self, licence: StatedLicense) -> str:
         """Return the problem of a licence with a name such as `BSD License`. Its address and text are evaluated, too.
 
         A text is enough to deny a licence. It is not enough to allow a licence, because only its beginning is compared.
         """
-        address_identifier = meant(licence.address)
+        address_identifier = identifier_of(licence.address)
         # First, deny if the name, the address or the text points to a denied licence.
         denied_by_text = [group[0] for group in licence.text_licences if denies_group(self.deny, group)]
         for name in (licence.name, licence.short_text, address_identifier, *denied_by_text):
@@ -115,24 +115,24 @@ class LicenseLists(Struct, frozen=True):
         # Nothing is denied, but the name alone is not allowed or not recognised. The details may make up for that.
         if licence.text_licences and not address_identifier and not self.allow:
             return ""  # without an `allow` list, a recognised text is enough
-        # The address, or else the component's other licences (`also`), can tell which licence the name means. Accept it if
-        # the name fits them, and they are all accepted.
-        identifiers = [address_identifier] if address_identifier else list(licence.also)
+        # The address, or else the component's other licences (`sibling_identifiers`), can tell which licence the name means.
+        # Accept it if the name fits them, and they are all accepted.
+        identifiers = [address_identifier] if address_identifier else list(licence.sibling_identifiers)
         if identifiers and licence.name_fits(identifiers) and not any(map(self.problem, identifiers)):
             return ""
         return name_problem
 
-    def _name_problem(self, name: str, references: Mapping[str, Stated]) -> str:
+    def _name_problem(self, name: str, references: Mapping[str, StatedLicense]) -> str:
         """Return the problem of an expression or a name in words. `references` describes its `LicenseRef-…`."""
         text = " ".join(name.split())
-        if text.lower() in NOTHING:
+        if text.lower() in NO_LICENSE_VALUES:
             return "no licence" if self.allow else ""
         try:
             return self._expression_problem(text, references)
         except NoExpressionError:
             return "" if self._accepts_words(text, references) else text[:80]
 
-    def _expression_problem(self, expression: str, references: Mapping[str, Stated]) -> str:
+    def _expression_problem(self, expression: str, references: Mapping[str, StatedLicense]) -> str:
         """Return the first problem in an expression; empty if the expression as a whole is satisfied.
 
         Raises:
@@ -152,7 +152,7 @@ class LicenseLists(Struct, frozen=True):
 
         return "" if is_satisfied(expression, is_accepted, is_denied, references) else problems[0]
 
-    def _operand_denial(self, licence: str, references: Mapping[str, Stated]) -> str:
+    def _operand_denial(self, licence: str, references: Mapping[str, StatedLicense]) -> str:
         """Return the problem if a single licence of an expression, or the licence that it refers to, is denied."""
         description = references.get(licence.lower())
         if description is None:
@@ -161,7 +161,7 @@ class LicenseLists(Struct, frozen=True):
             return problem
         return licence if denies_by_name(self.deny, licence) else ""
 
-    def _operand_not_allowed(self, licence: str, references: Mapping[str, Stated]) -> str:
+    def _operand_not_allowed(self, licence: str, references: Mapping[str, StatedLicense]) -> str:
         """Return the problem if a single licence of an expression is not allowed, or must be recognised and is not."""
         if covers(self.allow, licence):
             return ""
@@ -172,7 +172,7 @@ class LicenseLists(Struct, frozen=True):
             return licence
         return licence if self._denies_unrecognized and self._is_unrecognized(licence) else ""
 
-    def _accepts_words(self, text: str, references: Mapping[str, Stated]) -> bool:
+    def _accepts_words(self, text: str, references: Mapping[str, StatedLicense]) -> bool:
         """Whether a text that is not an expression is accepted.
 
         Such a text is a name in words, several names, or the whole text of a licence.
@@ -180,9 +180,11 @@ class LicenseLists(Struct, frozen=True):
         text_licences = licences_in_text(text) if len(text) > _MAX_NAME_LENGTH else ()
         if text_licences:
             # The MPL's text mentions the AGPL. So the single words of a recognised licence text are not compared.
-            if denies(self.deny, text[:LONGEST]) or any(denies_group(self.deny, group) for group in text_licences):
+            if denies(self.deny, text[:MAX_EXPRESSION_LENGTH]) or any(
+                denies_group(self.deny, group) for group in text_licences
+            ):
                 return False
-        elif denies_any_part(self.deny, text[:LONGEST]):
+        elif denies_any_part(self.deny, text[:MAX_EXPRESSION_LENGTH]):
             return False
         if any(self._deny_problem(references[word]) for word in text.lower().split() if word in references):
             return False
@@ -192,7 +194,7 @@ class LicenseLists(Struct, frozen=True):
 
     def _is_recognized_in_words(self, text: str) -> bool:
         """Whether the text is a recognised name, or consists only of such names, as `MIT/Apache-2.0` does."""
-        if len(text) > LONGEST:
+        if len(text) > MAX_EXPRESSION_LENGTH:
             return False
         if not self._is_unrecognized(text):
             return True
@@ -205,7 +207,7 @@ class LicenseLists(Struct, frozen=True):
     def _is_unrecognized(self, licence: str) -> bool:
         """Whether it is unknown which licence a name means, or the name may mean a denied licence."""
         # A name that the policy itself allows counts as recognised, unless only the entry `*` matches it.
-        if any(entry != "*" and stands_for(entry, licence.lower()) for entry in self.allow):
+        if any(entry != "*" and matches_wildcard(entry, licence.lower()) for entry in self.allow):
             return False
         licence = _WITH.split(licence, maxsplit=1)[0]  # with an exception, it is still the same licence
         candidates = possible_identifiers(licence)
@@ -214,7 +216,7 @@ class LicenseLists(Struct, frozen=True):
             return any(covers(self.deny, candidate) for candidate in candidates)
         if "licenseref-" in licence.lower() and not fedora_name(licence):
             return True
-        is_recognized = is_known(licence.rstrip("+")) or meant(licence) or licence.lower() in _NO_SPDX_LICENCE
+        is_recognized = is_known(licence.rstrip("+")) or identifier_of(licence) or licence.lower() in _NO_SPDX_LICENCE
         return not is_recognized
 
     def _allows_words(self, text: str) -> bool:
@@ -225,9 +227,9 @@ class LicenseLists(Struct, frozen=True):
         text does not say whether a single licence is enough.
         """
         entries_in_words = tuple(entry for entry in self.allow if entry == "*" or not _IDENTIFIER_ENTRY.fullmatch(entry))
-        if not self.allow or covers(entries_in_words, text[:LONGEST]):
+        if not self.allow or covers(entries_in_words, text[:MAX_EXPRESSION_LENGTH]):
             return True
-        if len(text) > LONGEST:
+        if len(text) > MAX_EXPRESSION_LENGTH:
             return False  # too long to compare as a whole, and its end could contradict an allowed name at its start
         if self._allows_name(text):
             return True
@@ -239,7 +241,7 @@ class LicenseLists(Struct, frozen=True):
     def _allows_name(self, text: str) -> bool:
         """Whether `allow` has the licence that a name means, or all licences that it may mean."""
         text = text.strip()
-        identifier = text if _IDENTIFIER.fullmatch(text) else meant(text)
+        identifier = text if _IDENTIFIER.fullmatch(text) else identifier_of(text)
         if identifier and covers(self.allow, identifier):
             return True
         return covers_family(self.allow, possible_identifiers(text))

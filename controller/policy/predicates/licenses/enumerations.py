@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from controller.policy.predicates.licenses.names import meant, possible_identifiers
+from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
 
 _ADDRESS: Final = re.compile(r"""[(<"']?((?:https?://|www\.)[^\s,;|()<>"']*[^\s,;|()<>"'.])\.?[)>"']?""", re.IGNORECASE)
 """A web address, perhaps in brackets or quotes. The group is the address alone."""
@@ -28,7 +28,7 @@ def identifiers_in_parts(text: str) -> Iterator[str]:
     parts = _split(text)
     for start in range(len(parts)):
         for name_parts in _candidate_names(parts, start):
-            if identifier := meant(", ".join(name_parts)):
+            if identifier := identifier_of(", ".join(name_parts)):
                 yield identifier
 
 
@@ -50,7 +50,7 @@ def _longest_known_name(parts: Sequence[str], start: int) -> Sequence[str]:
     """Return the parts of the longest known name that begins at `start`; only that part if no name is known."""
     for name_parts in _candidate_names(parts, start):
         name = ", ".join(name_parts)
-        if meant(name) or possible_identifiers(name):
+        if identifier_of(name) or possible_identifiers(name):
             return name_parts
     return [parts[start]]
 

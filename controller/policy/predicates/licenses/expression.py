@@ -6,7 +6,7 @@ from typing import Final
 
 from controller.policy.predicates.licenses.identifiers import expand_short_name, is_exception
 
-LONGEST: Final = 4096
+MAX_EXPRESSION_LENGTH: Final = 4096
 """Maximum length of an expression, in characters."""
 WITH: Final = "WITH"
 _TOKEN: Final = re.compile(r"\(|\)|[^\s()]+")
@@ -63,7 +63,7 @@ class _Reader:
     def __init__(
         self, text: str, is_accepted: Callable[[str], bool], is_denied: Callable[[str], bool], references: Collection[str]
     ) -> None:
-        if len(text) > LONGEST:
+        if len(text) > MAX_EXPRESSION_LENGTH:
             raise NoExpressionError
         self._references = references
         self._tokens: Iterator[str] = (word for token in _TOKEN.findall(text) for word in self._expand(token))

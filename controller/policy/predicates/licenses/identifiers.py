@@ -8,7 +8,7 @@ from typing import Final
 from packaging.licenses import InvalidLicenseExpression, canonicalize_license_expression
 
 from controller.base.errors import Code, Invalid
-from controller.policy.predicates.patterns import stands_for
+from controller.policy.predicates.patterns import matches_wildcard
 
 _DEPRECATED_GNU: Final = re.compile(r"((?:a|l)?gpl-[0-9.]+|gfdl-[0-9.]+)(\+?)(?= with |$)")
 """Identifiers that SPDX's licence list 3.0 deprecated: `GPL-3.0` is `GPL-3.0-only`, and `GPL-3.0+` is `GPL-3.0-or-later`."""
@@ -96,7 +96,7 @@ def parse_list_entry(text: str, field: str) -> tuple[str, ...]:
     if "*" in words:
         patterns = [words]
         for deprecated, replacement in _WITH_EXCEPTION.items():
-            if stands_for(words, deprecated) and not stands_for(words, replacement.lower()):
+            if matches_wildcard(words, deprecated) and not matches_wildcard(words, replacement.lower()):
                 patterns.append(replacement.lower())
         return tuple(patterns)
     if not is_known(words):

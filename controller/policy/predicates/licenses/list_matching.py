@@ -11,9 +11,9 @@ from typing import Final
 from controller.policy.predicates.licenses.enumerations import identifiers_in_parts
 from controller.policy.predicates.licenses.expression import WITH
 from controller.policy.predicates.licenses.identifiers import current_form, expand_short_name, expand_short_names_in
-from controller.policy.predicates.licenses.names import meant, mentioned_identifiers, possible_identifiers
+from controller.policy.predicates.licenses.names import identifier_of, mentioned_identifiers, possible_identifiers
 from controller.policy.predicates.licenses.texts import LicenseGroup
-from controller.policy.predicates.patterns import stands_for
+from controller.policy.predicates.patterns import matches_wildcard
 
 _WORD: Final = re.compile(r"[A-Za-z0-9.-]+\+?")
 _OR_LATER: Final = re.compile(r"-or-later$", re.IGNORECASE)
@@ -23,14 +23,14 @@ _REFERENCE: Final = re.compile(r"licenseref-(?P<fedora>callaway-)?(?P<name>.+?)-
 
 def covers(entries: tuple[str, ...], licence: str) -> bool:
     """Whether an entry matches the licence: as written, in its current form, or by the identifier for its name."""
-    identifier = (meant(licence) or meant(fedora_name(licence))).lower()
+    identifier = (identifier_of(licence) or identifier_of(fedora_name(licence))).lower()
     spellings = {licence.lower(), current_form(licence.lower())}
     if identifier:
         # The identifier may end in `with` and an exception on SPDX's list. Such an exception only permits more, so an entry
         # for the licence alone covers it.
         without_exception = identifier.partition(" with ")[0]
         spellings |= {identifier, without_exception}
-    if any(stands_for(entry, spelling) for entry in entries for spelling in spellings):
+    if any(matches_wildcard(entry, spelling) for entry in entries for spelling in spellings):
         return True
     return covers_family(entries, possible_identifiers(licence))
 
@@ -39,7 +39,7 @@ def covers_family(entries: tuple[str, ...], identifiers: tuple[str, ...]) -> boo
     """Whether a name may mean several licences (`identifiers`), as `BSD License` does, and the entries match all of them."""
     if len(identifiers) <= 1:
         return False
-    return all(any(stands_for(entry, identifier.lower()) for entry in entries) for identifier in identifiers)
+    return all(any(matches_wildcard(entry, identifier.lower()) for entry in entries) for identifier in identifiers)
 
 
 def denies_by_name(entries: tuple[str, ...], licence: str) -> bool:

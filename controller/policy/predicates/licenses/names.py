@@ -1,7 +1,7 @@
 """SPDX identifiers for the licence names and addresses that people and package managers write.
 
 Many packages have a name or an address instead of an identifier: "Apache License, Version 2.0",
-"https://opensource.org/licenses/MIT", and "MPLv2.0" in RPM packages. `meant` returns the identifier for such a name.
+"https://opensource.org/licenses/MIT", and "MPLv2.0" in RPM packages. `identifier_of` returns the identifier for such a name.
 
 A name without a version, such as "BSD License", names a *family* of licences. `possible_identifiers` lists its members.
 """
@@ -70,7 +70,7 @@ _CLASSIFIER: Final = re.compile(r"License ::(?: (?:OSI|DFSG) Approved ::)? (.+)"
 
 
 @lru_cache(maxsize=512)
-def meant(text: str) -> str:
+def identifier_of(text: str) -> str:
     """Return the SPDX identifier of the licence that the whole text names.
 
     The identifier is empty if the text names no licence, or may mean several. `GPL v2 with the Classpath Exception` is
@@ -139,7 +139,7 @@ def _licence_with_exception(text: str) -> str:
     exception = _exception_identifier(exception_name)
     if not exception:
         return ""
-    licence = meant(licence_name)
+    licence = identifier_of(licence_name)
     return f"{licence} WITH {exception}" if licence else ""
 
 

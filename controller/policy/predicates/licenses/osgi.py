@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from controller.policy.predicates.licenses.stated import License, combine_licences, stated
+from controller.policy.predicates.licenses.stated import License, combine_licences, create_stated_license
 
 _VALUE: Final = r"""(?:"[^"]*+"|'[^']*+'|[^;,"']*+)"""
 _ATTRIBUTE: Final = re.compile(rf"\s*+;\s*+(\w++)\s*+=\s*+({_VALUE})", re.ASCII)
@@ -22,7 +22,7 @@ _MAX_LENGTH: Final = 4096
 """Maximum length of a header, in characters."""
 
 
-def in_bundle(licence: License) -> License:
+def parse_bundle_header(licence: License) -> License:
     """Read the licences of a header, if the name of `licence` is a header with attributes or quotes; else return `licence`.
 
     If the header has several licences, all of them apply.
@@ -41,7 +41,9 @@ def in_bundle(licence: License) -> License:
         attributes = _attributes(attributes_text)
         if not attributes.keys() <= _KNOWN_ATTRIBUTES:
             return licence
-        clauses.append(stated(name.strip(_QUOTES), attributes.get("link", ""), attributes.get("description", "")))
+        clauses.append(
+            create_stated_license(name.strip(_QUOTES), attributes.get("link", ""), attributes.get("description", ""))
+        )
         position = clause.end()
     if len(clauses) != 1:
         return combine_licences(clauses)

@@ -1,7 +1,7 @@
 """A licence as a document states it, with address and text if the document has more than an expression or a name.
 
 The readers of SBOMs create a `License` for each licence of a component, and `check.py` evaluates it. A plain text such as
-`MIT` stays a `str`. An entry such as `{"name": "BSD License", "url": …}` becomes a `Stated`.
+`MIT` stays a `str`. An entry such as `{"name": "BSD License", "url": …}` becomes a `StatedLicense`.
 """
 
 import re
@@ -11,10 +11,10 @@ from typing import Final, NamedTuple
 
 from controller.policy.predicates.licenses.expression import NoExpressionError, licences_in_expression
 from controller.policy.predicates.licenses.identifiers import is_known
-from controller.policy.predicates.licenses.names import meant, possible_identifiers
+from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
 from controller.policy.predicates.licenses.texts import LicenseGroup, licences_in_text
 
-NOTHING: Final = frozenset({"", "none", "noassertion", "unknown"})
+NO_LICENSE_VALUES: Final = frozenset({"", "none", "noassertion", "unknown"})
 """Values (in lower case) that documents write if they state no licence."""
 _MAX_NAME_LENGTH: Final = 200
 _DIGIT: Final = re.compile(r"\d")
@@ -31,23 +31,23 @@ _PLACEHOLDER: Final = re.compile(
 write them."""
 
 
-class Stated(NamedTuple):
+class StatedLicense(NamedTuple):
     """A licence with all details in the document.
 
     Args:
         name: The expression, identifier or name.
         address: The address of the licence's text.
         text: The licence's text.
-        also: Identifiers of the same component's other licences. A component may state the same licence twice, once without
-            its version.
+        sibling_identifiers: Identifiers of the same component's other licences. A component may state the same licence
+            twice, once without its version.
         references: The licences behind every `LicenseRef-…` in `name` (in lower case), as the document explains them.
     """
 
     name: str
     address: str = ""
     text: str = ""
-    also: tuple[str, ...] = ()
-    references: "tuple[tuple[str, Stated], ...]" = ()
+    sibling_identifiers: tuple[str, ...] = ()
+    references: "tuple[tuple[str, StatedLicense], ...]" = ()
 
     @property
     def short_text(self) -> str:
@@ -67,18 +67,18 @@ class Stated(NamedTuple):
         return is_referring(self.name) or any(candidate in identifiers for candidate in possible_identifiers(self.name))
 
 
-def stated(name: str, address: str, text: str) -> Stated:
+def create_stated_license(name: str, address: str, text: str) -> StatedLicense:
     """Create a licence with an address or a text. A name that says nothing is replaced with a short text or the address."""
-    text = "" if text.lower() in NOTHING else text
-    licence = Stated(name, address, text)
-    if name.lower() in NOTHING:
+    text = "" if text.lower() in NO_LICENSE_VALUES else text
+    licence = StatedLicense(name, address, text)
+    if name.lower() in NO_LICENSE_VALUES:
         return licence._replace(name=licence.short_text or address or "licence text")
     if licence.short_text and is_placeholder(name):
         return licence._replace(name=licence.short_text)
     return licence
 
 
-License = str | Stated
+License = str | StatedLicense
 """An expression, identifier or name, or a licence with more details."""
 
 
@@ -89,8 +89,9 @@ def is_exact(name: str) -> bool:
     """
     if _is_expression_of_listed_licences(name):
         return True
-    # The name may be in words. `GPL` is not exact although `meant` returns `GPL-1.0-or-later`: the name lacks the version.
-    identifier = meant(name)
+    # The name may be in words. `GPL` is not exact although `identifier_of` returns `GPL-1.0-or-later`: the name lacks the
+    # version.
+    identifier = identifier_of(name)
     lacks_version = _DIGIT.search(identifier) and not _DIGIT.search(name)
     return bool(identifier) and not lacks_version
 
@@ -117,19 +118,19 @@ def is_referring(name: str) -> bool:
     return bool(_REFERRING.fullmatch(name))
 
 
-def combine_licences(licences: Iterable[Stated]) -> Stated:
+def combine_licences(licences: Iterable[StatedLicense]) -> StatedLicense:
     """Combine several licences that all apply, as the expression `licence#1 AND licence#2` with these two references."""
     references = {f"licence#{number}": licence for number, licence in enumerate(licences, 1)}
-    return Stated(" AND ".join(references), references=tuple(references.items()))
+    return StatedLicense(" AND ".join(references), references=tuple(references.items()))
 
 
-def explained(references: Iterable[tuple[str, Stated]]) -> Mapping[str, Stated]:
+def licenses_by_reference(references: Iterable[tuple[str, StatedLicense]]) -> Mapping[str, StatedLicense]:
     """Return the licences that the document gives for its `LicenseRef-…`, by the reference in lower case.
 
     If the document explains a reference twice, both licences apply. Identifiers on SPDX's list need no explanation, and an
     explanation cannot change their meaning.
     """
-    by_reference = defaultdict[str, dict[Stated, None]](dict)
+    by_reference = defaultdict[str, dict[StatedLicense, None]](dict)
     for name, licence in references:
         if name.lower().startswith("licenseref-"):
             by_reference[name.lower()][licence] = None

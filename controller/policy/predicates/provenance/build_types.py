@@ -15,7 +15,7 @@ build parameters or with another kind of document? The answer must be no.
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from controller.policy.predicates.markers import UNKNOWN
+from controller.policy.predicates.markers import UNKNOWN_BUILD_TYPE
 from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance import buildkit, tekton
 from controller.policy.predicates.provenance.builds import (
@@ -36,7 +36,7 @@ def source_of(build: Build) -> BuildSource | str:
     for build_type in BUILD_TYPES:
         if build_type.pattern.matches(build.build_type):
             return build_type.reader(build)
-    return f"{UNKNOWN} {build.build_type or 'none'}"
+    return f"{UNKNOWN_BUILD_TYPE} {build.build_type or 'none'}"
 
 
 def builds_own_repository(build: Build) -> bool:

@@ -18,7 +18,7 @@ from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.fields import first_few, read_document, unwrapped
 from controller.policy.predicates.licenses.check import LicenseEvaluation, LicenseLists
 from controller.policy.predicates.licenses.stated import License
-from controller.policy.predicates.markers import ALLOW_EMPTY, EMPTY, IN_JSON, ONLY_IMAGES, ONLY_RECOGNIZED
+from controller.policy.predicates.markers import ALLOW_EMPTY, EMPTY_SBOM_CONTENT, IN_JSON, ONLY_IMAGES, ONLY_RECOGNIZED
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.sbom import cyclonedx, generators, package_urls, spdx, spdx3
 from controller.policy.predicates.sbom.component_table import ComponentFilter
@@ -83,7 +83,7 @@ class SbomRule(Struct, frozen=True):
         is_empty = problem is not None and problem.expected == ALLOW_EMPTY
         content: tuple[str, ...] = ()
         if is_empty and self.allow_empty:
-            content = EMPTY
+            content = EMPTY_SBOM_CONTENT
             problem = self._first_violation(sbom, evaluation, allow_empty=True)
 
         digests = cyclonedx.subject_digests(sbom) if "bomFormat" in sbom else spdx.subject_digests(sbom, _LABEL)

@@ -8,8 +8,8 @@ from functools import partial
 from typing import Any, Final
 
 from controller.base.errors import Code, Refused
-from controller.policy.predicates.digests import of_hash, of_purl, of_text
-from controller.policy.predicates.fields import listed, mapping, member, text
+from controller.policy.predicates.digests import sha256_in_hash, sha256_in_purl, sha256_in_text
+from controller.policy.predicates.fields import as_list, as_object, member, text
 from controller.policy.predicates.licenses.stated import License
 from controller.policy.predicates.sbom.component_table import ChooseComponents, Columns, ComponentRows, choose_all
 from controller.policy.predicates.sbom.components import Component
@@ -51,21 +51,21 @@ def components(document: Mapping[str, Any], label: str, choose: ChooseComponents
     """
     root = member(document, "metadata").get("component")
     # Components may contain components. The stack has the lists that remain to be read, each with its depth.
-    stack = [(listed(document.get("components"), f"{label}: components"), 0)]
+    stack = [(as_list(document.get("components"), f"{label}: components"), 0)]
     if root is not None:
-        entry = mapping(root, f"{label}: metadata.component")
+        entry = as_object(root, f"{label}: metadata.component")
         yield _read_component(entry, is_root=True)
-        stack.append((listed(entry.get("components"), f"{label}: components"), 0))
+        stack.append((as_list(entry.get("components"), f"{label}: components"), 0))
     while stack:
         entries, depth = stack.pop()
         if depth > _MAX_DEPTH:
             expected = f"at most {_MAX_DEPTH} levels"
             raise Refused(Code.MALFORMED, f"{label}: components are nested too deeply", expected=expected)
         for chosen_entry in choose(entries, _build_columns):
-            entry = mapping(chosen_entry, f"{label}: a component")
+            entry = as_object(chosen_entry, f"{label}: a component")
             yield _read_component(entry)
             if entry.get("components") is not None:
-                stack.append((listed(entry["components"], f"{label}: components"), depth + 1))
+                stack.append((as_list(entry["components"], f"{label}: components"), depth + 1))
 
 
 def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Component:
@@ -79,7 +79,7 @@ def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Compo
 
     # The licence of the image itself is not evaluated, but that of a described program is. A package URL with a digest
     # shows that the root is an image, even if its type says `application`.
-    is_described_program = is_root and kind in _PROGRAM_TYPES and not of_purl(purl)
+    is_described_program = is_root and kind in _PROGRAM_TYPES and not sha256_in_purl(purl)
     licences = _component_licences(entry) if not is_root or is_described_program else ()
 
     full_name = f"{group}/{name}" if group else name
@@ -168,9 +168,11 @@ def subject_digests(document: Mapping[str, Any]) -> frozenset[str]:
     root = member(member(document, "metadata"), "component")
     hashes = root.get("hashes")
     digests = {
-        of_hash(entry.get("alg"), entry.get("content")) for entry in _list_or_empty(hashes) if isinstance(entry, Mapping)
+        sha256_in_hash(entry.get("alg"), entry.get("content"))
+        for entry in _list_or_empty(hashes)
+        if isinstance(entry, Mapping)
     }
-    digests |= {of_purl(root.get("purl")), of_purl(root.get("bom-ref")), of_text(root.get("version"))}
+    digests |= {sha256_in_purl(root.get("purl")), sha256_in_purl(root.get("bom-ref")), sha256_in_text(root.get("version"))}
     return frozenset(digests) - {""}
 
 
@@ -178,7 +180,7 @@ def tools(document: Mapping[str, Any]) -> frozenset[str]:
     """Return the names of the tools that created the document, in lower case."""
     entries = member(document, "metadata").get("tools")
     if isinstance(entries, dict):  # since CycloneDX 1.5, the list may be the member `components` of an object
-        entries = mapping(entries, label="tools").get("components")
+        entries = as_object(entries, label="tools").get("components")
     return frozenset(text(tool.get("name")).lower() for tool in _list_or_empty(entries) if isinstance(tool, Mapping))
 
 

@@ -12,11 +12,19 @@ import binascii
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from controller.policy.predicates.fields import listed, member, text
+from controller.policy.predicates.fields import as_list, member, text
 from controller.policy.predicates.licenses.identifiers import is_exception
-from controller.policy.predicates.licenses.names import meant
-from controller.policy.predicates.licenses.osgi import in_bundle
-from controller.policy.predicates.licenses.stated import NOTHING, License, Stated, explained, is_exact, is_referring, stated
+from controller.policy.predicates.licenses.names import identifier_of
+from controller.policy.predicates.licenses.osgi import parse_bundle_header
+from controller.policy.predicates.licenses.stated import (
+    NO_LICENSE_VALUES,
+    License,
+    StatedLicense,
+    create_stated_license,
+    is_exact,
+    is_referring,
+    licenses_by_reference,
+)
 
 _OPERATORS: Final = frozenset({"and", "or", "with"})
 _MAX_COMPARED_LICENCES: Final = 64
@@ -32,7 +40,7 @@ def read_licences(value: Any) -> tuple[License, ...]:
     if not value:
         return ()
     entries: list[Mapping[str, Any]] = []
-    for entry in listed(value, "licenses"):
+    for entry in as_list(value, "licenses"):
         if isinstance(entry, dict):
             entries.append(entry)
         elif isinstance(entry, str):  # a text in place of an object is invalid, but it still states a licence
@@ -49,7 +57,7 @@ def read_licences(value: Any) -> tuple[License, ...]:
 
 def is_stated(licences: Iterable[License]) -> bool:
     """Whether there is a real licence, and not only `NOASSERTION` or a similar value."""
-    return any(_name(licence).lower() not in NOTHING for licence in licences)
+    return any(_name(licence).lower() not in NO_LICENSE_VALUES for licence in licences)
 
 
 def _prefer_concluded(entries: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
@@ -86,24 +94,24 @@ def _entry_licences(entry: Mapping[str, Any]) -> Iterator[License]:
 def _expression_with_details(expression: str, expression_details: Any) -> License:
     """Attach to an expression the address or text that `expressionDetails` gives for a `LicenseRef-…` in it."""
     references_and_licences = []
-    for detail in listed(expression_details, "expressionDetails"):
+    for detail in as_list(expression_details, "expressionDetails"):
         if isinstance(detail, dict):
             reference = text(detail.get("licenseIdentifier"))
             licence = _licence_with_details(reference, detail)
-            if isinstance(licence, Stated):  # a plain `str` has neither address nor text
+            if isinstance(licence, StatedLicense):  # a plain `str` has neither address nor text
                 references_and_licences.append((reference, licence))
-    licences_by_reference = explained(references_and_licences)
+    licences_by_reference = licenses_by_reference(references_and_licences)
     if not licences_by_reference:
         return expression
-    return Stated(expression, references=tuple(licences_by_reference.items()))
+    return StatedLicense(expression, references=tuple(licences_by_reference.items()))
 
 
 def _licence_with_details(name: str, details: Mapping[str, Any]) -> License:
     """Return the licence `name` with the `url` and `text` in `details`."""
     address = text(details.get("url"))
     licence_text = _attachment_text(member(details, "text"))
-    licence = stated(name, address, licence_text) if address or licence_text else name
-    return in_bundle(licence)  # parses the name if it is an OSGi header `Bundle-License`
+    licence = create_stated_license(name, address, licence_text) if address or licence_text else name
+    return parse_bundle_header(licence)  # parses the name if it is an OSGi header `Bundle-License`
 
 
 def _attachment_text(attachment: Mapping[str, Any]) -> str:
@@ -144,7 +152,7 @@ def _strip_brackets(licence: License) -> License:
 
 
 def _link_inexact_names(licences: Iterable[License]) -> Iterator[License]:
-    """Yield the distinct licences of a component. An inexact name gets the identifiers of the exact names in `also`.
+    """Yield the distinct licences of a component. An inexact name gets the exact names as `sibling_identifiers`.
 
     cyclonedx-py writes both the identifier `Apache-2.0` and the classifier `Apache Software License`, which has no version.
     With `also=("Apache-2.0",)`, the evaluation can tell that the classifier means the same licence.
@@ -154,16 +162,16 @@ def _link_inexact_names(licences: Iterable[License]) -> Iterator[License]:
     if not exact_names:
         yield from distinct_licences
         return
-    identifiers = tuple(meant(name) or name for name in exact_names)  # `meant` turns a name into its SPDX identifier
+    identifiers = tuple(identifier_of(name) or name for name in exact_names)
     for licence in distinct_licences:
         name = _name(licence)
         if name in exact_names:
             yield licence
         elif isinstance(licence, str):
-            yield Stated(name, also=identifiers)
+            yield StatedLicense(name, sibling_identifiers=identifiers)
         elif licence.references:  # an expression whose `LicenseRef-…` are already described
             yield licence
         elif is_referring(name):  # such as `See LICENSE`: the exact names state the licence, so the text is not needed
-            yield licence._replace(text="", also=identifiers)
+            yield licence._replace(text="", sibling_identifiers=identifiers)
         else:
-            yield licence._replace(also=identifiers)
+            yield licence._replace(sibling_identifiers=identifiers)

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
-from controller.policy.predicates.digests import of_text
+from controller.policy.predicates.digests import sha256_in_text
 from controller.policy.predicates.sbom.components import Component
 
 _IMAGE_PURL_PREFIXES: Final = ("pkg:oci/", "pkg:docker/")
@@ -30,7 +30,7 @@ def lists_only_images(components: Iterable[Component]) -> bool:
 def _is_image(component: Component) -> bool:
     if component.purls:
         return all(purl.lower().startswith(_IMAGE_PURL_PREFIXES) for purl in component.purls)
-    has_digest = bool(of_text(component.version) or of_text(component.name))  # `of_text` finds a SHA-256 digest
+    has_digest = bool(sha256_in_text(component.version) or sha256_in_text(component.name))
     return component.is_container or has_digest
 
 

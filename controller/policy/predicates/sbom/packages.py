@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
 from controller.base.structs import replace
-from controller.policy.predicates.patterns import stands_for
+from controller.policy.predicates.patterns import matches_wildcard
 from controller.policy.predicates.sbom import go_versions, java_groups, source_packages, versions
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import (
@@ -103,12 +103,12 @@ class DeniedPackage(Struct, frozen=True):
 
     def _matches_name(self, package: PackageUrl, *, is_group_certain: bool) -> bool:
         """Whether the names are equal, or differ only by a namespace that a generator left out or guessed."""
-        if stands_for(self.name, package.name):  # compares a pattern, which may have `*`, with a name
+        if matches_wildcard(self.name, package.name):
             return True
-        if "*" in self.name and stands_for(self.name, package.original_name.lower()):
+        if "*" in self.name and matches_wildcard(self.name, package.original_name.lower()):
             return True
         namespace, _, short_name = self.name.rpartition("/")
-        if not stands_for(short_name, package.short_name):
+        if not matches_wildcard(short_name, package.short_name):
             return False
         if self.kind in _TYPES_WITH_VENDOR:
             return not namespace or package.name == package.short_name  # the policy or the package names no vendor
@@ -156,7 +156,7 @@ class DeniedPackage(Struct, frozen=True):
             return False
         # A pattern of only `*` would match every component.
         patterns = [pattern for pattern in (self.name, _short_name(self.name)) if pattern.strip("*")]
-        return any(stands_for(_SEPARATORS.sub("-", pattern), _SEPARATORS.sub("-", name)) for pattern in patterns)
+        return any(matches_wildcard(_SEPARATORS.sub("-", pattern), _SEPARATORS.sub("-", name)) for pattern in patterns)
 
     @property
     def search_text(self) -> str:

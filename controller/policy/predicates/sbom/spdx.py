@@ -12,8 +12,8 @@ from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from controller.base.errors import Code, Refused
-from controller.policy.predicates.digests import of_hash, of_purl, of_text
-from controller.policy.predicates.fields import listed, mapping, text
+from controller.policy.predicates.digests import sha256_in_hash, sha256_in_purl, sha256_in_text
+from controller.policy.predicates.fields import as_list, as_object, text
 from controller.policy.predicates.sbom.component_table import ChooseComponents, Columns, ComponentRows, choose_all
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import is_web_address, parse_purl
@@ -78,10 +78,10 @@ def components(document: Mapping[str, Any], label: str, choose: ChooseComponents
     """
     roots = root_ids(document, label)
     extracted_licences = read_extracted_licences(document, label)
-    entries = listed(document.get("packages"), f"{label}: packages")
+    entries = as_list(document.get("packages"), f"{label}: packages")
     build_columns = partial(_build_columns, roots=roots, extracted_licences=extracted_licences)
     for entry in choose(entries, build_columns):
-        yield _read_package(mapping(entry, f"{label}: a package"), roots, extracted_licences)
+        yield _read_package(as_object(entry, f"{label}: a package"), roots, extracted_licences)
 
 
 def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_licences: LicencesByReference) -> Component:
@@ -118,7 +118,7 @@ def files(document: Mapping[str, Any], label: str) -> Iterator[Component]:
         Refused: `Malformed`.
     """
     file_name_by_licence: dict[str, str] = {}
-    for entry in listed(document.get("files"), f"{label}: files"):
+    for entry in as_list(document.get("files"), f"{label}: files"):
         if isinstance(entry, Mapping):
             licence = text(entry.get("licenseConcluded"))
             if licence.upper() not in EMPTY_VALUES:
@@ -229,7 +229,7 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
     """
     described_ids = {
         identifier
-        for identifier in listed(document.get("documentDescribes"), f"{label}: documentDescribes")
+        for identifier in as_list(document.get("documentDescribes"), f"{label}: documentDescribes")
         if isinstance(identifier, str)
     }
     document_id = text(document.get("SPDXID")) or "SPDXRef-DOCUMENT"
@@ -251,14 +251,14 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
 
 
 def _is_image(package: Mapping[str, Any]) -> bool:
-    has_digest = any(of_purl(purl) for purl in _purls(package)) or bool(of_text(package.get("versionInfo")))
+    has_digest = any(sha256_in_purl(purl) for purl in _purls(package)) or bool(sha256_in_text(package.get("versionInfo")))
     return has_digest or text(package.get("primaryPackagePurpose")).upper() == _CONTAINER_PURPOSE
 
 
 def _package_digests(package: Mapping[str, Any]) -> set[str]:
     checksums = _objects(package.get("checksums"))
-    digests = {of_hash(checksum.get("algorithm"), checksum.get("checksumValue")) for checksum in checksums}
-    digests |= {of_purl(purl) for purl in _purls(package)} | {of_text(package.get("versionInfo"))}
+    digests = {sha256_in_hash(checksum.get("algorithm"), checksum.get("checksumValue")) for checksum in checksums}
+    digests |= {sha256_in_purl(purl) for purl in _purls(package)} | {sha256_in_text(package.get("versionInfo"))}
     return digests - {""}
 
 

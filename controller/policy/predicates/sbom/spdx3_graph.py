@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from controller.base.errors import Code, Refused
-from controller.policy.predicates.fields import listed, mapping, text
+from controller.policy.predicates.fields import as_list, as_object, text
 
 Node = Mapping[str, Any]
 _SPDX_CONTEXT: Final = re.compile(r"https://spdx\.org/rdf/3\.0(?:\.\d{1,3})?/spdx-context\.json(?:ld)?", re.ASCII)
@@ -37,8 +37,8 @@ class Graph:
         self.nodes: list[Node] = []
         self._prefixes = _read_prefixes(document.get("@context"), label)
         self._by_id: dict[str, Node] = {}
-        entries = listed(document.get("@graph", [document]), f"{label}: @graph")  # the document may be a single object
-        top_nodes = [mapping(entry, f"{label}: an object") for entry in entries]
+        entries = as_list(document.get("@graph", [document]), f"{label}: @graph")  # the document may be a single object
+        top_nodes = [as_object(entry, f"{label}: an object") for entry in entries]
         if not all(map(kind, top_nodes)):
             raise Refused(Code.MALFORMED, f"{label}: an object of @graph has no type", expected="a text in type")
         for node in _walk_objects(top_nodes, label):
@@ -118,7 +118,7 @@ def _walk_objects(top_nodes: list[Node], label: str) -> Iterator[Node]:
             is_whole_document = len(top_nodes) == 1 and value is top_nodes[0] and kind(value) == "SpdxDocument"
             if "@context" in value and not is_whole_document:
                 raise _unsupported_form("@context", label)
-            yield mapping(value, f"{label}: an object")
+            yield as_object(value, f"{label}: an object")
             stack += (inner for inner in value.values() if isinstance(inner, dict | list))
 
 
@@ -141,7 +141,7 @@ def _read_prefixes(context: Any, label: str) -> dict[str, str]:
         )
     prefixes: dict[str, str] = {}
     for entry in entries[1:]:
-        for name, namespace in mapping(entry, f"{label}: a further context").items():
+        for name, namespace in as_object(entry, f"{label}: a further context").items():
             prefixes[name] = text(namespace)
     for name, namespace in prefixes.items():
         is_prefix_definition = _PREFIX.fullmatch(name) and _NAMESPACE.fullmatch(namespace)

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.fields import text
-from controller.policy.predicates.licenses.expression import LONGEST, is_identifier
+from controller.policy.predicates.licenses.expression import MAX_EXPRESSION_LENGTH, is_identifier
 from controller.policy.predicates.sbom.spdx3_graph import Graph, Node, kind, values, vocabulary_term
 
 _NO_ASSERTION: Final = "NOASSERTION"
@@ -111,8 +111,8 @@ class Licences:
         if len(distinct) <= 1:
             return distinct[0] if distinct else _NO_ASSERTION
         added_per_member = len("()") + len(operator)
-        if sum(len(member) + added_per_member for member in distinct) > LONGEST:
-            expected = f"at most {LONGEST} characters"
+        if sum(len(member) + added_per_member for member in distinct) > MAX_EXPRESSION_LENGTH:
+            expected = f"at most {MAX_EXPRESSION_LENGTH} characters"
             raise Refused(
                 Code.MALFORMED, f"{self._graph.label}: the licences of a component are too long", expected=expected
             )

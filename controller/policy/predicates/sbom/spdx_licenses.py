@@ -7,13 +7,19 @@ addresses (SPDX 2.3, chapter 10). Syft writes the licences of RPM packages in th
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from controller.policy.predicates.fields import listed, text, texts
-from controller.policy.predicates.licenses.names import meant
-from controller.policy.predicates.licenses.osgi import in_bundle
-from controller.policy.predicates.licenses.stated import NOTHING, License, Stated, explained, stated
+from controller.policy.predicates.fields import as_list, text, texts
+from controller.policy.predicates.licenses.names import identifier_of
+from controller.policy.predicates.licenses.osgi import parse_bundle_header
+from controller.policy.predicates.licenses.stated import (
+    NO_LICENSE_VALUES,
+    License,
+    StatedLicense,
+    create_stated_license,
+    licenses_by_reference,
+)
 
 _REFERENCE_PREFIX: Final = "licenseref-"
-LicencesByReference = Mapping[str, Stated]
+LicencesByReference = Mapping[str, StatedLicense]
 """The licences that a document describes, by their `LicenseRef-…` in lower case."""
 
 
@@ -24,31 +30,31 @@ def read_extracted_licences(document: Mapping[str, Any], label: str) -> Licences
         Refused: `Malformed`.
     """
     references_and_licences = []
-    for entry in listed(document.get("hasExtractedLicensingInfos"), f"{label}: hasExtractedLicensingInfos"):
+    for entry in as_list(document.get("hasExtractedLicensingInfos"), f"{label}: hasExtractedLicensingInfos"):
         if not isinstance(entry, Mapping):
             continue
         licence = _read_extracted_licence(entry)
         if licence:
             references_and_licences.append((text(entry.get("licenseId")), licence))
-    return explained(references_and_licences)  # builds the mapping, and combines licences with the same reference
+    return licenses_by_reference(references_and_licences)
 
 
-def _read_extracted_licence(entry: Mapping[str, Any]) -> Stated | None:
+def _read_extracted_licence(entry: Mapping[str, Any]) -> StatedLicense | None:
     """Return the licence in an entry of `hasExtractedLicensingInfos`; None if it has no name, text or address."""
     name = text(entry.get("name"))
     licence_text = text(entry.get("extractedText"))
     addresses = texts(entry.get("seeAlsos"))
-    if name.lower() in NOTHING and licence_text.lower() in NOTHING and not addresses:
+    if name.lower() in NO_LICENSE_VALUES and licence_text.lower() in NO_LICENSE_VALUES and not addresses:
         return None
-    licence = stated(name, _best_address(addresses), licence_text)
-    parsed_licence = in_bundle(licence)  # parses the name if it is an OSGi header `Bundle-License`
-    return Stated(parsed_licence) if isinstance(parsed_licence, str) else parsed_licence
+    licence = create_stated_license(name, _best_address(addresses), licence_text)
+    parsed_licence = parse_bundle_header(licence)  # parses the name if it is an OSGi header `Bundle-License`
+    return StatedLicense(parsed_licence) if isinstance(parsed_licence, str) else parsed_licence
 
 
 def _best_address(addresses: Sequence[str]) -> str:
     """Return the first address of a known licence, or else the first address; empty if there is none."""
     for address in addresses:
-        if meant(address):  # the SPDX identifier for the address, or ""
+        if identifier_of(address):
             return address
     return addresses[0] if addresses else ""
 
@@ -60,7 +66,7 @@ def read_licences(values: Sequence[Any], extracted_licences: LicencesByReference
     """
     for value in values:
         expression = text(value)
-        if expression.lower() not in NOTHING:
+        if expression.lower() not in NO_LICENSE_VALUES:
             return (_attach_descriptions(expression, extracted_licences),)
     return ()
 
@@ -72,4 +78,4 @@ def _attach_descriptions(expression: str, extracted_licences: LicencesByReferenc
     referenced_licences = {word: extracted_licences[word] for word in words if word in extracted_licences}
     if not referenced_licences:
         return expression
-    return Stated(expression, references=tuple(referenced_licences.items()))
+    return StatedLicense(expression, references=tuple(referenced_licences.items()))

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from controller.policy.predicates.fields import listed, mapping, member, text, texts
+from controller.policy.predicates.fields import as_list, as_object, member, text, texts
 from controller.policy.predicates.sbom import cyclonedx
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.scans.model import (
@@ -50,11 +50,11 @@ def findings(bom: Mapping[str, Any]) -> Iterator[ScanFinding]:
         Refused: `Malformed`, `Ambiguous`.
     """
     cyclonedx.check(bom, DOCUMENT_NAME)
-    entries = listed(bom.get("vulnerabilities"), f"{DOCUMENT_NAME}: vulnerabilities")
+    entries = as_list(bom.get("vulnerabilities"), f"{DOCUMENT_NAME}: vulnerabilities")
     components = {part.reference: part for part in cyclonedx.components(bom, DOCUMENT_NAME) if part.reference}
     trivy_release, programs = _trivy_release(bom), _find_programs(bom, components)
     for entry in entries:
-        vulnerability = mapping(entry, f"{DOCUMENT_NAME}: a vulnerability")
+        vulnerability = as_object(entry, f"{DOCUMENT_NAME}: a vulnerability")
         affected = texts_under(vulnerability.get("affects"), "ref") or ("",)  # without a component, it is still a finding
         fixed, main_id = _fixed_version(vulnerability), required_identifier(vulnerability.get("id"))
         fixable = _is_fixable(fixed, trivy_release, len(affected))
@@ -140,7 +140,7 @@ def _is_fixable(fixed_version: str, trivy_release: tuple[int, int], affected_pac
 
 def _highest_severity(ratings: Any) -> ScanSeverity:
     """Return the highest of all ratings; unknown if there is no rating, or if a rating has only a vector."""
-    severities = [_severity_of_rating(entry) for entry in listed(ratings, f"{DOCUMENT_NAME}: ratings")]
+    severities = [_severity_of_rating(entry) for entry in as_list(ratings, f"{DOCUMENT_NAME}: ratings")]
     return max((severity for severity in severities if severity is not None), default=ScanSeverity.UNKNOWN)
 
 
@@ -149,7 +149,7 @@ def _severity_of_rating(value: Any) -> ScanSeverity | None:
 
     With neither, the result is `UNKNOWN` if the rating has a vector, and None for a rating such as an EPSS score.
     """
-    rating = mapping(value, f"{DOCUMENT_NAME}: a rating")
+    rating = as_object(value, f"{DOCUMENT_NAME}: a rating")
     stated_severity, score = parse_severity(rating.get("severity")), rating.get("score")
     is_cvss = text(rating.get("method")).startswith("CVSS")
     severities: list[ScanSeverity] = [] if stated_severity is ScanSeverity.UNKNOWN else [stated_severity]

@@ -65,7 +65,7 @@ def subject_digests(bom: Mapping[str, Any]) -> frozenset[str]:
     properties = _properties(member(member(bom, "metadata"), "component"))
     values = (*properties.get(f"{_TRIVY}RepoDigest", ()), *properties.get(f"{_TRIVY}ImageID", ()))
     # Trivy 0.43 joins several digests with commas.
-    trivy_digests = {digests.of_text(name) for value in values for name in value.split(",")}
+    trivy_digests = {digests.sha256_in_text(name) for value in values for name in value.split(",")}
     return cyclonedx.subject_digests(bom) | (trivy_digests - {""})
 
 

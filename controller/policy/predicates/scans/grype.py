@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from controller.base.errors import Code, Refused
-from controller.policy.predicates.digests import of_text
-from controller.policy.predicates.fields import listed, mapping, member, text, texts
+from controller.policy.predicates.digests import sha256_in_text
+from controller.policy.predicates.fields import as_list, as_object, member, text, texts
 from controller.policy.predicates.scans.model import (
     DOCUMENT_NAME,
     ScanFinding,
@@ -25,7 +25,7 @@ def subject_digests(report: Mapping[str, Any]) -> frozenset[str]:
     """The SHA-256 digests of the scanned image: its manifest or index, and its configuration."""
     target = member(member(report, "source"), "target")
     references = (*texts(target.get("repoDigests")), target.get("manifestDigest"), target.get("imageID"))
-    return frozenset(map(of_text, references)) - {""}
+    return frozenset(map(sha256_in_text, references)) - {""}
 
 
 def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
@@ -45,13 +45,13 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
     if report["matches"] is None:
         raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME}: matches must be a list", found="null")
     return (
-        _finding(mapping(match, f"{DOCUMENT_NAME}: a match"))
-        for match in listed(report["matches"], f"{DOCUMENT_NAME}: matches")
+        _finding(as_object(match, f"{DOCUMENT_NAME}: a match"))
+        for match in as_list(report["matches"], f"{DOCUMENT_NAME}: matches")
     )
 
 
 def _finding(match: Mapping[str, Any]) -> ScanFinding:
-    vulnerability = mapping(match.get("vulnerability"), f"{DOCUMENT_NAME}: a match's vulnerability")
+    vulnerability = as_object(match.get("vulnerability"), f"{DOCUMENT_NAME}: a match's vulnerability")
     artifact, fix = member(match, "artifact"), member(vulnerability, "fix")
     versions, state = texts(fix.get("versions")), text(fix.get("state"))
     main_id = required_identifier(vulnerability.get("id"))

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from controller.policy.predicates.fields import mapping, text
+from controller.policy.predicates.fields import as_object, text
 from controller.policy.predicates.scans.model import (
     DOCUMENT_NAME,
     ScanFinding,
@@ -45,10 +45,10 @@ def findings(result: Sequence[Any]) -> Iterator[ScanFinding]:
         Refused: `Malformed`, `Ambiguous`.
     """
     for entry in result:
-        vulnerability = mapping(entry, f"{DOCUMENT_NAME}: a vulnerability")
+        vulnerability = as_object(entry, f"{DOCUMENT_NAME}: a vulnerability")
         # The specification of version 0.1 shows two forms: with the fields in the entry, and in its member `vulnerability`.
         if "id" not in vulnerability and "vulnerability" in vulnerability:
-            vulnerability = mapping(vulnerability["vulnerability"], f"{DOCUMENT_NAME}: a vulnerability")
+            vulnerability = as_object(vulnerability["vulnerability"], f"{DOCUMENT_NAME}: a vulnerability")
         yield ScanFinding(
             id=required_identifier(vulnerability.get("id")),
             severity=_highest_severity(vulnerability.get("severity")),
@@ -70,7 +70,7 @@ def _highest_severity(value: Any) -> ScanSeverity:
 
 
 def _read_rating(value: Any) -> _InTotoRating:
-    entry = mapping(value, f"{DOCUMENT_NAME}: a severity")
+    entry = as_object(value, f"{DOCUMENT_NAME}: a severity")
     method = text(entry.get("method") or entry.get("type"))  # version 0.1 has `type`
     score = entry.get("score")
     is_number = type(score) in {int, float}

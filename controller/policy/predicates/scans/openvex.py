@@ -17,7 +17,7 @@ from msgspec import Struct
 from controller.base.errors import Code, Refused
 from controller.base.structs import replace
 from controller.policy.predicates import digests
-from controller.policy.predicates.fields import listed, mapping, member, posix_time, read_document, text, texts
+from controller.policy.predicates.fields import as_list, as_object, member, posix_time, read_document, text, texts
 from controller.policy.predicates.sbom.package_urls import PackageUrl, parse_purl
 from controller.policy.predicates.scans.model import is_cve
 
@@ -82,11 +82,11 @@ def read(predicate: Any, max_statements: int) -> tuple[VexStatement, ...]:
         raise Refused(
             Code.MALFORMED, f"{_DOCUMENT_NAME} has an unknown context", expected="https://openvex.dev/ns", found=found
         )
-    entries = listed(document.get("statements"), f"{_DOCUMENT_NAME}: statements")
+    entries = as_list(document.get("statements"), f"{_DOCUMENT_NAME}: statements")
     if len(entries) > max_statements:
         expected, count = f"at most {max_statements} statements", str(len(entries))
         raise Refused(Code.LIMIT_EXCEEDED, f"{_DOCUMENT_NAME} is over limits.vexStatements", expected=expected, found=count)
-    return tuple(_statements((mapping(entry, f"{_DOCUMENT_NAME}: a statement") for entry in entries), document))
+    return tuple(_statements((as_object(entry, f"{_DOCUMENT_NAME}: a statement") for entry in entries), document))
 
 
 def _statements(entries: Iterable[Mapping[str, Any]], document: Mapping[str, Any]) -> Iterator[VexStatement]:
@@ -143,7 +143,7 @@ def _identifiers(vulnerability: Any, *, suppresses: bool) -> tuple[str, frozense
     """
     if isinstance(vulnerability, str):
         vulnerability = {"name": vulnerability}
-    details = mapping(vulnerability, f"{_DOCUMENT_NAME}: a vulnerability")
+    details = as_object(vulnerability, f"{_DOCUMENT_NAME}: a vulnerability")
     name = text(details.get("name")).lower()
     names = {name, *(alias.lower() for alias in texts(details.get("aliases")))}
     if not suppresses:
@@ -180,8 +180,8 @@ def _split_by_product(entry: Mapping[str, Any], statement: VexStatement) -> Iter
     if entry.get("products") is None:
         yield _limit_to_subcomponents(statement, shared_subcomponents)
         return
-    for product in listed(entry["products"], f"{_DOCUMENT_NAME}: products"):
-        component = {"@id": product} if isinstance(product, str) else mapping(product, f"{_DOCUMENT_NAME}: a product")
+    for product in as_list(entry["products"], f"{_DOCUMENT_NAME}: products"):
+        component = {"@id": product} if isinstance(product, str) else as_object(product, f"{_DOCUMENT_NAME}: a product")
         subcomponents, purl = component.get("subcomponents") or shared_subcomponents, _purl(component)
         name = text(member(component, "identifiers").get("purl")) or text(component.get("@id")) or "a product without a name"
         for_product = replace(statement, product=name[:_MAX_VALUE_LENGTH])
@@ -232,9 +232,9 @@ def _limit_to_subcomponents(statement: VexStatement, subcomponents: Any) -> VexS
     If a subcomponent has no package URL, a statement that suppresses covers only the other subcomponents. A statement that
     does not suppress is then not limited at all, because it may mean any package.
     """
-    entries = listed(subcomponents, f"{_DOCUMENT_NAME}: subcomponents")
+    entries = as_list(subcomponents, f"{_DOCUMENT_NAME}: subcomponents")
     components = [
-        {"@id": entry} if isinstance(entry, str) else mapping(entry, f"{_DOCUMENT_NAME}: a subcomponent")
+        {"@id": entry} if isinstance(entry, str) else as_object(entry, f"{_DOCUMENT_NAME}: a subcomponent")
         for entry in entries
     ]
     purls = tuple(purl for component in components if (purl := _purl(component)))
@@ -258,10 +258,10 @@ def _digests(component: Mapping[str, Any]) -> set[str]:
     """Return all SHA-256 digests that identify a component."""
     name = component.get("@id")
     hashes = member(component, "hashes")
-    image_digests = {digests.of_hash(algorithm, value) for algorithm, value in hashes.items()}
-    image_digests |= {digests.of_purl(name), digests.of_purl(member(component, "identifiers").get("purl"))}
+    image_digests = {digests.sha256_in_hash(algorithm, value) for algorithm, value in hashes.items()}
+    image_digests |= {digests.sha256_in_purl(name), digests.sha256_in_purl(member(component, "identifiers").get("purl"))}
     if not text(name).lower().startswith("pkg:"):
-        image_digests.add(digests.of_text(name))
+        image_digests.add(digests.sha256_in_text(name))
     return image_digests - {""}
 
 

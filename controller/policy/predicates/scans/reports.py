@@ -12,7 +12,7 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing.strict_json import json_type
 from controller.base.structs import replace
 from controller.policy.predicates import wrappers
-from controller.policy.predicates.fields import listed, member, read_document, text
+from controller.policy.predicates.fields import as_list, member, read_document, text
 from controller.policy.predicates.scans import cyclonedx, cyclonedx_subject, grype, in_toto, other_scans, trivy
 from controller.policy.predicates.scans.model import (
     DOCUMENT_NAME,
@@ -85,7 +85,7 @@ def read_cyclonedx(predicate: Any) -> Scan:
     # A nested document without vulnerabilities is no scan, and gets the `NoScanError` below.
     if "bomFormat" not in bom and _holds_scan(bom):
         wrappers.refuse_if_wrapped(bom, DOCUMENT_NAME, ("bomFormat",))
-    if not listed(bom.get("vulnerabilities"), f"{DOCUMENT_NAME}: vulnerabilities"):
+    if not as_list(bom.get("vulnerabilities"), f"{DOCUMENT_NAME}: vulnerabilities"):
         raise NoScanError("a bill of materials without vulnerabilities")
     return _read_bom(bom, times=[])
 

@@ -5,8 +5,8 @@ from itertools import chain
 from typing import Any, Final
 
 from controller.base.errors import Code, Refused
-from controller.policy.predicates.digests import of_text
-from controller.policy.predicates.fields import listed, mapping, member, text, texts
+from controller.policy.predicates.digests import sha256_in_text
+from controller.policy.predicates.fields import as_list, as_object, member, text, texts
 from controller.policy.predicates.scans.model import (
     DOCUMENT_NAME,
     MAX_VALUE_LENGTH,
@@ -27,7 +27,7 @@ _SBOM_TYPES: Final = frozenset({"cyclonedx", "spdx"})
 def subject_digests(report: Mapping[str, Any]) -> frozenset[str]:
     """The SHA-256 digests of the scanned image: its manifest or index, and its configuration."""
     metadata = member(report, "Metadata")
-    return frozenset(map(of_text, (*texts(metadata.get("RepoDigests")), metadata.get("ImageID")))) - {""}
+    return frozenset(map(sha256_in_text, (*texts(metadata.get("RepoDigests")), metadata.get("ImageID")))) - {""}
 
 
 def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
@@ -44,7 +44,8 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
     if not text(report.get("ArtifactName")):
         raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME} does not say what Trivy scanned", expected="ArtifactName")
     results = [
-        mapping(entry, f"{DOCUMENT_NAME}: a result") for entry in listed(report.get("Results"), f"{DOCUMENT_NAME}: Results")
+        as_object(entry, f"{DOCUMENT_NAME}: a result")
+        for entry in as_list(report.get("Results"), f"{DOCUMENT_NAME}: Results")
     ]
     _check_image(report, results)
     classes = {text(result.get("Class")) for result in results}
@@ -79,7 +80,7 @@ def _check_image(report: Mapping[str, Any], results: Sequence[Mapping[str, Any]]
 def _findings_of_result(result: Mapping[str, Any]) -> Iterator[ScanFinding]:
     if entries := _list_member(result, "Vulnerabilities"):
         programs = _programs(result)
-        yield from (_finding(mapping(entry, f"{DOCUMENT_NAME}: a vulnerability"), programs) for entry in entries)
+        yield from (_finding(as_object(entry, f"{DOCUMENT_NAME}: a vulnerability"), programs) for entry in entries)
 
 
 def _programs(result: Mapping[str, Any]) -> Programs:
@@ -115,4 +116,4 @@ def _finding(entry: Mapping[str, Any], programs: Programs) -> ScanFinding:
 
 
 def _list_member(result: Mapping[str, Any], name: str) -> Sequence[Any]:
-    return listed(result.get(name), f"{DOCUMENT_NAME}: {name}")
+    return as_list(result.get(name), f"{DOCUMENT_NAME}: {name}")

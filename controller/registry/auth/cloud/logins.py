@@ -50,7 +50,7 @@ class CloudLogins:
     def add(self, endpoint: Endpoint, logins: Logins, note: str) -> tuple[Logins, str]:
         """Insert the cloud login before the request without a login, and extend the note for error messages."""
         identity = self.identity(endpoint)
-        # `away` means that a pull secret could not be read. No login after that secret is tried, so none is added.
+        # No login after an unreadable pull secret is tried, so none is added.
         if identity is None or logins.read_failure:
             return logins, note
         if setup_advice := identity.missing():

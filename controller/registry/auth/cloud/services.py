@@ -21,7 +21,7 @@ from aiohttp import ClientError, ClientHttpProxyError, ClientSession, ClientTime
 from yarl import URL
 
 from controller import __version__
-from controller.base.concurrency.cache import current_lookup
+from controller.base.concurrency.lookup import current_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.net.proxies import Proxies
 from controller.base.net.tls import client_context
@@ -105,7 +105,7 @@ class IdentityServices:
             Undecided: `Unreachable`, or `Unauthorized` for an answer that is too long.
         """
         limits = self._limits
-        proxy = None if local else self._proxies.of(url)
+        proxy = None if local else self._proxies.proxy_for(url)
         # The outcome of the last attempt that has ended. This value remains if the time runs out during the first attempt.
         answer: Answer | _NoAnswer = _NoAnswer("no answer in time; a NetworkPolicy or firewall must allow this address")
         with current_lookup(limits.cloud_login_timeout) as lookup, suppress(TimeoutError):
@@ -154,7 +154,7 @@ class IdentityServices:
         """Return a cached TLS context that trusts `ca_bundle` or else the system's CAs; with `proxied`, also the proxy's."""
         if (proxied, ca_bundle) not in self._tls_contexts:
             context = client_context(cadata=ca_bundle)
-            self._tls_contexts[proxied, ca_bundle] = self._proxies.trust(context) if proxied else context
+            self._tls_contexts[proxied, ca_bundle] = self._proxies.add_proxy_ca(context) if proxied else context
         return self._tls_contexts[proxied, ca_bundle]
 
     async def close(self) -> None:

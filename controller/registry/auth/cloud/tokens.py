@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from cachetools import LRUCache, TTLCache
 from msgspec import Struct
 
-from controller.base.concurrency.cache import begin_lookup, current_lookup
+from controller.base.concurrency.lookup import begin_lookup, current_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Undecided
 from controller.base.settings import Limits

@@ -92,9 +92,9 @@ class KeyAccess(Struct, frozen=True):
 
     async def call(self, url: URL, body: Object | None, headers: Mapping[str, str], ca_bundle: str | None = None) -> Any:
         """POST a JSON body, or GET if `body` is None, and return the JSON answer. The caller limits the time."""
-        tls, proxy = client_context(cadata=ca_bundle), self.proxies.of(url)
+        tls, proxy = client_context(cadata=ca_bundle), self.proxies.proxy_for(url)
         if proxy:
-            self.proxies.trust(tls)
+            self.proxies.add_proxy_ca(tls)
         async with (
             ClientSession(headers=headers, proxy=proxy) as session,
             session.request("GET" if body is None else "POST", url, json=body, ssl=tls, allow_redirects=False) as answer,

@@ -37,7 +37,7 @@ def evaluate(case: FieldCase, written: dict[str, Any]) -> Report:
     context = dict(case.context)
     if context.pop("unpinned", False):  # a Pod with a tag under `unpinned: Deny`; the covering policy would pin it
         report = verdict(policy_document(written), *case.evidence, **context)
-        return deny_unpinned(replace(report, named=replace(report.named, in_pod=True)))
+        return deny_unpinned(replace(report, container_image=replace(report.container_image, in_pod=True)))
     named = any("trustRoot" in {**each, **each.get("keyless", {})} for each in written.get("authorities", ()))
     documents = [
         policy_document(written),

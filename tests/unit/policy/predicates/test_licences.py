@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from controller.gate.decision.report import Verdict
-from controller.policy.predicates.licenses.names import meant, possible_identifiers
+from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
 from controller.policy.predicates.licenses.spdx_list import LICENSES
 from controller.policy.predicates.licenses.texts import licences_in_text
 from tests.support.builders.evidence import attestation, bill, statement
@@ -383,13 +383,13 @@ def test_a_text_in_place_of_an_object_states_a_licence() -> None:
 
 
 def test_short_names_that_python_packages_and_debian_write() -> None:
-    short = {name: meant(name) for name in ("PSF", "PSFL", "PSF License", "BSD-3", "BSD-2")}
+    short = {name: identifier_of(name) for name in ("PSF", "PSFL", "PSF License", "BSD-3", "BSD-2")}
     assert list(short.values()) == ["PSF-2.0", "PSF-2.0", "PSF-2.0", "BSD-3-Clause", "BSD-2-Clause"]
     assert evaluated(stated(named("PSF")), CYCLONEDX, {"allow": ["PSF-2.0"]}) == "Allow"
 
 
 def test_fedoras_former_short_names() -> None:
-    assert {name: meant(name) for name in ("MPLv2.0", "EPLv2", "ASL 1.1", "ZPLv2.1", "LGPLv2+", "GPL+", "CC0")} == {
+    assert {name: identifier_of(name) for name in ("MPLv2.0", "EPLv2", "ASL 1.1", "ZPLv2.1", "LGPLv2+", "GPL+", "CC0")} == {
         "MPLv2.0": "MPL-2.0",
         "EPLv2": "EPL-2.0",
         "ASL 1.1": "Apache-1.1",
@@ -404,8 +404,8 @@ def test_fedoras_former_short_names() -> None:
 def test_each_licence_of_the_list_is_found_by_its_name_and_text() -> None:
     """Names and first words that several licences share lead to one of them or to none, never to another."""
     for identifier, listed in LICENSES.items():
-        assert meant(identifier) == identifier
-        found = meant(listed.name)
+        assert identifier_of(identifier) == identifier
+        found = identifier_of(listed.name)
         assert not found or LICENSES[found].name.startswith(listed.name[:3]) or found == identifier, listed
         if listed.opening:
             assert (identifier,) in licences_in_text(listed.opening)

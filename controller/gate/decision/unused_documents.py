@@ -5,16 +5,16 @@ that the requirement's `storedAs` does not accept. This module changes only the 
 """
 
 from controller.base.errors import Code, Reason
-from controller.base.model.document_places import DocumentPlace, UncountedDocument
+from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings
 from controller.policy.api.predicate_types import OPENVEX, matches_type
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
 
 
-def mention_uncounted(reason: Reason, rule: CompiledAttestation, findings: Findings) -> Reason:
+def mention_unused_documents(reason: Reason, rule: CompiledAttestation, findings: Findings) -> Reason:
     """Return `reason`, which says that a document is missing, extended by documents that exist but do not count."""
-    documents = [document for document in findings.uncounted if _may_have_required_type(rule, document)]
+    documents = [document for document in findings.unused_documents if _may_have_required_type(rule, document)]
     unsigned = [document for document in documents if document.is_unsigned]
     in_unaccepted_storage = [document for document in documents if document.place.stored_as not in rule.stored_as]
     if unsigned:
@@ -37,7 +37,7 @@ def mention_uncounted(reason: Reason, rule: CompiledAttestation, findings: Findi
     return reason
 
 
-def _may_have_required_type(rule: CompiledAttestation, document: UncountedDocument) -> bool:
+def _may_have_required_type(rule: CompiledAttestation, document: UnusedDocument) -> bool:
     """Whether the unverified type of a document suggests that the requirement asks for it."""
     claimed_type = document.predicate_type
     if not claimed_type:
@@ -51,7 +51,7 @@ def _may_have_required_type(rule: CompiledAttestation, document: UncountedDocume
     return any(matches_type(claimed_type, required_type) for required_type in rule.predicate_types)
 
 
-def _describe_holder(document: UncountedDocument) -> str:
+def _describe_holder(document: UnusedDocument) -> str:
     """Return the name, for messages, of the index or manifest that holds the document and would have to be signed."""
     if document.place is DocumentPlace.SIGNED_INDEX:
         return "the index"

@@ -1,0 +1,98 @@
+"""The state of a running lookup (the requests for an image or its evidence), above all its deadline.
+
+The deadline applies to every request, pause and token of a lookup, including the last redirect. A context variable holds the
+lookup, and the tasks that a lookup starts inherit it. So no function has to pass the deadline on.
+"""
+
+import asyncio
+from collections.abc import Hashable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextvars import ContextVar
+from typing import Any, Final
+
+from controller.base.concurrency.requesters import Requesters
+from controller.base.model.reference import Repository
+
+
+class Lookup:
+    """A running lookup.
+
+    Attributes:
+        deadline: Its end, in event loop time.
+        requesters: The namespaces that requested it.
+        image_repository: The repository that holds the image, if the lookup searches a separate repository for its evidence.
+            With None, the searched repository holds the image.
+        login_checks: State of the registry client: its checks that a login can read an image. Some registries answer 403 for
+            evidence that does not exist, and only after such a check does 403 mean "absent". The key identifies the
+            credentials, the repository and the image.
+        login_searches: State of the registry client, with the same keys: tasks that find out which login can read an image.
+    """
+
+    __slots__ = ("_waiting", "deadline", "image_repository", "login_checks", "login_searches", "requesters")
+
+    def __init__(self, deadline: float, requesters: Requesters) -> None:
+        self.deadline = deadline
+        self.requesters = requesters
+        self.image_repository: Repository | None = None
+        self.login_checks: dict[Hashable, Any] = {}
+        self.login_searches: dict[Hashable, asyncio.Task[None]] = {}
+        self._waiting: list[str] = []
+
+    @property
+    def remaining(self) -> float:
+        """Seconds until the deadline; 0 or less after it."""
+        return self.deadline - asyncio.get_running_loop().time()
+
+    def holds_image(self, repository: Repository) -> bool:
+        """Return whether `repository` holds the image; false if it holds only evidence about the image."""
+        return self.image_repository is None or self.image_repository == repository
+
+    @property
+    def waiting_for(self) -> tuple[str, ...]:
+        """The hosts that have not answered yet. Error messages name them."""
+        return tuple(sorted(set(self._waiting)))
+
+    @contextmanager
+    def waiting(self, host: str) -> Iterator[None]:
+        """Add `host` to `waiting_for` inside the block."""
+        self._waiting.append(host)
+        try:
+            yield
+        finally:
+            self._waiting.remove(host)
+
+
+_CURRENT: Final[ContextVar[Lookup | None]] = ContextVar("lookup", default=None)
+
+
+@contextmanager
+def begin_lookup(seconds: float, requesters: Requesters | None = None) -> Iterator[Lookup]:
+    """Start a lookup of at most `seconds`.
+
+    Inside another lookup, it ends no later than the outer lookup, and by default has the same `requesters`.
+    """
+    deadline = asyncio.get_running_loop().time() + seconds
+    outer = _CURRENT.get()
+    if outer:
+        deadline = min(deadline, outer.deadline)
+        requesters = requesters or outer.requesters
+    lookup = Lookup(deadline, requesters or Requesters())
+    token = _CURRENT.set(lookup)
+    try:
+        yield lookup
+    finally:
+        _CURRENT.reset(token)
+        for search in lookup.login_searches.values():
+            search.cancel()  # after the lookup, no caller waits for a search
+
+
+def current_lookup(seconds: float) -> AbstractContextManager[Lookup]:
+    """Return the current lookup; if there is none, start a lookup of at most `seconds`."""
+    lookup = _CURRENT.get()
+    return begin_lookup(seconds) if lookup is None else nullcontext(lookup)
+
+
+def current_requesters() -> Requesters:
+    """Return the namespaces that requested the current lookup; empty without a lookup."""
+    lookup = _CURRENT.get()
+    return lookup.requesters if lookup else Requesters()
