@@ -200,9 +200,12 @@ def keep_referenced_texts(value: Mapping[str, Any], keys: MaxBytesByKey, *, secr
 
 
 def _is_base64_by_field(*, secret: bool) -> dict[str, bool]:
-    """Return the fields of a Secret or ConfigMap that contain texts, and whether these texts are in base64."""
+    """Return the fields of a Secret or ConfigMap that contain texts, and whether these texts are in base64.
+
+    The first field with a key counts. In a Secret, the API server lets `stringData` overwrite `data`.
+    """
     if secret:
-        return {"data": True, "stringData": False}
+        return {"stringData": False, "data": True}
     return {"data": False, "binaryData": True}
 
 

@@ -183,6 +183,17 @@ def test_a_trust_root_in_a_config_map() -> None:
         assert reason_codes(verdict(documents, by_ci)) == {Code.ROOT_UNAVAILABLE}
 
 
+def test_the_string_data_of_a_secret_overwrites_its_data_as_in_a_cluster() -> None:
+    def secret_with(data: str, string_data: str) -> Document:
+        encoded = base64.b64encode(signing_key(data).public_pem.encode()).decode()
+        head = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "keys", "namespace": "sec"}}
+        texts = {"data": {"release.pem": encoded}, "stringData": {"release.pem": signing_key(string_data).public_pem}}
+        return Document(head | texts)
+
+    assert verdict([BY_SECRET, secret_with(data="other", string_data="release")], SIGNED).verdict is Verdict.ALLOW
+    assert verdict([BY_SECRET, secret_with(data="release", string_data="other")], SIGNED).verdict is Verdict.DENY
+
+
 def test_a_policy_directory_may_contain_secrets_and_config_maps() -> None:
     text = "apiVersion: v1\nkind: Secret\nmetadata: {name: keys, namespace: sec}\nstringData: {release.pem: |\n  PEM}\n"
     pem = json.dumps(signing_key().public_pem)
