@@ -73,8 +73,8 @@ def _properties(component: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
     """Return the values of all properties, by the name of the property."""
     properties = component.get("properties")
     entries = [entry for entry in properties if isinstance(entry, Mapping)] if isinstance(properties, list) else []
-    values_by_name = {}
-    for name in texts_under(entries, "name"):
-        entries_with_name = [entry for entry in entries if entry.get("name") == name]
-        values_by_name[name] = texts_under(entries_with_name, "value")
-    return values_by_name
+    entries_by_name: dict[str, list[Mapping[str, Any]]] = {}
+    for entry in entries:
+        if isinstance(name := entry.get("name"), str):
+            entries_by_name.setdefault(name, []).append(entry)
+    return {name: texts_under(entries_by_name.get(name), "value") for name in texts_under(entries, "name")}
