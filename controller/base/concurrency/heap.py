@@ -59,6 +59,8 @@ def _glibc() -> Any:
     try:
         import ctypes  # noqa: PLC0415 - most commands never see a long payload
 
-        return ctypes.CDLL("libc.so.6")
+        library = ctypes.CDLL("libc.so.6")
     except (ImportError, OSError):
         return None
+    # musl answers to this name, too, but lacks these functions.
+    return library if hasattr(library, "mallopt") and hasattr(library, "malloc_trim") else None

@@ -352,8 +352,10 @@ class Verification:
         """Whether the worker process may parse a piece of evidence.
 
         Its predicate must be too long for the cache of results, because only a placeholder comes back. And it must not be
-        huge, which bounds the worker's memory.
+        huge, which bounds the worker's memory. A document without a signature of its own is always parsed in this process.
         """
+        if evidence.holder is not None:
+            return False
         min_bytes = max(self._limits.large_payload_bytes, self._payload_kept_bytes)
         return self._uses_worker and min_bytes < evidence.size <= self._limits.huge_payload_bytes
 

@@ -18,7 +18,11 @@ from controller.gate.statement_worker.channel import ApplyRequest, Channel, Pars
 from controller.verify.formats import statement
 
 _IDLE_SECONDS: Final = 30
-_USUAL_MODULES: Final = ("controller.policy.predicates.content_check", "controller.policy.predicates.sbom.check")
+_USUAL_MODULES: Final = (
+    "controller.policy.predicates.content_check",
+    "controller.policy.predicates.described_image",
+    "controller.policy.predicates.sbom.check",
+)
 """Modules that most requests need. They are imported before the worker reports that it is ready."""
 _GC_THRESHOLD: Final = 1_000_000
 """New objects between two garbage collections. Decoded JSON has no cycles, so a collection would free nothing."""

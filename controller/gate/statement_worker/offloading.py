@@ -27,6 +27,8 @@ T = TypeVar("T")
 _BURST_STATEMENTS: Final = 5
 _BURST_SECONDS: Final = 30.0
 """So many statements within this time are a burst. For fewer, the start of the worker would cost more than it saves."""
+_WAIT_SECONDS: Final = 0.25
+"""How long a statement waits for the worker. A slow statement of one namespace must not hold up those of the others."""
 _SECONDS_BETWEEN_STARTS: Final = 30.0
 """A worker that keeps failing is not started again at once."""
 
@@ -57,18 +59,19 @@ class StatementOffloading:
 
     def _parse(self, after_check: ExitStack, payload: bytes, limits: Limits) -> statement.Statement:
         """Parse the statement of a check. If the worker does it, the worker stays reserved until `after_check` closes."""
-        # A second statement of this check is parsed in this process: it would wait for ever for the reserved worker.
+        # A second statement of this check is parsed in this process: the worker holds the first one.
         after_check.enter_context(statement.parsing_signed_with(statement.parse))
         with ExitStack() as reservation:
-            reservation.enter_context(self._worker_lock)
-            worker = self._ready_worker()
+            worker = None
+            if self._worker_lock.acquire(timeout=_WAIT_SECONDS):
+                reservation.callback(self._worker_lock.release)
+                worker = self._ready_worker()
             parsed: statement.Statement | None = worker.ask(ParseRequest(payload, limits)) if worker else None
             if worker and parsed:
-                predicate = _PredicateInWorker(worker, payload, limits)
-                reservation.callback(predicate.leave_worker)
-                after_check.push(reservation.pop_all())
+                predicate = _PredicateInWorker(worker, payload, limits, reservation.pop_all())
+                after_check.callback(predicate.leave_worker)
                 return replace(parsed, predicate=predicate)
-        # There is no worker, or it has failed, or the statement is invalid. Then this call raises the exact error.
+        # The worker is missing, busy or has failed, or the statement is invalid. This call then raises the exact error.
         return statement.parse(payload, limits)
 
     def _ready_worker(self) -> WorkerConnection | None:
@@ -95,21 +98,26 @@ class _PredicateInWorker(RemotePredicate):
     payload, and parses it here if the worker cannot answer.
     """
 
-    def __init__(self, worker: WorkerConnection, payload: bytes, limits: Limits) -> None:
+    def __init__(self, worker: WorkerConnection, payload: bytes, limits: Limits, reservation: ExitStack) -> None:
         self._worker: WorkerConnection | None = worker  # None after the check: the worker then holds another statement
         self._payload = payload
         self._limits = limits
+        self._reservation = reservation  # closing it lets another statement use the worker
 
     def apply(self, function: Callable[[Any], T]) -> T:
         """Return the result of `function` for the predicate."""
         result: T | None = self._worker.ask(ApplyRequest(function)) if self._worker else None
-        return function(self._parsed_here) if result is None else result
+        if result is not None:
+            return result
+        self.leave_worker()
+        return function(self._parsed_here)
 
     def leave_worker(self) -> None:
-        """Free the predicate in the worker."""
+        """Free the predicate in the worker, and end the reservation. Further calls do nothing."""
         worker, self._worker = self._worker, None
         if worker:
-            worker.drop_predicate()
+            with self._reservation:
+                worker.drop_predicate()
 
     @cached_property
     def _parsed_here(self) -> Any:

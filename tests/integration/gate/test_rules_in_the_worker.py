@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
 
@@ -14,11 +15,13 @@ from controller.base.settings import Limits
 from controller.gate.statement_worker import connection, offloading
 from controller.policy.predicates.content_check import ContentAuthority
 from controller.verify.formats import statement
-from tests.support.builders import evidence
+from tests.support.builders import evidence, policies
 from tests.support.tables.policy_fields import CASES
 from tests.support.tables.policy_fields.case import evaluate
 
-CONTENT_FIELDS = [path for path in CASES if path.startswith(("require.sbom", "require.provenance", "require.vuln"))]
+KINDS = ("require.sbom", "require.provenance", "require.vulnerabilities")
+CONTENT_FIELDS = [path for path in CASES if path.startswith(KINDS) and not path.endswith("storedAs")]
+CONTENT_FIELDS.remove("require.sbom")  # its case is an image without a statement
 
 
 def parse_in(worker: offloading.StatementOffloading, predicate: object) -> Any:
@@ -43,9 +46,11 @@ def worker() -> Iterator[offloading.StatementOffloading]:
 @pytest.mark.parametrize("path", CONTENT_FIELDS)
 def test_the_report_is_the_same(worker: offloading.StatementOffloading, monkeypatch: pytest.MonkeyPatch, path: str) -> None:
     case, verify = CASES[path], ContentAuthority.verify
+    verified: list[Evidence] = []
     expected = [evaluate(case, case.before), evaluate(case, case.after)]
 
     def verify_with_worker(authority: ContentAuthority, piece: Evidence, subject: Digest, now: float) -> Facts:
+        verified.append(piece)
         return worker.run(partial(verify, authority, piece, subject, now))
 
     parsed_here: list[bytes] = []
@@ -55,11 +60,12 @@ def test_the_report_is_the_same(worker: offloading.StatementOffloading, monkeypa
         parsed_here.append(raw)
         return parse(raw, limits)
 
+    monkeypatch.setattr(policies, "_answers", {})  # the results of the first evaluation
     monkeypatch.setattr(ContentAuthority, "verify", verify_with_worker)
     monkeypatch.setattr(statement, "parse", recording_parse)
     assert [evaluate(case, case.before), evaluate(case, case.after)] == expected
-    is_plain_statement = not path.endswith("storedAs") and "validations" not in path
-    assert not (is_plain_statement and parsed_here), "the rule did not run in the worker"
+    assert verified
+    assert parsed_here == [], "the rule did not run in the worker"
 
 
 def test_a_predicate_is_never_confused_with_a_later_one(worker: offloading.StatementOffloading) -> None:
@@ -82,3 +88,14 @@ def test_a_function_that_cannot_be_sent_runs_in_the_replica(worker: offloading.S
 
     assert worker.run(read) == 42
     assert isinstance(parse_in(worker, {}), RemotePredicate), "the worker is still in use"
+
+
+def test_a_slow_statement_does_not_hold_up_another(worker: offloading.StatementOffloading) -> None:
+    payload = evidence.statement("https://example.com/note", {})
+
+    def check_beside_another() -> Any:
+        assert isinstance(statement.parse_signed(payload, Limits()).predicate, RemotePredicate)
+        with ThreadPoolExecutor(1) as other_thread:
+            return other_thread.submit(parse_in, worker, {"other": 1}).result()
+
+    assert worker.run(check_beside_another) == {"other": 1}
