@@ -13,10 +13,11 @@ import time
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
+from controller.base import on_demand
 from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Reference
 from controller.base.settings import Settings
@@ -28,7 +29,7 @@ from controller.cli.inputs import options, trust_flags
 from controller.cli.inputs.flag_policy import SIGNED
 from controller.cli.inputs.manifests import ManifestWorkload
 from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.cli.output import html, json, junit, many_images, progress
+from controller.cli.output import json, junit, many_images, progress
 from controller.cli.output.messages import note
 from controller.cli.output.text import branch, group, summary
 from controller.cli.output.tree import TerminalStyle, draw
@@ -39,6 +40,11 @@ from controller.policy.compile.compiled import Snapshot, TrustException
 from controller.report import output_models
 from controller.report.enforcement import describe
 from controller.report.findings import format_expiry, has_definite_refusal, refusals
+
+if TYPE_CHECKING:
+    from controller.cli.output import html
+else:
+    html = on_demand.module("controller.cli.output.html")
 
 _MAX_LISTED_NAMESPACES: Final = 8
 _MAX_LISTED_REGISTRIES: Final = 3

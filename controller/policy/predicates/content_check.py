@@ -12,17 +12,22 @@ import hashlib
 import math
 from collections.abc import Sequence
 from functools import partial
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from controller.base import on_demand
 from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused
 from controller.base.model.evidence import Claim, Envelope, Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, RemotePredicate, Verified, map_facts
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import matches_type
-from controller.policy.predicates import described_image
 from controller.policy.predicates.markers import UNPROVEN
 from controller.policy.predicates.reading import ReadContext, ReadResult
+
+if TYPE_CHECKING:
+    from controller.policy.predicates import described_image
+else:
+    described_image = on_demand.module("controller.policy.predicates.described_image")
 
 _VERSION: Final = "content 2"
 """A part of the fingerprint. It must change with the meaning of the rules."""
@@ -79,6 +84,7 @@ class ContentAuthority:
         max_age: float | None = None,
         reader: ContentReader | None = None,
     ) -> None:
+        on_demand.load(described_image)  # while the policy is compiled, so that no request waits for it
         self.inner = inner
         self._types = tuple(types)
         self._rules = tuple(rules)

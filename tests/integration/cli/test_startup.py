@@ -24,6 +24,7 @@ from tests.support.signers.keys import signing_key
 ROOT = Path(__file__).parents[3]
 FOR_OTHER_POLICIES = (
     "controller.policy.cel.functions",
+    "controller.policy.predicates.described_image",
     "controller.policy.predicates.licenses.check",
     "controller.policy.predicates.provenance.check",
     "controller.policy.predicates.sbom.check",
