@@ -22,7 +22,7 @@ async def read_page(
     longest: int,
     accept: str = "application/json",
 ) -> tuple[ApiResponse, int]:
-    """Return the next page with at max_bytes `size` objects, and the size to ask for next.
+    """Return the next page with at most `size` objects, and the size to ask for next.
 
     Decoded JSON needs more than ten times its length in memory, and tenants write the objects. So a page that is longer than
     `longest` is requested again with half the objects. A page with a single object may have `cluster_list_bytes` bytes.

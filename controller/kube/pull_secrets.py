@@ -86,8 +86,8 @@ class PullSecretSources:
             return self._controller_source
         if any(secret.read_failure for secret in secrets):  # not cached, because the reason may differ next time
             return self._new_source(secrets)
-        # Workloads share a source if their secrets have the same contents. Unusable secrets have no `mark`, and differ in
-        # their `note`.
+        # Workloads share a source if their secrets have the same contents. Unusable secrets have no `cache_key`,
+        # and differ in their `note`.
         key = tuple((secret.cache_key, secret.note) for secret in secrets)
         entry = self._sources.get(key)
         if entry is None:
@@ -146,7 +146,7 @@ class PullSecretSources:
             if entry is not None and entry.is_fresh(now, limits.pull_secret_stale):
                 return entry.value
             reason = Reason(error.reason.code, f"{object_name} could not be read", found=error.reason.found)
-            # The content is unknown, so the `mark` names the secret instead of a hash.
+            # The content is unknown, so the `cache_key` names the secret instead of a hash.
             return PullSecret(cache_key=f"away {object_name}", read_failure=reason)
 
     async def _fetch(self, resource: ApiResource, namespace: str, name: str, object_name: str) -> _Object:

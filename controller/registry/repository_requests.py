@@ -260,7 +260,7 @@ class RepositoryRequests(Struct, frozen=True):
         """Return the address of a path below the repository."""
         # No encoding is needed: the path consists of valid names and digests, or comes encoded from a Link header.
         target = f"/v2/{self.repository.path}/{path}"
-        if "?" in path:
+        if "?" in path or "/." in path:
             return self.endpoint.url.join(URL(target, encoded=True))
         return self.endpoint.url.with_path(target, encoded=True)  # faster than `join`, but takes no query
 

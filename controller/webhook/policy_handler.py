@@ -42,7 +42,8 @@ class PolicyReviews:
 
     A costly policy takes a thread for a good part of a second. So the cluster's resources have their own thread and their
     own limit: administrators can revoke a key or write an exception while namespaces write as many policies as they can. A
-    namespace has one review in progress and a limited number that wait. Reviews of the cluster's resources never wait.
+    namespace has one review in progress and a limited number that wait. Reviews of the cluster's resources wait for no
+    namespace.
 
     Args:
         limits: The limits for policies, and `policy_reviews_in_flight`, which applies to the cluster and to all namespaces.

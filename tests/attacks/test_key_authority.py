@@ -273,7 +273,7 @@ PLACES: list[tuple[object, str]] = [
     (statement, "parse"),
     (KeyedAuthority, "_check_proofs"),
     (KeyedAuthority, "_find_signers"),
-    (public_keys, "_signatures"),
+    (public_keys, "_signatures_and_hints"),
     (signed_content, "Verified"),
 ]
 

@@ -168,9 +168,7 @@ def _limit_checks(checks: tuple[Check, ...]) -> tuple[Check, ...]:
 def _join_notes(evaluation: Evaluation) -> str:
     notes: list[str] = []
     if evaluation.outcome is Outcome.PASS:
-        for fact in evaluation.facts:
-            if fact.note and fact.note not in notes:
-                notes.append(fact.note)
+        notes += dict.fromkeys([fact.note for fact in evaluation.facts if fact.note])  # without duplicates
     if evaluation.note:
         notes.append(evaluation.note)
     if len(evaluation.checks) > _MAX_CHECKS:

@@ -80,6 +80,11 @@ def compile_exception(document: Document, limits: Limits, now: float | None = No
         problems.add("metadata.creationTimestamp", "is missing", expected=expected)
     else:
         _check_lifetime(created, resource.spec.expires_at.timestamp(), limits, now, problems)
+    return _compile(resource, created, problems)
+
+
+def _compile(resource: TrustExceptionResource, created: float | None, problems: Problems) -> TrustException:
+    """Return the compiled exception, or raise `Invalid` with the earlier `problems` and those of its image patterns."""
     images = _parse_images(resource.spec.match.images, problems)
     problems.check()
     return _build_exception(resource, images, cast("float", created))  # `check` has raised if `created` is None

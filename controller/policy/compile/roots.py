@@ -195,7 +195,10 @@ def read_root(document: Document, limits: Limits, data: ReferencedObjects) -> Tr
     Raises:
         Invalid: As for `check_root`.
     """
-    resource = _validate(document)
+    return _read_source(_validate(document), limits, data)
+
+
+def _read_source(resource: TrustRootResource, limits: Limits, data: ReferencedObjects) -> TrustedRoot | Tuf | Reason:
     spec, name = resource.spec, resource.metadata.name
     if spec.tuf is not None:
         return spec.tuf

@@ -38,7 +38,7 @@ evidence."""
 _REJECTION_CODES: Final = frozenset({Code.UNAUTHORIZED, Code.RATE_LIMITED})
 """Codes for an answer in which the registry rejects or limits the login."""
 _LOGIN_INDEPENDENT_CODES: Final = frozenset({Code.BUSY, Code.ADDRESS_NOT_ALLOWED, Code.BLOCKED})
-"""Codes that would be the same with any login: the request was not sent, or the registry blocks the content."""
+"""Codes that no other login may change: the request was not sent, or the registry blocks the content."""
 
 
 class RepositoryAccess(NamedTuple):

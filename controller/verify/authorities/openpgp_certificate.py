@@ -16,6 +16,7 @@ Post-quantum signatures are verified by the library `pysequoia`.
 
 import math
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain
 from typing import Final
 
 from msgspec import Struct, field
@@ -215,7 +216,8 @@ def _find_signed_key(revocation: SignaturePacket, preceding_key: bytes, groups: 
         follows_other_certificate = not preceding_key.startswith(group.key.framed)
         if follows_other_certificate and not _has_supported_hash(revocation):
             raise _unknown_target(issuer=group.key)
-        for key in (preceding_key, *_framed_keys(group)):
+        # Not a tuple: the framed form of every subkey contains a copy of the primary key.
+        for key in chain((preceding_key,), _framed_keys(group)):
             if revocation.digest_start_matches(key) and _is_made_by(group.key, revocation, key):
                 return key
     return None

@@ -139,7 +139,7 @@ def find(
     certificate. A trusted root that lists intermediates limits the time in which they may be used (`validFor`). A signer
     must not evade that limit by supplying a retired intermediate.
 
-    `limit` is the maximum number of certificates per chain.
+    `limit` is the maximum number of certificates above the leaf.
     """
     lists_intermediates = len(authority.chain) > 1
     if not lists_intermediates:

@@ -122,7 +122,7 @@ SUBJECTS: Final = {
         exception_and_root_fields.ROOT_WITHOUT_CASE,
         exception_and_root_fields.evaluate_root,
         f"{_compile}.roots",
-        "_read",
+        "_read_source",
     ),
 }
 CASES: Final = [pytest.param(kind, path, id=f"{kind} {path}") for kind, of in SUBJECTS.items() for path in of.cases]

@@ -150,7 +150,7 @@ class VulnerabilityQuery(PredicateQuery):
         return replace(result, problem=problem, content=(QueryAnswer(hits, note, scanned_at=result.created),))
 
     def _matches(self, finding: ScanFinding) -> bool:
-        # Besides its own ID, a finding has aliases (`same`), the advisories that cover it, and, if it is an advisory itself,
+        # Besides its own ID, a finding has aliases, the advisories that cover it, and, if it is an advisory itself,
         # the vulnerabilities in it (`parts`).
         names = (finding.id, *finding.aliases, *finding.advisories, *finding.parts)
         return any(name.lower() in self._identifiers for name in names)

@@ -245,11 +245,11 @@ def _other_referrers(
     """Return the referrers that are not already listed as evidence, or as a part that could not be read."""
     listed_manifests = {attachment.origin.manifest for attachment in evidence}
     listed_manifests |= {entry.origin.manifest for gap in gaps for entry in gap.unread}
+    gap_sources = "\n".join(gap.source for gap in gaps)  # the gap of a referrer names it by its short digest
     artifacts = []
     for referrer in referrers:
         digest = referrer.digest
-        is_named_by_gap = any(digest.short in gap.source for gap in gaps)  # `source` is a text with the short digest
-        if digest not in listed_manifests and not is_named_by_gap:
+        if digest not in listed_manifests and digest.short not in gap_sources:
             artifact_type = referrer.artifact_type or referrer.media_type
             artifacts.append(AttachedArtifact("Other", f"referrer {digest.short}", str(digest), artifact_type))
     return artifacts

@@ -9,8 +9,9 @@ The source is the repository in the build command, unless the command replaces a
 - the argument `source`: another frontend reads the Dockerfile (`BUILDKIT_SYNTAX`);
 - no `frontend`, or an incomplete list of dependencies: build steps (LLB) replace the Dockerfile.
 
-Even minimal provenance (`mode=min`) shows these replacements. It omits only `--build-arg` values, which cannot replace the
-Dockerfile. The arguments `filename`, `target` and `contextsubdir` are not checked: they choose within the repository.
+Minimal provenance (`mode=min`) shows these replacements, too. It omits ordinary build arguments, which change only the parts
+that the Dockerfile leaves open.
+The arguments `filename`, `target` and `contextsubdir` are not checked: they choose within the repository.
 """
 
 from typing import Final
