@@ -80,7 +80,7 @@ class Leader:
         election: LeaderElection,
         clock: Callable[[], float],
     ) -> None:
-        """Create all objects. No request is sent before `run`."""
+        """Create all objects. No request is sent before `run`. `places` has the names of Sigward's own objects."""
         self._client = client
         self._engine = engine
         self._places = places
@@ -105,7 +105,7 @@ class Leader:
             client, self._writer, places, settings, self._telemetry, self._warn_of_secret, self._clock
         )
         # Our issuer repairs `caBundle` by itself. The watch checks that field only if another party, such as cert-manager,
-        # writes it.
+        # writes it. `verifies` then tells the watch whether a `caBundle` verifies the serving certificate.
         issuer_writes_ca_bundle = settings.certificates.source is CertificateSource.OWN
         self._webhooks = WebhookWatch(
             client,
@@ -150,8 +150,8 @@ class Leader:
             return
         secrets = EvidenceSecrets(self._client, self._places.namespace, settings.cache.shared_secrets, settings.limits)
         self._evidence = EvidenceWriter(secrets, self._writer, outage_gate.seen, settings, self._telemetry, self._clock)
-        outage_gate.read = secrets.answer
-        outage_gate.writer = self._evidence
+        outage_gate.read = secrets.answer  # reads a stored answer
+        outage_gate.writer = self._evidence  # receives the new answers of registries, and stores them
 
     def _set_up_reverification(self, election: LeaderElection) -> None:
         """Create the re-verification of running images, and the tasks that store its results."""
@@ -219,7 +219,7 @@ class Leader:
                     check = partial(
                         self._installation_check.run,
                         grace=self._settings.limits.webhook_grace,
-                        export=self._webhooks.set_open_start,
+                        export=self._webhooks.set_open_start,  # reports "nothing is enforced yet" as drift
                         warn=self._warn_of_check,
                     )
                     group.create_task(run_with_restarts("installation check", check), name="installation check")
@@ -256,6 +256,7 @@ class Leader:
             await asyncio.sleep(_ROOT_CHECK)
             before = self._policies.current
             await self._engine.recompile_if_roots_changed(self._policies)
+            # A recompilation installs its result without calling `_use_policies`, so the tasks are woken here.
             if self._policies.current is not before:
                 self._policies_changed()
 

@@ -3,6 +3,9 @@
 The two places are cosign's `.sig` tag and the referrers. The second is also asked if the first has no signature, fails, or
 is slow. If it was not asked, the result is *partial*. A partial result can admit an image, but not deny it: the caller must
 search both places if the signatures that were found are not enough, because "not asked" does not mean "absent".
+
+Reading a place returns `Findings`: the possible signatures there, and a `Gap` for each failed request. The content of the
+signatures is in blobs, which `search.blobs` downloads.
 """
 
 import asyncio
@@ -63,6 +66,8 @@ async def discover_signatures(
             second_request = asyncio.create_task(_read_place(search, repository, second_place))
         return second_request
 
+    # All requests in this block share the deadline of `lookup`. `repository` may be a separate repository for
+    # signatures, so the registry client is also told where the image is.
     with current_lookup(seconds) as lookup:
         lookup.image_repository = image_repository
         timer = asyncio.get_running_loop().call_later(first.wait_seconds, start_second_request)
@@ -73,7 +78,7 @@ async def discover_signatures(
             skips_second_place = first_was_in_time and _has_signatures_and_no_gap(findings)
             if not skips_second_place:
                 second_findings = await start_second_request()
-                # Messages name the first piece of evidence. So the tag always comes first, as in `discover`.
+                # Messages name the first signature, and must not depend on the order of asking. So the tag comes first.
                 findings = findings + second_findings if is_tag_first else second_findings + findings
             await search.blobs.fetch_all()
             discovery = search.collect(findings)

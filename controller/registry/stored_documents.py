@@ -1,16 +1,18 @@
 """Fetch documents that are covered by the signature of their holder (`storedAs`). Nothing is verified here.
 
-A round reads up to `limits.documentsPerImage` manifests:
+Documents are fetched in batches, called *rounds*. A round reads up to `limits.documentsPerImage` manifests:
 
     1. Read each manifest, by its digest.
     2. Fetch the signatures of its holder, which is the manifest itself or the index.
     3. Fetch the documents of the holders that have a signature, by their digests.
 
-Further manifests, and further referrers of a signed index, are a gap. Later rounds close it (ADR 0026).
+Manifests beyond that limit are recorded in a gap, and later rounds read them (ADR 0026). The same applies to *older
+referrers*: referrers of a signed index that the first round did not reach. A signature of the index may be among them.
 
 Terms: a *document* is an SBOM, a scan or a statement without a signature of its own, such as BuildKit's provenance. Its
 *holder* is the manifest that contains it, or the index that lists this manifest. An *entry* is such a manifest in a listing.
 A *gap* records unread content. `hides_attestations` marks a gap that an attacker may have caused, to hide documents.
+An *attachment* is a fetched layer that may be a signature.
 """
 
 from collections.abc import Sequence
@@ -115,6 +117,7 @@ class DocumentSearch:
         self._on_listed = on_listed
         self._on_listing = on_listing
         self._index: Manifest | None = None
+        # Stays None unless the index is the holder. `_read_manifests` then sets it for each batch of manifests.
         self._index_signatures: HolderSignatures | None = None
 
     async def first_round(self) -> Discovery:
@@ -131,7 +134,7 @@ class DocumentSearch:
         if unread := tuple(entry for entry in listing.entries if entry.id not in results):
             gaps.append(gap_for_unread(unread, self._limits, listed_count=len(listing.entries)))
         if self._index_signatures and self._index_signatures.older_referrers:
-            gaps.append(self._index_signatures.older_referrers)
+            gaps.append(self._index_signatures.older_referrers)  # a gap that lists them for later rounds
         return _merge(_only_gaps(*gaps), *results.values())
 
     async def all_rounds(self) -> Discovery:
@@ -154,8 +157,9 @@ class DocumentSearch:
         manifests = [entry for entry in entries if not is_holder_signature_entry(entry.listed)]
         results = await self._read_manifests(manifests)
         if self._index_signatures and self._index_signatures.older_referrers:
-            # The index may have older signatures, and `_read_older_signatures` pairs them only with the first round's
-            # manifests. So a signature of these later manifests may stay unnoticed, and their results get a permanent gap.
+            # An older referrer may be a signature of the index, which would cover these manifests too. But
+            # `_read_older_signatures` applies such a signature only to the manifests of the first round. So the results
+            # of these later manifests stay incomplete, and get a gap that no round closes.
             gap = _without_entries(self._index_signatures.older_referrers)
             results = {entry_id: replace(result, gaps=(*result.gaps, gap)) for entry_id, result in results.items()}
         if older_referrers := [entry for entry in entries if is_holder_signature_entry(entry.listed)]:
@@ -274,6 +278,7 @@ class DocumentSearch:
 
         # `_index_signatures` is set only if the index is the holder. Otherwise the manifest itself is the holder.
         signatures = self._index_signatures or await self._fetch_holder_signatures(manifest)
+        # `unfetched` names the content that a failure leaves unusable: here the manifest and its holder's signatures.
         gaps = tuple(replace(gap, unfetched=(origin.manifest, *signatures.listed_digests)) for gap in signatures.gaps)
         if not signatures.attachments:
             # Unsigned documents are not fetched. Only their types are noted, so that a denial can mention them.
@@ -302,7 +307,8 @@ class DocumentSearch:
             query.image_repository,
             on_listing=self._on_listing,
         )
-        self._on_listed(signatures.listed_digests)  # a new signature may cover a document that fails the policy
+        # Tell the cache about the signatures, too: a new signature can make a failing document count.
+        self._on_listed(signatures.listed_digests)
         return signatures
 
     def _find_exceeded_limit(self, origin: Origin, layers: Sequence[DocumentLayer]) -> Refused | None:
@@ -355,7 +361,7 @@ def _only_gaps(*gaps: Gap) -> Discovery:
 
 def _without_entries(gap: Gap) -> Gap:
     """Return the gap without its unread entries, so that no later round tries to close it."""
-    return replace(gap, unread=(), weight=0)
+    return replace(gap, unread=(), weight=0)  # `weight` is the memory that `unread` takes
 
 
 def _merge(*results: Discovery) -> Discovery:

@@ -21,8 +21,8 @@ def audit_line(
 ) -> dict[str, Any]:
     """Return the line as a JSON object; `duration` is in seconds.
 
-    If `review` is None, the request was unreadable and the line has only the first fields. Dry runs are marked with
-    `dryRun`.
+    If `review` is None, the request was unreadable and the line has only `uid`, `verdict`, `allowed`, `duration` and
+    `message`.
     """
     line: dict[str, Any] = {
         "uid": header.uid,
@@ -43,7 +43,8 @@ def audit_line(
         line["subresource"] = review.subresource
     if review.dry_run:
         line["dryRun"] = True
-        # The installation check provokes this refusal on purpose. The note tells readers of the log that it is no fault.
+        # To check that the API server reaches the webhook, the operator submits an invalid TrustPolicy named `PROBE_NAME`.
+        # The note tells readers of the log that its refusal is no fault.
         if answer.message and (kind, review.name) == ("TrustPolicy", PROBE_NAME):
             line["message"] = f"{PROBE_NOTE} ({answer.message})"
     if creates_mirror_pod(review):
@@ -67,7 +68,7 @@ def _image(report: Report) -> dict[str, Any]:
         image["reason"] = _reason(report.reason)
     if report.stale:  # the registry was unavailable, and earlier evidence was used
         image["stale"] = True
-    if report.unpinned:
+    if report.unpinned:  # the Pod names the image by tag alone, so the node may pull another digest
         image["unpinned"] = True
     # These policies let a Pod keep its tag (`unsafeKeepTag`). That matters only for a Pod's image without a digest.
     if report.tag_kept_by and report.container_image.in_pod and "@" not in report.container_image.image:

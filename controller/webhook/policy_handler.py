@@ -41,12 +41,13 @@ class PolicyReviews:
     """Checks policies, trust roots and exceptions, in threads.
 
     A costly policy takes a thread for a good part of a second. So the cluster's resources have their own thread and their
-    own limit: administrators can revoke a key or write an exception while namespaces write as many policies as they can. A
-    namespace has one review in progress and a limited number that wait. Reviews of the cluster's resources wait for no
-    namespace.
+    own budget: administrators can revoke a key or write an exception while namespaces write as many policies as they can.
+
+    A review reserves a unit of its budget, and then runs in the budget's thread. If no unit is free for it, a namespaced
+    review may wait in the budget's queue (`_may_wait`). A review of a cluster resource is answered with `Busy` instead.
 
     Args:
-        limits: The limits for policies, and `policy_reviews_in_flight`, which applies to the cluster and to all namespaces.
+        limits: The limits for policies, and `policy_reviews_in_flight`, which is the size of each of the two budgets.
         unmatched: The setting `unmatchedImages`.
         snapshot: Returns the policies in force; None before the first are loaded.
         clock: Returns POSIX seconds.
@@ -69,6 +70,7 @@ class PolicyReviews:
         self._namespaced_budget = Budget(total, what, namespace=_ONE_AT_A_TIME)
         self._cluster_thread = ThreadPoolExecutor(1, thread_name_prefix="policies")
         self._namespaced_thread = ThreadPoolExecutor(1, thread_name_prefix="policies")
+        # A namespace may have the fraction `namespace_share` of all reviews: one in progress, and the rest waiting.
         reviews_per_namespace = Share.of(total, limits.namespace_share, setting="").limit
         self._max_waiting_per_namespace = reviews_per_namespace - _ONE_AT_A_TIME.limit
         self._waiting_reviews = 0
@@ -100,6 +102,7 @@ class PolicyReviews:
         else:
             budget, thread = self._cluster_budget, self._cluster_thread
         requesters = Requesters(review.namespace)
+        # A review that may not wait continues only if a unit is free. `shortage` is empty in that case.
         if not self._may_wait(review.namespace):
             why_busy = budget.shortage(count=1, holder="", requesters=requesters)
             if why_busy:
@@ -113,7 +116,7 @@ class PolicyReviews:
             return await asyncio.get_running_loop().run_in_executor(thread, self._check, review)
 
     def _may_wait(self, namespace: str) -> bool:
-        """Whether a further review may wait for its thread. The number is limited, because a review stays in memory."""
+        """Whether a further review may wait for a unit. The number is limited, because a review stays in memory."""
         if not namespace or self._waiting_reviews >= self._limits.policy_reviews_in_flight:
             return False
         return self._namespaced_budget.queued(namespace) < self._max_waiting_per_namespace
@@ -168,6 +171,7 @@ class PolicyReviews:
             case "TrustRoot":
                 check_root(document, self._limits)
             case _:
+                # No trusted roots are passed: a policy may name a TrustRoot that is created later.
                 compiled = compile_new_policy(document, self._limits, Roots({}, self._limits))
                 if kind == "TrustPolicy":
                     self._check_namespace_totals(document)

@@ -5,6 +5,8 @@ be charged. And it records when the lookup waits inside Sigward, for example in 
 
 The recorded waits matter after a timeout. If a registry does not answer, Sigward may use earlier evidence. It must not do so
 if the lookup spent its time in a queue of Sigward, which a tenant can fill on purpose. `delay_within` tells the cases apart.
+
+A `Budget` limits concurrent work, and a *share* is the part of it that a single namespace may use.
 """
 
 import asyncio
@@ -95,14 +97,20 @@ class Requesters:
         """
         now = asyncio.get_running_loop().time()
         half_of_timeout = seconds / 2
+
+        # 1. The preparation left the registry less than half of the timeout, and less time than it took itself.
         preparation = self._preparation
         if preparation is not None and preparation.description:
             preparation_seconds = preparation.ended - preparation.started
             registry_seconds = now - preparation.ended  # negative while the preparation still runs
             if registry_seconds < preparation_seconds and registry_seconds < half_of_timeout:
                 return preparation.description
+
+        # 2. The lookup is still waiting inside Sigward.
         if current_reason := self.delay:
             return current_reason
+
+        # 3. The last wait was cut off, or it ended so recently that the registry has had less than half of the timeout.
         if self._last_delay_was_cancelled or now - self._last_delay_ended < half_of_timeout:
             return self._last_delay_reason
         return ""

@@ -4,6 +4,9 @@ An *authority* is an entry of the policy that trusts some signers. `rule.of` sel
 *index* in `policy.authorities`. A *position* is an offset in `rule.of`, and every list "by authority" has that order.
 
 A *matching* maps the positions of as many authorities as possible to a different signer for every authority.
+
+An authority may have a *role*, and `rule.per_role` demands a number of authorities per role. An `AuthorityResult` is the
+result of verifying some evidence under one authority. Its *facts* are the signatures or attestations that were accepted.
 """
 
 import math
@@ -106,6 +109,7 @@ def evaluate_signature(
     expected = _describe_rule(policy, rule) + describe_conditions(rule, findings.reference)
     if reason := reasons.undecided_reason(findings, all_results, expected):
         return Evaluation("signature", Outcome.UNDECIDED, reason, checks)
+    # Sigward rejected an answer of the registry, for example at a size limit. That answer may have held the signature.
     if reason := reasons.rejected_lookup_reason(findings, expected):
         return Evaluation("signature", Outcome.FAILED, reason, checks)
     # At time infinity, every signature is old enough.
@@ -191,6 +195,7 @@ def _no_signature_reason(results: Sequence[AuthorityResult], expected: str, find
     """Describe the existing evidence: signatures that do not count, or only attestations."""
     rejected = [result for result in results if not result.facts and _may_be_signature(result)]
     reason = reasons.no_valid_evidence_reason(rejected, findings, expected)
+    # No result has an accepted signature at this point, so every fact is an attestation.
     attestations = sorted({fact.predicate_type for result in results for fact in result.facts})
     if reason.code is Code.NO_EVIDENCE and attestations:
         found = f"no signature, only attestations of type {reasons.shorten(attestations)}"

@@ -7,7 +7,8 @@ An example is the SBOM that BuildKit stores in an index. It is trusted if a trus
 manifest that contains it, or the index. A `DocumentPlace` is one such way to store a document, either inside the index or as
 a referrer. `platforms.py` calls `add_stored_documents`, and then evaluates these documents like attestations.
 
-A *piece* is a single signature, attestation or document. A *gap* is a failed lookup.
+A *piece* is a single signature, attestation or document. A *gap* is a failed lookup. `Findings` has the pieces and gaps
+of a digest and of its platforms. `holder.subject` of a document is the digest of the image that the document describes.
 """
 
 from collections.abc import Sequence
@@ -54,10 +55,12 @@ def add_stored_documents(
         with_platform_evidence: Whether evidence that is attached to a platform's own digest counts. It does not under
             `platforms: Index`.
     """
+    # `index_documents` are stored inside the index. `index_findings` has the evidence that is attached to its digest.
     index_documents = _documents_in(task, rule, findings, [place for place in rule.places if place.is_in_index])
     index_findings = _accepted_attachments(task, rule, findings)
     movable_pieces = list(index_documents.pieces)
-    if task.requirement.platforms is not Platforms.EACH:  # under `Each`, nothing counts that is attached to the index
+    # Documents inside the index can always count for a platform. Attached documents can too, except under `platforms: Each`.
+    if task.requirement.platforms is not Platforms.EACH:
         movable_pieces += index_findings.pieces
 
     # Move each document that describes a platform (`holder.subject`) from the index to the evidence of this platform.
@@ -86,9 +89,11 @@ def add_stored_documents(
         platforms=tuple(platforms),
     )
     if not with_platform_evidence and findings.depth >= Depth.PLATFORM_MANIFESTS:
-        # The evidence of the platforms does not count here. Mark it as read, so that the gate does not fetch it.
+        # `depth` tells how much was read. The platforms' manifests are read, and the next level would be their evidence.
+        # That evidence does not count here, so it is marked as read and never fetched.
         index_findings = replace(index_findings, depth=Depth.PLATFORM_EVIDENCE)
     has_platform_documents = bool(moved_ids or index_documents.pieces)
+    # An index that was not read completely may have documents about platforms, too.
     is_unread = (
         bool(index_documents.gaps) or findings.manifest_error is not None or findings.depth < Depth.PLATFORM_MANIFESTS
     )
@@ -153,7 +158,10 @@ def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) ->
 
 
 def _has_trusted_fact(task: Task, rule: CompiledAttestation, findings: Findings) -> bool:
-    """Whether an authority of the rule has verified any piece, with a signer that is not revoked."""
+    """Whether an authority of the rule has verified any piece, with a signer that is not revoked.
+
+    `result.facts` is the verified content of a piece. It is empty if the verification failed.
+    """
     for authority in rule.wrapped_authorities:
         if any(result.facts for result in authority_results(findings, authority, task.revoked)):
             return True

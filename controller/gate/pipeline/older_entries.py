@@ -3,6 +3,8 @@
 An *entry* is an item of a registry's listing, such as a referrer. It holds *pieces*: single signatures or attestations. The
 *gaps* of the evidence record the failed lookups and the unread entries. An entry is cached without its payloads, because an
 image may have hundreds of entries.
+
+A *location* is a repository in which evidence for a digest is searched. A *round* fetches one batch of its unread entries.
 """
 
 import asyncio
@@ -69,7 +71,8 @@ class OlderEntries:
         """Add the unread entries that the cache can supply. Also return when their pieces were fetched, by piece ID.
 
         An entry is left out if it is older than `max_age` seconds (infinity accepts every age), or if it holds a piece in
-        `refetch_ids`. It is also left out if its result under some authority is not cached, because it has no payload.
+        `refetch_ids`. It is also left out if an authority has no cached result for it: without the payload, it cannot
+        be verified again.
         """
         contents: _EvidenceByEntryId = {}
         fetched_at: dict[str, float] = {}
@@ -82,6 +85,8 @@ class OlderEntries:
             ttl = self._time_to_live(location, entry, cached.value, max_age)
             if max_age != math.inf and not cached.is_fresh(self._clock(), ttl):
                 continue
+            # Leave out the parts that the registry has stopped listing. A lookup of the whole location may have noticed
+            # that (`removed_entries`), or a later fetch of this entry (`cached.value.removed_entries`).
             deleted = removed_entries | cached.value.removed_entries
             remaining = cached.value.without(deleted) if deleted else cached.value
             try:
@@ -98,14 +103,14 @@ class OlderEntries:
         ttl = cache.refusal_ttl if content.gaps else max_age
         if not location.document_place:
             return ttl
-        # An unsigned document is trusted by a signature of its holder, the manifest that contains it. This signature may be
-        # added or removed at any time, so the entries of such a location expire sooner.
-        if content.pieces:
+
+        # This location has documents, such as SBOMs, without a signature of their own. A document is a piece only if its
+        # *holder*, the manifest or index that contains it, is signed.
+        if content.pieces:  # the holder is signed, but its signature may be removed
             return min(ttl, cache.evidence_ttl)
-        # It was read as a possible signature of the holder, and is none: that cannot change.
-        if is_holder_signature_entry(entry.listed):
+        if is_holder_signature_entry(entry.listed):  # read as a possible signature of the holder, and will never be one
             return ttl
-        return min(ttl, cache.refusal_ttl)
+        return min(ttl, cache.refusal_ttl)  # a manifest without signed documents: its holder may be signed at any time
 
     async def add_next_round(
         self, caller: Caller, location: Location, evidence: RepositoryEvidence, authorities: Sequence[EvidenceVerifier]
@@ -151,7 +156,7 @@ class OlderEntries:
             contents[entry_id] = replace(verified, pieces=pieces)
 
             key = (caller.source.scope, location, entry_id)
-            if fetched.is_settled:
+            if fetched.is_settled:  # no temporary failure: another fetch would give the same result
                 shrunk = tuple(piece.evidence for piece in pieces)
                 to_cache = replace(fetched, pieces=shrunk, ids_without_payload=frozenset(piece.id for piece in shrunk))
                 self._cache.put(key, to_cache, fetched_at, _count_items(verified) * _PIECE_BYTES)
@@ -192,6 +197,7 @@ class OlderEntries:
             ttl=self._settings.cache.evidence_ttl,
             not_before=self._store.cache.fetched_at(caller.source, location),
         )
+        # `shared_at` is when another replica asked the registry; None if this replica had to ask by itself.
         fetched_by_entry_id, shared_at = await self._shared.run(caller, accepted_answers, fetch_from)
         fetched_at = started if shared_at is None else shared_at
         return fetched_by_entry_id, fetched_at

@@ -1,8 +1,11 @@
-"""Steps 4 to 6 of `gate.py` in further rounds, for images with more evidence than the first round reads (ADR 0026).
+"""Fetch, verify and evaluate in further rounds, if an image has more evidence than the first round reads (ADR 0026).
 
 Example: an image is scanned every night, and has 300 attestations. The first round reads only the newest. The rest are
-*unread entries*: the registry has listed them, but they were not fetched. They are recorded in the gaps of the evidence.
-Every further round fetches and verifies some of them, until no unread entry can change a result.
+*unread entries*: the registry has listed them, but they were not fetched. Every further round fetches and verifies some of
+them, until no unread entry can change a result.
+
+A *piece* is a single signature or attestation in an entry. A *location* is a repository in which evidence for a digest is
+searched. `Findings` has the pieces that were read so far, and *gaps*, which record failed lookups and unread entries.
 
 The rounds may end at any time, by a limit or by the deadline, and the verdict is still safe: a requirement that a further
 statement could fail does not pass while entries are unread.
@@ -54,7 +57,7 @@ class _RoundsResult(Struct, frozen=True):
     fetched_at: dict[str, float]
 
     def expired_ids(self, ttl: float, now: float) -> set[str]:
-        """Return the IDs of the pieces that were fetched `ttl` seconds ago or earlier."""
+        """Return the IDs of the pieces that were fetched at least `ttl` seconds ago."""
         return {piece_id for piece_id, since in self.fetched_at.items() if since + ttl <= now}
 
 
@@ -97,6 +100,8 @@ class OlderEvidence:
             if expired_ids and _depends_on_pieces(result, expired_ids, pending):
                 result = await self._run_rounds(pending, findings, max_age=ttl)
 
+        # The report may be reused until the next cached piece expires. The pieces in `expired_ids` do not shorten that
+        # time: no outcome depends on them, or they were replaced in step 3, or the registry is unavailable.
         cached_until = result.report.cached_until
         for piece_id, since in result.fetched_at.items():
             if piece_id not in expired_ids:
@@ -174,16 +179,20 @@ def _needed_locations(
 
 def _may_change(rule: Rule, result: RequirementResult) -> bool:
     """Whether further evidence may change the result of a requirement."""
+    # A pass is final, because a requirement does not pass while an unread statement could fail it. And only the rules for
+    # signatures and attestations use entries.
     if result.outcome is Outcome.PASS or not isinstance(rule, CompiledSignature | CompiledAttestation):
         return False
+    # An unread entry may hold the missing signature, or the statement that `select: Any` or `Newest` would choose.
     if isinstance(rule, CompiledSignature) or rule.select is not Select.ALL:
         return True
     if isinstance(rule, CompiledVulnerabilities) and rule.vex:  # an unread OpenVEX statement may suppress the findings
         return True
-    if result.outcome is not Outcome.FAILED or result.reason is None:
-        return True
-    # With `select: All`, a failing statement is final, and reading more cannot help. An exceeded limit is no such statement.
-    return result.reason.code is Code.LIMIT_EXCEEDED
+    # With `select: All`, a failing statement is final. A failure at a limit is not, and neither is any other outcome.
+    has_failing_statement = (
+        result.outcome is Outcome.FAILED and result.reason is not None and result.reason.code is not Code.LIMIT_EXCEEDED
+    )
+    return not has_failing_statement
 
 
 def _uses_location(policy: CompiledPolicy, location: Location) -> bool:

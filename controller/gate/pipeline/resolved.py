@@ -1,4 +1,4 @@
-"""The result of step 3 of `gate.py`: a digest, and the fields of its manifest that the later steps need.
+"""The result of resolving an image name: a digest, and the fields of its manifest that verification needs.
 
 An *alias* is the digest of the same bytes by another algorithm. An *artifact* is a manifest that no runtime would start.
 """
@@ -38,7 +38,7 @@ class Resolved(Struct, frozen=True, gc=False):
         nested_aliases: The aliases of the indexes inside an index.
         unsupported: The digests of further children, with an algorithm that Sigward cannot compute.
         is_read: Whether the manifest was fetched and hashed.
-        lacks_nested: Whether it lists indexes that were not read. `DigestResolver.with_children` reads them.
+        lacks_nested: Whether the index lists further indexes that were not read. `DigestResolver.with_children` reads them.
         attestation_manifests: The children in which BuildKit stores unsigned documents, such as SBOMs.
         document_types: If this is itself an attestation manifest of BuildKit, the predicate types of its layers.
     """

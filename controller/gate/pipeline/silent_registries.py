@@ -1,4 +1,7 @@
-"""The gate of replicas and of the operator: it does not wait for a registry that is known not to answer (ADR 0057).
+"""Evaluate images without waiting for a registry that is known not to answer (ADR 0057).
+
+A *gate* evaluates images (*subjects*) against the policies. The webhook replicas and the operator use this one. *Earlier
+evidence* is signatures and attestations that were cached or stored before an outage.
 
 Only the waiting is left out: a lookup starts as usual, but the request gets at once the timeout that it would otherwise get
 at its deadline. `OutageGate` then decides whether earlier evidence may be used, as in every outage.
@@ -59,13 +62,14 @@ class SilenceAwareGate(OutageGate):
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
     ) -> tuple[Report, ...]:
         """Return a report for every subject, in order."""
+        # The operator already calls this inside `not_awaiting`. And while no host is probed, no registry is silent.
         if not self._is_replica or not self._hosts.is_probing:
             return await self._evaluate_waiting(subjects, snapshot, source, deadline)
         is_silent = [self._has_only_silent_registries(subject, snapshot) for subject in subjects]
         if not any(is_silent):
             return await self._evaluate_waiting(subjects, snapshot, source, deadline)
 
-        # Both groups run at the same time, so that the first takes no time away from registries that answer.
+        # Both groups run at the same time, so that the silent subjects do not use up the time of the other subjects.
         silent_subjects = [subject for position, subject in enumerate(subjects) if is_silent[position]]
         other_subjects = [subject for position, subject in enumerate(subjects) if not is_silent[position]]
         silent_reports, other_reports = await gather(
@@ -82,7 +86,10 @@ class SilenceAwareGate(OutageGate):
     async def _evaluate_silent(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
     ) -> tuple[Report, ...]:
-        """Evaluate without waiting. Unless earlier evidence admits all images, evaluate again and wait."""
+        """Evaluate without waiting. Unless earlier evidence admits all images, evaluate again and wait.
+
+        So an image is never denied only because Sigward did not wait.
+        """
         with not_awaiting(self.unawaited):
             reports = await super().evaluate(subjects, snapshot, source, deadline)
         # A report that is undecided does not count as admitted, even if `onUnavailable: Warn` or an exception would let the
@@ -112,6 +119,7 @@ class SilenceAwareGate(OutageGate):
         """Return the digest of a tag. If its registry is silent and an earlier digest is known, do not wait."""
         registry = reference.repository.registry
         if self._hosts.is_silent(registry):
+            # `Undecided` means that no earlier digest can be used. The code below then tries again, and waits.
             with suppress(Undecided), not_awaiting(self.unawaited):
                 earlier = await super().resolve_for_pinning(caller, reference)
                 if self._hosts.is_silent(registry):  # checked again: it may have answered a probe meanwhile
@@ -121,7 +129,7 @@ class SilenceAwareGate(OutageGate):
             resolved = await super().resolve_for_pinning(caller, reference)
         finally:
             timer.cancel()
-        if resolved.stale:
+        if resolved.stale:  # the registry was unavailable, and this is its last known answer
             self._hosts.start_probing(registry)
         return resolved
 

@@ -4,6 +4,9 @@ A policy has *scopes* (registries, repositories or images) and a single trusted 
 whereas Sigward applies every matching policy. So a policy's draft excludes the more specific scopes of all policies
 that apply in its namespace. In OpenShift, a ClusterImagePolicy also wins over an ImagePolicy.
 
+A *draft* is a translated policy before it is written. `run` collects the drafts and the notes for the user. A `Node` is a
+field of an input document. An untranslatable or unknown field *blocks* a draft, which then refuses all its images.
+
 The meaning of the fields is from https://github.com/openshift/api/blob/master/config/v1/types_image_policy.go.
 """
 
@@ -32,6 +35,8 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                 more_specific = [
                     images_of[other] for other in competing_scopes if containers.contains(scope.text(), other.text())
                 ]
+                # A scope's translation may be inexact. To be safe, exclude only the images that are certainly in a scope,
+                # and match all images that are possibly in it.
                 exclusions = tuple(scopes.certain_images(more_specific))
                 by_exclusions.setdefault(exclusions, []).extend(images_of[scope].possible)
                 if namespace and any(_covers(other.text(), scope.text()) for other in cluster_scopes):
@@ -39,7 +44,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                     run.stricter(scope, problem, "remove the scope")
 
             draft = Draft(document, object_name(document), images=[], namespace=namespace, origin=("OpenShift",))
-            with run.attempt(document["spec"]["policy"], draft):
+            with run.attempt(document["spec"]["policy"], draft):  # blocks the draft if this cannot be translated
                 _require_signature(run, draft, document["spec"]["policy"].required())
             for excluded, matched in by_exclusions.items():
                 run.add(replace(draft, images=matched, excluded=list(excluded)))

@@ -62,10 +62,12 @@ def finish(run: Translation) -> list[Imported]:
     policies: list[tuple[Draft, ImageSet]] = []
     for draft in run.drafts:
         if not draft.namespace:
+            # `run.namespaces` has the selector terms that limit every imported ClusterTrustPolicy to some namespaces.
             terms = [*draft.selectors.get("namespaceSelector", ()), *run.namespaces]
             draft.selectors = draft.selectors | {"namespaceSelector": terms}
         if not draft.requirements and not draft.blockers:
             run.block([draft], draft.node, "this rule names no signer", "add the trusted signers")
+        # `allowed` is the name that a draft gives to the requirement `unsafeAllowUnsigned`.
         only_admits_unsigned = list(draft.requirements) == ["allowed"] and not draft.blockers
         if only_admits_unsigned:
             if EVERY_IMAGE in draft.images:
@@ -101,6 +103,7 @@ def _names(drafts: Sequence[Draft]) -> Iterator[str]:
     for draft, number, name in numbered:
         valid_name = unique_name(draft.name, taken=())  # in lower case, without special characters, and not too long
         is_unique = name_counts[draft.namespace, name] == 1
+        # The policy that refuses all unmatched images has no original, and keeps its fixed name even if that repeats.
         if valid_name == draft.name and (is_unique or draft.is_for_unmatched):
             yield name
         else:
@@ -134,6 +137,7 @@ def _valid_policy(run: Translation, draft: Draft, name: str, images: ImageSet) -
     """
     kind = "TrustPolicy" if draft.namespace else "ClusterTrustPolicy"
     spec, problem = _spec(draft, images), ""
+    # `NO_IMAGE` is a requirement that no image passes.
     refusal = {"mode": draft.mode, "require": [{"name": "untranslated", **NO_IMAGE}], "message": _BLOCKED_MESSAGE}
     refusal_with_match = {"match": spec["match"], **refusal}
     refusal_by_patterns = {"match": {"images": list(images.patterns)}, **refusal}

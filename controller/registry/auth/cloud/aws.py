@@ -41,7 +41,7 @@ class Aws(CloudIdentity):
 
     hosts = _hosts_pattern()
     username = "AWS"
-    expiry_statuses = frozenset({400, 401, 403})
+    expiry_statuses = frozenset({400, 401, 403})  # the registry may answer an expired token with any of these
 
     def __init__(self, context: Context, endpoint: Endpoint) -> None:
         super().__init__(context, endpoint)
@@ -60,7 +60,7 @@ class Aws(CloudIdentity):
         return next(region for region in match.groups() if region)
 
     def missing(self) -> str:
-        """Say how to set up the identity; empty if there is one for the registry's partition."""
+        """Return advice on setting up an identity; empty if the process has one for the registry's AWS partition."""
         return self._account.missing(
             self._region, region_advice=f"set registries.{self.endpoint.name}.cloudHost or AWS_REGION"
         )
@@ -97,7 +97,7 @@ class Aws(CloudIdentity):
         body = await self.context.services.call(
             url, f"{needed_permissions} for {self._account.name}", headers=headers, body=b"{}"
         )
-        with reading(url):
+        with reading(url):  # turns a parsing error into `Unauthorized`, without quoting the secret answer
             data = json.loads(body)["authorizationData"]
             if not self._is_public:  # the private API wraps the object in a list
                 data = data[0]
