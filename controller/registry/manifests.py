@@ -23,10 +23,11 @@ _FALLBACK_TAG_CHARACTERS: Final = 64
 _BLAKE3: Final = re.compile(r"blake3:[0-9a-f]{64}")
 """A valid digest that Sigward cannot compute (image specification, "Registered algorithms")."""
 
-# Members that show the kind of a document. A document with members of two kinds, or of an unsupported kind, is ambiguous.
+# Members that show the kind of a document. An image or index that has a member of another kind is ambiguous.
 _IMAGE_ONLY: Final = frozenset({"config", "layers"})
 _INDEX_ONLY: Final = frozenset({"manifests"})
 _OTHER_KINDS: Final = frozenset({"fsLayers", "history", "signatures", "blobs"})
+"""The first three members belong to Docker schema 1, and `blobs` belongs to an OCI artifact manifest."""
 
 
 def _by_folded_name(*names: str) -> Mapping[str, str]:

@@ -27,7 +27,7 @@ IMAGE_FAULTS: Final = frozenset(
 
 
 def has_image_fault(result: RequirementResult) -> bool:
-    """Return whether a trusted statement rejects the image itself under this requirement."""
+    """Return whether this requirement has found a fault, in a trusted statement or in the image's configuration."""
     return not IMAGE_FAULTS.isdisjoint(_failures(result))
 
 
@@ -37,7 +37,7 @@ def needs_new_image(report: Report, result: RequirementResult) -> bool:
     That is so if the image is revoked, or if one of its faults denies it. It is also so if a statement of the same
     predicate type reports a fault: new evidence for this digest could be selected instead of that statement, and hide it.
     """
-    predicate_types = set(result.demand.predicate_types)
+    predicate_types = set(result.demand.predicate_types)  # `demand` describes the evidence that a requirement asks for
     for policy in report.policies:
         if policy.reason and policy.reason.code is Code.REVOKED:
             return True

@@ -1,8 +1,10 @@
 """Rollouts: the ReplicaSets that controllers create, and warnings about new Pods that will be refused (ADR 0022).
 
-A Deployment creates a ReplicaSet, and that creates Pods. `handler.py` may admit such a ReplicaSet without an evaluation,
-because each of its Pods is evaluated. And an update of a template restarts all Pods, so it also warns about the images that
-the update does not change.
+A Deployment creates a ReplicaSet, and the ReplicaSet creates Pods. The webhook's handler uses this module for two purposes:
+
+- It may admit such a ReplicaSet without an evaluation, because each of its Pods is evaluated (`leaves_verdict_to_pods`).
+- An update of a Pod template replaces all Pods, and all images of the new Pods are evaluated. So the handler also warns
+  about the images that the update does not change (`restarted_images`).
 """
 
 from collections.abc import Iterable, Sequence
@@ -32,7 +34,7 @@ def leaves_verdict_to_pods(review: Review, table: ImageTable, policies: Iterable
     for owner in owners:
         if isinstance(owner, dict) and owner.get("controller") is True:
             group = str(owner.get("apiVersion")).rpartition("/")[0]
-            if table.has_template((group, str(owner.get("kind")))):
+            if table.has_template((group, str(owner.get("kind")))):  # the owner is a workload
                 return True
     return False
 

@@ -69,7 +69,11 @@ class EvaluationRequest(Struct, frozen=True):
 
 
 class EvaluatedRequest(Struct, frozen=True):
-    """The reports for a request. `groups` are in the order of the request's groups."""
+    """The reports for a request.
+
+    A group is a workload from a manifest, with the reports of its images. Its workload is None for images that were given
+    only by name. The groups are in the order of the input.
+    """
 
     request: EvaluationRequest
     groups: tuple[tuple[ManifestWorkload | None, tuple[Report, ...]], ...]
@@ -194,6 +198,8 @@ def evaluate(arguments: argparse.Namespace) -> EvaluatedRequest:
 
     with waiting_notice(_describe_registries(request.images.subjects)):
         evaluation = asyncio.run(_evaluate_request(request, arguments))
+
+    # Print notes for two refusals that surprise users of cosign: a missing signature, and a partly matching regexp.
     if arguments.attestation_type and any(map(_lacks_only_the_signature, evaluation.reports)):
         note("the attestations are verified, but a signature is required too; `sigward verify-attestation` needs none")
     refusal_codes = {finding.reason.code for report in evaluation.reports for finding in refusals(report)}
@@ -206,8 +212,9 @@ def _request_by_flags(arguments: argparse.Namespace) -> EvaluationRequest:
     images = read_images(arguments, settings, arguments.namespace)
     flag_policy = trust_flags.read_flag_policy(arguments, settings.limits)
     if flag_policy:
-        # A registry that a policy names may have a private address, and manifests may come from untrusted authors. So the
-        # policy names only repositories that the user has typed. With `-f` there are none, and it matches by a wildcard.
+        # Flags such as `--key` describe the signer, and a policy is generated from them. Sigward connects to a private IP
+        # address only for a registry that the user has typed or a policy names. Manifests may come from untrusted authors,
+        # so the generated policy names only the typed repositories. With `-f` there are none, and it matches by a wildcard.
         typed_repositories = session.repositories_of(arguments.image)
         policies = session.compile_flags(flag_policy, typed_repositories, CommandRoots(settings))
     else:

@@ -3,6 +3,8 @@
 Every kind that creates Pods contains a Pod template: an object with `metadata` and `spec`, like a Pod itself. A table says
 where the template is. Inside the template, images are always in the same fields. A custom kind may have several templates,
 and fields that name only an image.
+
+A `Subject` is an image name with its JSON pointer and its workload. It is not the subject of an in-toto statement.
 """
 
 from collections import Counter
@@ -59,7 +61,7 @@ class ImageTable:
     def __init__(self, paths: Sequence[ImagePath], limits: Limits) -> None:
         self._limit = limits.images_per_object
         self._paths = {kind: [FieldPath.parse(pointer)] for kind, pointer in BUILT_IN.items()}
-        self.entries = tuple(paths)
+        self.entries = tuple(paths)  # the setting `imagePaths`, for the hints of the command line
         for index, setting in enumerate(paths):
             entry = f"imagePaths[{index}]"
             kind, path = (setting.group, setting.kind), FieldPath.of(setting, entry)
@@ -167,7 +169,7 @@ class ImageTable:
     def _has_same_pod_specs(self, kind: GroupKind, new: Mapping[str, Any], old: Mapping[str, Any]) -> bool:
         """Whether the new object has a Pod spec or an image field, and an update changes none of them."""
         new_specs = self._comparable_values(kind, new, member="spec")
-        if all(spec is None for spec in new_specs):
+        if all(spec is None for spec in new_specs):  # nothing to compare: the object must be parsed, and may be refused
             return False
         return _is_equal(new_specs, self._comparable_values(kind, old, member="spec"))
 
@@ -281,10 +283,10 @@ def _workload(
 def _fields_of_pod_spec(
     kind: GroupKind, spec: Mapping[str, Any], pointer: str, workload: Workload, template_path: str
 ) -> Iterator[Subject]:
-    """Return the image fields of a Pod spec. A field may be empty only where an API server accepts that.
+    """Yield the image fields of a Pod spec. A field may be empty only where an API server accepts that.
 
-    The containers of all built-in kinds need an `image`. The `reference` of a volume is optional in templates, depending on
-    the version (Kubernetes, pkg/apis/core/validation: `validateContainerCommon`, `validateImageVolumeSource`).
+    A container needs an `image` in all built-in kinds. An image volume needs a `reference` only in a Pod, because some
+    versions allow a template without it (Kubernetes: `validateContainerCommon`, `validateImageVolumeSource`).
     """
     for field in CONTAINERS:
         for index, item in enumerate(_list(spec, field, pointer)):

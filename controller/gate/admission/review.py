@@ -39,7 +39,7 @@ GroupKind = tuple[str, str]
 MAX_WARNING: Final = 256
 """Longest warning in characters. If all warnings together exceed `MAX_WARNINGS`, the API server cuts each to this length."""
 MAX_WARNINGS: Final = 4096
-"""Characters of all warnings together."""
+"""The limit for the characters of all warnings together. It does not limit their number."""
 MAX_MESSAGE: Final = 4096
 """Longest message of a denial in characters. The API server has no limit; longer messages are not readable."""
 MAX_AUDIT_VALUE: Final = 4096
@@ -328,7 +328,7 @@ def clean(text: str, limit: int) -> str:
 def pin_images(images: Iterable[tuple[Subject, Digest | None]]) -> tuple[dict[str, Any], ...]:
     """Return the patch that adds the digests to the image names.
 
-    An image that already has a digest, or has an unknown digest, is not changed. It is denied or admitted by `/validate`.
+    A name stays as it is if it contains a digest, or if its tag could not be resolved (None). `/validate` then decides.
     """
     pinned_names = []
     for subject, digest in images:

@@ -1,4 +1,4 @@
-"""Step 6 of a request: combine the results of all policies into the verdict on an image.
+"""Combine the results of all policies into the verdict on an image.
 
 The strictest result decides. The order of the policies never matters.
 
@@ -134,6 +134,7 @@ def _build_report(
         unmatched_reason = _unmatched_reason(reference, policies, is_stricter=unmatched_effect > effect)
         effect = max(effect, unmatched_effect)
 
+    # Without the manifest, not all digests of the image were compared with `revoked.digests`. An admission warns about it.
     revocation_check_error = None
     if revokes_digests and manifest_error is not None:
         revocation_check_error = manifest_error.reason
@@ -216,13 +217,15 @@ def _might_be_revoked(
 def _unmatched_reason(reference: Reference, policies: MatchedPolicies, *, is_stricter: bool) -> Reason | None:
     """Return the reason to show for an image to which the setting `unmatchedImages` applies.
 
-    `is_stricter` says that this setting has a stricter effect than all policies.
+    The setting applies in two cases: a cluster policy might match the image, but that is uncertain; or no cluster policy
+    requires anything of the image. `is_stricter` says that the setting has a stricter effect than all policies.
     """
     for policy, uncertain_reason in policies.uncertain:
-        if not policy.counts_as_match:  # such as a namespaced policy, which never replaces `unmatchedImages`
+        # Only a policy that would replace `unmatchedImages` if it matched is relevant. A namespaced policy never does.
+        if not policy.counts_as_match:
             continue
         if not is_stricter:
-            return None  # the results of the policies already explain the verdict
+            return None  # the uncertain policy was applied, and the results of the policies already explain the verdict
         return Reason(
             Code.UNMATCHED, "it is unknown whether a cluster policy matches this image", found=str(uncertain_reason)
         )
@@ -252,5 +255,6 @@ def _depends_on_digest(result: PolicyResult) -> bool:
     if result.revokes:
         return True  # no mode and no exception admits a revoked digest
     if result.mode is not Mode.ENFORCE or result.exception:
-        return False
+        return False  # it cannot deny, because of its mode or of a TrustException for the policy as a whole
+    # A requirement can deny unless it has a TrustException of its own, or allows unsigned images.
     return any(not requirement.exception and requirement.kind != ALLOW_UNSIGNED for requirement in result.requirements)

@@ -1,11 +1,11 @@
-"""Step 3: resolve image references to digests, and read the manifests that an index lists.
+"""Resolve image references to digests, and read the manifests that an index lists.
 
 A tag may move, so its digest is cached for `cache.tagTtl`. The bytes of a digest never change, so manifests are cached
 without a time limit. Failed lookups are never cached.
 
 A digest is *announced* if the registry only stated it in a header, and *read* if Sigward fetched the manifest and hashed it.
-An announced digest is enough for a Pod that is pinned to it, because then the node runs exactly the digest that was
-verified.
+An announced digest is enough if it will be written into the Pod (*pinning*), because then the node runs exactly the digest
+that was verified. A Pod that is evaluated with its tag needs a digest that was read.
 
 A registry *blocks* an image if it refuses to serve it by a rule of its own, for example because of vulnerabilities.
 """
@@ -43,11 +43,12 @@ class DigestResolver:
         self._clock = clock
         self._count = count
         entries = settings.cache.entries
+        # The second argument limits the bytes of a cache: 1 KiB per entry.
         self._tags: LruCache[Hashable, Resolved] = LruCache(entries, entries * 1024)
         self._manifests: LruCache[Hashable, Resolved] = LruCache(entries, entries * 1024)
         self._lookups: SharedLookups[Hashable, Resolved] = registry_lookups(settings.limits)
         self._blocked = BlockedImages(entries)
-        self._expired_at = 0.0
+        self._expired_at = 0.0  # the time of the last `expire`; tags that were cached before it are resolved again
 
     def expire(self) -> None:
         """Resolve every tag anew when it is needed next."""
@@ -96,10 +97,14 @@ class DigestResolver:
                 (key, will_be_pinned), lookup, caller.deadline, registry=registry, namespace=caller.namespace
             )
         except Undecided as error:
+            # The outdated entry replaces the answer only if it passes three checks. Otherwise the error stands.
+            # 1. It exists, and would have been good enough as a fresh entry.
             if outdated is None or not _is_sufficient(outdated.value, will_be_pinned=will_be_pinned):
                 raise
-            if self._tags.get(key) is None:  # the tag was deleted or blocked during the lookup (`_forget_image`)
+            # 2. It is still cached. `_forget_image` removes it if the tag was deleted or blocked during the lookup.
+            if self._tags.get(key) is None:
                 raise
+            # 3. Stale digests are allowed, the error is an outage, and the entry is at most `cache.maxStale` old.
             may_use_stale = allow_stale and self._settings.mutate and error.reason.code in UNAVAILABLE
             if not may_use_stale or not outdated.is_fresh(self._clock(), self._settings.cache.max_stale):
                 raise
@@ -107,7 +112,10 @@ class DigestResolver:
             return replace(outdated.value, stale=True)
 
     async def resolve_now(self, caller: Caller, reference: Reference) -> Resolved:
-        """Return the digest of the manifest that the tag names at this moment. No cache is read."""
+        """Return the digest of the manifest that the tag names at this moment. No cache is read.
+
+        This is for a Pod that keeps its tag (`unsafeKeepTag`), so that the node pulls by the tag.
+        """
         if reference.digest:
             return Resolved(reference.digest)
         key = _tag_key(caller.source, reference)
@@ -138,13 +146,17 @@ class DigestResolver:
         return entry.value
 
     def tag_expires(self, source: Source, reference: Reference, digest: Digest, *, in_pod: bool) -> float:
-        """Return until when `reference` is known to name `digest` (POSIX seconds); 0 if the tag has moved since."""
+        """Return until when `reference` is known to name `digest` (POSIX seconds); 0 if the tag has moved since.
+
+        The caller caches its report until then. `in_pod` says that the report is for a Pod, and needs a digest that was
+        read. The result is then also 0 if the cached digest is only announced.
+        """
         if reference.digest:
             return math.inf
         entry = self._tags.get(_tag_key(source, reference))
         if entry is None or entry.value.digest != digest:
             return 0.0
-        if in_pod and not entry.value.is_read:  # a Pod's report must not rest on an announced digest
+        if in_pod and not entry.value.is_read:
             return 0.0
         return entry.since + self._settings.cache.tag_ttl
 
@@ -172,7 +184,7 @@ class DigestResolver:
                 digest has an unsupported algorithm, because that child might be a revoked image.
             Undecided: For the reasons that `manifest` lists.
         """
-        if not resolved.is_read or resolved.lacks_nested:
+        if not resolved.is_read or resolved.lacks_nested:  # `lacks_nested`: it lists indexes that were not read
             manifest = await self.manifest(caller, Reference(reference.repository, reference.tag, resolved.digest))
             resolved = replace(manifest, stale=resolved.stale)
         if revocable and resolved.unsupported:
@@ -220,9 +232,11 @@ class DigestResolver:
     async def _is_artifact(self, caller: Caller, repository: Repository, manifest: Resolved) -> bool:
         """Whether no runtime would start this manifest.
 
-        That needs two things: the media types of an artifact (then `artifact_config` is set), and a configuration without a
-        platform or file system. The answer is cached as a copy of the manifest, with `artifact_config` cleared if a runtime
-        may start it.
+        Both must be true: the manifest has the media types of an artifact, and its configuration has no platform or file
+        system. `artifact_config` is the descriptor of that configuration; it is None for any other media types.
+
+        The manifest cache holds only `Resolved` values. So the answer is cached as a copy of the manifest under a separate
+        key: the copy keeps `artifact_config` for True, and has None there for False.
 
         Raises:
             Undecided: Its configuration was not read in time.
@@ -238,7 +252,7 @@ class DigestResolver:
             try:
                 content = await caller.source.blob(repository, config, limit=self._settings.limits.manifest_bytes)
                 may_start = runnable.may_configure_image(content)
-            except Refused:
+            except Refused:  # an unreadable configuration must not exempt the manifest from verification
                 may_start = True
             classified = replace(manifest, artifact_config=None) if may_start else manifest
             self._manifests.put(key, classified, self._clock())

@@ -1,7 +1,10 @@
-"""Step 4 of `gate.py`: fetch the signatures and attestations that are stored for a digest. Nothing is verified here.
+"""Fetch the signatures and attestations that are stored for a digest. Nothing is verified here.
 
 Evidence comes from this process's cache (`evidence_cache.py`), from the cache that replicas share, or from the registry.
 
+- A *location* is a digest, a repository that may store its evidence, and the kinds of evidence to fetch.
+- A *listing* is an answer of the registry that names evidence, such as the referrers of a digest.
+- Evidence from the shared cache has `shared_at`: the time at which another replica asked the registry.
 - A *gap* is a failed lookup. Evidence is *settled* if the next lookup would give the same evidence and gaps.
 - Signatures are stored in two *places*: under the `.sig` tag, and among the referrers. A *hint* names the place that a
   repository usually uses. Evidence is *partial* if only that place was asked.
@@ -110,7 +113,7 @@ class EvidenceStore:
                 partly_cached.append(location)
             elif cached and (accepts_shared or cached.shared_at is None):
                 evidence[location] = cached
-            elif location.evidence_kinds:
+            elif location.evidence_kinds:  # a location without kinds needs no lookup, and is left out of the result
                 missing.append(location)
             if accepts_shared and not refresh:  # a second attempt for the same image is not counted again
                 self._count("evidence", "hit" if location in evidence else "miss")
@@ -167,13 +170,14 @@ class EvidenceStore:
                 fetched = replace(fetched, shared_at=shared_at)
                 fetched_at = shared_at
             cached = self.cache.get(source, location)
-            if cached and fetched_at < cached.since <= self._clock():  # the cache has newer evidence: keep that
+            # Do not overwrite cached evidence that was fetched later (`since`). A time in the future is not trusted.
+            if cached and fetched_at < cached.since <= self._clock():
                 return fetched
         self.cache.store(source, location, fetched, fetched_at)
         return fetched
 
     def _accepted_answers(self, source: Source, location: Location, *, accepts_shared: bool) -> AcceptedAnswers:
-        """Accept no answer of another replica from before the cached evidence, or from before a forced expiry."""
+        """Accept no answer of another replica from before the cached evidence, or from before `cache.expire`."""
         cached = self.cache.get(source, location)
         if accepts_shared:
             cached_at = cached.since if cached else 0.0
@@ -207,7 +211,7 @@ class EvidenceStore:
             hinted = await discover_signatures(search, repository, image_repository, first_place, limits.lookup_timeout)
         if hinted:
             discovery = hinted.discovery
-        elif query := location.query:
+        elif query := location.query:  # the location is for unsigned documents in a signed manifest or index (`storedAs`)
             discovery = await DocumentSearch(source, query, limits, budget, on_listed, on_listing).first_round()
         else:
             discovery = await discover(
@@ -260,16 +264,19 @@ class EvidenceStore:
             if answer.is_settled:
                 replacements[location] = answer
                 continue
-            # The lookup has failed. If it has shown nothing new, the image still fails with the shared evidence, provided
-            # that this is recent, or that the registry had too little time to be called unavailable.
-            is_empty = not answer.pieces and not answer.listed_unfetched
+            # The lookup has failed. Returning its gaps would turn the image's failure into an unknown result. So the shared
+            # evidence stands if the lookup has neither fetched nor listed any evidence, and one of these is true:
+            # - the lookup started so late that the registry cannot be called unavailable;
+            # - the shared evidence is younger than `cache.refusalTtl`, for which a failure may be cached anyway.
+            found_nothing = not answer.pieces and not answer.listed_unfetched
             is_recent = shared_at[location] > recent_since
-            if is_empty and (is_late or is_recent):
+            if found_nothing and (is_late or is_recent):
                 continue
+            # Otherwise return the gaps together with the earlier evidence, so that the failed lookup hides no statement.
             earlier = evidence[location]
             if cached := self.cache.get(caller.source, location):
                 earlier = cached.value.without_removed_entries()
-                cached.passing = False  # the image has failed with it, so it must not bridge an outage
+                cached.passing = False  # only evidence that is `passing` may admit an image during an outage
             replacements[location] = answer.with_earlier(earlier)
         return replacements
 

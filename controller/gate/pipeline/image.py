@@ -1,7 +1,15 @@
-"""Steps 4 to 6 of `gate.py` for an image with a known digest: evidence, verification and verdict.
+"""Evaluate an image with a known digest: fetch its evidence (step 4), verify it (step 5), and decide the verdict (step 6).
+
+Before that, `gate.py` has parsed the image's name, selected its policies and resolved its tag (steps 1 to 3).
 
 An image is read only as deep as its policies need: first its digest, then its manifest, then the platforms of an index.
-The part that has been read is its `Layout`. The steps are repeated whenever a result needs more.
+The part that has been read is its `Layout`. Steps 4 to 6 are repeated whenever a result needs more.
+
+- A *location* is a repository that may store evidence for a digest.
+- A *gap* is a failed lookup. Evidence is *settled* if the next lookup would give the same evidence and gaps.
+- Signatures are under the `.sig` tag or among the referrers. A *hint* says which of the two a repository usually uses.
+  Evidence is *partial* if only that place was asked.
+- A lookup is *late* if more than a quarter of the evaluation's time has passed before it starts. Its timeout is no outage.
 """
 
 import asyncio
@@ -42,7 +50,7 @@ EvidenceByLocation = Mapping[Location, FetchedEvidence]
 
 
 class PendingImage(Struct, frozen=True):
-    """An image after steps 1 and 2, if its registry must be contacted.
+    """An image with its parsed name and its policies. Its verdict needs a lookup in the registry.
 
     Attributes:
         container_image: The image as the Kubernetes object names it.
@@ -74,7 +82,22 @@ class PendingImage(Struct, frozen=True):
 
 
 class ImageEvaluator:
-    """Fetches, verifies and evaluates the evidence of images. It owns the caches of evidence and of verified facts."""
+    """Fetches, verifies and evaluates the evidence of images. It owns the caches of evidence and of verified facts.
+
+    Args:
+        settings: The settings.
+        clock: Returns POSIX seconds.
+        digests: Resolves tags and reads manifests.
+        count: Counts the hits and misses of caches.
+        observe: Receives the duration of each step.
+        statuses: Fetches the revocation status of certificates.
+        shared: The cache that replicas share, if any.
+        explains: Whether to read manifests that change no verdict, so that the reports name the platforms of an index.
+        uses_hints: Whether to look for signatures first where the repository usually has them.
+        uses_worker: Whether to parse a burst of long statements in a second process.
+        reads_manifests: Tells whether to read manifests before a result needs them. The operator does so to store the
+            registry's answers in the cluster. In an outage, replicas evaluate the image on these answers (`outage.py`).
+    """
 
     def __init__(
         self,
@@ -98,8 +121,8 @@ class ImageEvaluator:
         self._observe = observe
         self._layouts = Layouts(digests, settings.cache.entries, explains=explains)
         self._evidence = EvidenceStore(settings, clock, count, observe, shared)
-        # Hints say where a repository usually keeps its signatures, and so change which requests a lookup sends. They are
-        # off with a shared cache, because a replica could not reuse answers that were fetched with different hints.
+        # Hints change which requests a lookup sends. They are off with a shared cache, because a replica could not reuse
+        # answers that were fetched with different hints.
         self._hints = PlaceHints(settings.cache.entries) if uses_hints and shared is None else None
         self._verification = Verification(settings, clock, statuses, uses_worker=uses_worker)
         self._configs = ImageConfigs(settings, clock, shared)
@@ -122,7 +145,7 @@ class ImageEvaluator:
         # Read the manifests and configurations that the policies need in any case.
         layout = await self._layouts.read_initial(caller, image.reference, resolved, policies, is_volume=image.is_volume)
         layout = self._configs.start_fetching(layout, caller)
-        if self._reads_manifests():  # for the answers that are stored for outages of the registry (`outage.py`)
+        if self._reads_manifests():  # prepare for an outage, in which no manifest or configuration can be fetched
             layout = await self._layouts.read_manifest_for_outage(caller, layout)
             await self._configs.keep_stored(layout, caller)
 
@@ -139,8 +162,8 @@ class ImageEvaluator:
         started = asyncio.get_running_loop().time()
         while True:
             report, evidence = await self._evaluate_layout(image, layout, evidence, caller, started)
-            # If all registries have answered, Sigward has used up the time itself, and a timeout at the next depth is no
-            # outage. If a registry has not answered, that registry caused the delay, and further timeouts remain an outage.
+            # `is_late` makes a timeout at the next depth count as `Busy`, and not as an outage. It needs settled evidence:
+            # if a registry has not answered, that registry used up the time, and further timeouts remain an outage.
             is_late = _is_settled(evidence) and caller.is_late(started)
             deeper_layout = await self._layouts.read_deeper(caller, layout, report)  # None if the report is complete
 
@@ -148,6 +171,7 @@ class ImageEvaluator:
             if deeper_layout is None and not report.passed:
                 outage_report = await self._evaluate_in_outage(image, layout, evidence, caller)
                 if outage_report is not None:
+                    # That evidence may need a greater depth, too. Then the loop continues at that depth.
                     deeper_layout = await self._layouts.read_deeper(caller, layout, outage_report, for_messages=False)
                     if deeper_layout is None and outage_report.passed:
                         self._count("evidence", "stale")
@@ -246,6 +270,7 @@ class ImageEvaluator:
         """Evaluate evidence that passed before its registry became unavailable. Return None if there is none."""
         if _is_settled(evidence):
             return None
+        # To bridge an outage is to fill its gaps with cached evidence that is at most `cache.maxStale` old.
         bridged_evidence = self._evidence.cache.bridge_outage(caller.source, evidence)
         if not bridged_evidence:
             return None
@@ -322,6 +347,6 @@ def _is_settled(evidence: EvidenceByLocation) -> bool:
 def _as_uncached(report: Report, evidence: EvidenceByLocation) -> Report:
     """Mark a report as not cacheable, and add the attestations that the registry has listed.
 
-    During an outage, `outage.py` compares this list with the attestations that the operator has seen.
+    During an outage, `outage.py` compares this list with the registry's answers that the operator has stored in the cluster.
     """
     return replace(report, cached_until=0.0, listed_digests=listed_entries(evidence))

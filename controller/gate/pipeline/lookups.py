@@ -56,8 +56,9 @@ class AcceptedAnswers(NamedTuple):
     """The answers that a lookup accepts from another replica.
 
     Attributes:
-        name: Everything that determines the lookup's requests, except the credentials.
-        ttl: Their maximum age in seconds.
+        name: Identifies the lookup in the shared cache, such as `("digest", repository, tag)`. It contains everything that
+            determines the lookup's requests, except the credentials.
+        ttl: The maximum age of the answers in seconds.
         not_before: Answers from before this time (POSIX seconds) are not accepted. Infinity accepts none, so that the
             registry is asked.
     """

@@ -1,12 +1,15 @@
-"""Refresh the trusted roots that policies name, and no further roots.
+"""Refresh Sigstore trusted roots from their TUF repositories. Only the roots that a policy names are refreshed.
 
+A `RootSource` identifies a root: the name of a built-in root, or a name with the TUF repository that a TrustRoot gives.
 A root is looked up in this order:
 1. In its `RootKeeper`, which refreshes it in the background.
 2. In the folder where an earlier process saved it.
 3. Among the versions that are built into Sigward.
 
-`engine.py` calls `set_refreshed` for every new snapshot of the policies, and compiles the policies again when the result of
-`changes` differs from its previous result. `RootKeeper` is imported on first use, because it needs the optional TUF library.
+`engine.py` calls `set_refreshed` whenever the policies change. Compiled policies contain their roots, so it also calls
+`changes`, and compiles the policies again if the result differs from the result of the previous call.
+
+`RootKeeper` is imported on first use, because it needs the optional TUF library.
 """
 
 import asyncio
@@ -148,7 +151,7 @@ class RefreshedRoots:
             [replace(mirror, proxy=self._proxy)],
             self._settings,
             self._limits,
-            confirmed={} if saved is None else {source.name: saved.confirmed},
+            confirmed={} if saved is None else {source.name: saved.confirmed},  # when the saved version was last fetched
             observe=partial(self._report_refresh, source),
             clock=self._clock,
         )

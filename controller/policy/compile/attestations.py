@@ -83,7 +83,8 @@ def _compile_attestation(
         or stored_as != _ONLY_ATTESTATIONS  # only a wrapped verifier finds documents in a signed index or manifest
     )
     # Some types of documents, such as SBOMs, contain the digest of the image that they describe. That digest decides to
-    # which platform of an index a document belongs.
+    # which platform of an index a document belongs. It is read whenever the content is read anyway. It is also read if
+    # the requirement applies to single platforms, even if nothing else needs the content.
     contains_image_digest = described_image.can_name_image(predicate_type)
     checks_single_platforms = platforms is not Platforms.INDEX
     reads_image_digest = contains_image_digest and (needs_content or checks_single_platforms)
@@ -148,6 +149,7 @@ def _compile_provenance(rule: requirements.Provenance, context: RequirementConte
         level=rule.level or 1,
     )
     stored_as = _stored_as_or_default(rule.stored_as)
+    # In `rules`, the rule checks the predicate alone. As `reader`, it compares the predicate with the signer's certificate.
     verifiers = _add_content_checks(
         context, authority_indexes, provenance.TYPES, rules=(provenance_rule,), reader=provenance_rule, stored_as=stored_as
     )

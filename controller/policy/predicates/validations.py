@@ -4,7 +4,10 @@
 violate a rule.
 
 A `Path` is a variable and the members that a rule reads: `predicate.builder.id` is `("predicate", "builder", "id")`.
-Results are cached by fingerprint, so `PathHashes` hashes the request's values at these paths.
+The name of a variable may contain a dot, as in `image.tag`.
+
+An authority's *fingerprint* is a hash of everything that its results depend on, and is a part of their cache key. Rules may
+read the request, so `PathHashes` hashes the request's values at their paths for the fingerprint.
 """
 
 import copy
@@ -46,8 +49,8 @@ _DATA_WORD: Final = re.compile(r"\bData\b")
 _OBJECT_START: Final = re.compile(r"[\s\x00\ufeff\ufffd]*+\{")
 """The start of a JSON object, also as cosign stores a file in UTF-16."""
 _NOT_JSON: Final[list[dict[str, str]]] = [{}]
-"""Is hashed instead of a value that JSON cannot encode. Such a value occurs only where a request otherwise has a text, so
-this list cannot be mistaken for a real value."""
+"""Is hashed instead of a value that JSON cannot encode: CEL's marker `Unknown`, which replaces a text that is not available.
+A real value at that position is a text, so it never has the same hash as this list."""
 
 
 class CompiledValidation(Struct, frozen=True):
@@ -203,7 +206,7 @@ class ValidationAuthority:
 
     def _first_violation(self, values: Mapping[str, Any]) -> Reason | None:
         budget = StepBudget(self._limits.expression_steps, self._limits)
-        has_wrapper = is_wrapped(values["predicate"])
+        has_wrapper = is_wrapped(values["predicate"])  # by cosign, as `{"Data": …, "Timestamp": …}`
         data = _decode(values["predicate"]["Data"], self._limits) if has_wrapper else None
         for rule in self._validations:
             problem = _check_rule_in_wrapper(rule, values, data, budget) if has_wrapper else check_rule(rule, values, budget)
@@ -243,6 +246,7 @@ def _check_rule_in_wrapper(
     """
     predicate_paths = [path[1:] for path in rule.expression.paths if _variable_of(path) == "predicate"]
     reads_only_wrapper = all(path[:1] in {("Data",), ("Timestamp",)} for path in predicate_paths)
+    # A rule that reads more than `Data` and `Timestamp` fails if `Data` is not the JSON object that the rule needs.
     # Unreadable content must not look like a document without members: `!has(predicate.findings)` would pass.
     if not reads_only_wrapper and _is_unreadable(data, rule):
         message = rule.message or "the JSON in the statement's Data cannot be read"

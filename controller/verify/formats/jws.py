@@ -2,6 +2,8 @@
 
 An envelope is a JSON object with the members `protected` (the signed headers), `header` (unsigned: the certificates and the
 timestamp), `payload` and `signature`. Nothing is verified here: `authorities/notation.py` does that with the result.
+
+`WHAT` and the arguments `what` name the document or its member in error messages.
 """
 
 import datetime as dt
@@ -56,7 +58,7 @@ def parse_envelope(raw: bytes, limits: Limits) -> ParsedEnvelope:
     what = f"{WHAT}.protected"
     protected = read_object(_decode_base64url(encoded_headers, what), what, limit=limits.signature_bytes)
     header = object_member(document, "header", WHAT)
-    check_disjoint(protected, header)
+    check_disjoint(protected, header)  # no header may be both signed and unsigned
     # `x5c` is the certificate chain. `limit=len(raw)` never applies: `check_chain` enforces the real limit.
     entries = array_member(header, "x5c", f"{WHAT}.header", limit=len(raw))
     check_chain(len(entries), limits)

@@ -66,6 +66,7 @@ def reported_image(report: Report) -> ReportedImage:
 def _all_findings(report: Report) -> Iterator[Finding]:
     """Yield all findings of a report, whether the mode of their policy makes them deny, warn, or only be logged."""
     denials = refusals(report) if report.verdict is Verdict.DENY else ()
+    # `denies` means: it would deny in mode Enforce. A denial that belongs to no policy lacks this flag, so it is set here.
     yield from (replace(finding, denies=True) for finding in denials)
     yield from findings(report, Effect.WARN)
     yield from findings(report, Effect.AUDIT)
@@ -101,7 +102,7 @@ def _state_of(finding: Finding) -> ReportState:
         return "Exempt"
     if not finding.is_definite:
         return "Undecided"
-    if finding.denies:
+    if finding.denies:  # also in mode Warn or Audit, if it would deny in mode Enforce
         return "Refused"
     return "NotCovered" if code is Code.UNMATCHED else "Warned"
 

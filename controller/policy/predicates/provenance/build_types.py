@@ -40,7 +40,10 @@ def source_of(build: Build) -> BuildSource | str:
 
 
 def builds_own_repository(build: Build) -> bool:
-    """Whether the source of this build type is the repository in which the workflow ran."""
+    """Whether the source of this build type is the repository in which the workflow ran.
+
+    Only then can the source be compared with the repository in the signer's Fulcio certificate (`workflow_runs.py`).
+    """
     return any(build_type.pattern.matches(build.build_type) for build_type in _TYPES_BUILDING_OWN_REPOSITORY)
 
 
@@ -86,8 +89,8 @@ def _read_gitlab(build: Build) -> BuildSource | str:
 def _read_cloud_build(build: Build) -> BuildSource | str:
     """Read `sourceToBuild`. If it is absent, the source is the repository with the build's configuration.
 
-    Without a trigger, the person who submits the build writes its steps, which may build something other than the
-    repository.
+    The build must have a configuration from a repository, or a trigger. With neither, the person who submitted the build
+    wrote its steps, and these may build something other than `sourceToBuild`.
     """
     config = member(build.parameters, "buildConfigSource") or member(build.parameters, "configSource")
     if not config and not text(build.internal, "triggerUri"):
@@ -203,7 +206,10 @@ _TYPES_BUILDING_ANY_REPOSITORY: Final = tuple(
         ),
     )
 )
-"""Build types with which a run may build another repository than its own."""
+"""Build types whose source need not be the repository in which a workflow of GitHub or GitLab ran.
+
+Jenkins is among them: it builds the repository of its definition, but it is not such a workflow.
+"""
 
 BUILD_TYPES: Final = (*_TYPES_BUILDING_OWN_REPOSITORY, *_TYPES_BUILDING_ANY_REPOSITORY)
 """All known build types. The first pattern that matches decides."""
