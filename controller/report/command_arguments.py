@@ -1,8 +1,7 @@
 """The arguments that a printed command takes from the policy, quoted for a shell.
 
 The advice for a refused image contains a command such as `cosign sign --key KEY IMAGE`. The functions here fill in the
-policy's values. They recognise a kind of signer by the description of its authority: for X.509 certificates that is a
-subject ("C=US, O=Example") or "anybody under" a CA.
+policy's values. They do not get the policy's authorities, only `signers`: the text that describes them in a report.
 """
 
 import re
@@ -23,8 +22,9 @@ Provenance and links are left out on purpose. Given their short names, cosign dr
 given a URI, it keeps them (https://github.com/sigstore/cosign/issues/3433).
 """
 _ANNOTATIONS_LENGTH: Final = 400
-"""Most characters of annotations in a command. More could be cut off in a message, so a placeholder is shown for them."""
+"""The maximum length of all annotations in a command. Longer annotations could be cut off, so a placeholder is shown."""
 _CERTIFICATE_SIGNER: Final = re.compile(r"anybody under |[A-Za-z0-9.]+ ?=")
+"""Matches the description of an X.509 authority. It starts with "anybody under" or a subject such as `C=US, O=Corp`."""
 
 
 def cosign_type(predicate_type: str) -> str:

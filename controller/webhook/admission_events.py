@@ -46,7 +46,10 @@ def refusal_event(
 
 
 def exception_events(review: Review, reports: Sequence[Report], uid_of: UidOf) -> Iterator[NewEvent]:
-    """Yield an Event for every exception that admitted an image. There is a single Event per exception and namespace."""
+    """Yield an Event for every use of a TrustException that admitted an image.
+
+    The recorder that writes them merges all uses of an exception in a namespace into a single Event with a count.
+    """
     for report in reports:
         for policy in report.policies:
             for exception in policy.exceptions:
@@ -63,7 +66,8 @@ def _existing_object(review: Review, table: ImageTable) -> Regarding | None:
     metadata = (review.object or {}).get("metadata")
     if not isinstance(metadata, dict) or not review.namespace:
         return None
-    # `controller_of` returns its fallback if the object has no owner. An empty kind marks that there is no fallback either.
+    # `controller_of` returns `fallback` if the object has no owner, and otherwise takes the owner's namespace from it. So a
+    # new object needs a fallback, too: a placeholder with only the namespace, which is recognised by its empty kind.
     fallback = _stored_object(review) or Regarding(api_version="", kind="", name="", namespace=review.namespace)
     regarding = controller_of(metadata, fallback, table)
     return regarding if regarding.kind else None

@@ -43,6 +43,8 @@ _OBJECT_METADATA_TYPE: Final = METADATA_MEDIA_TYPE.format("")
 class ReplicaCluster:
     """The cluster of a replica: policies, the serving certificate, new namespaces, pull secrets and Events.
 
+    A watch turns the cluster's policies and namespaces into a `Snapshot`, which is immutable, and replaces it on changes.
+
     Args:
         client: Sends the requests.
         options: Sigward's own namespace, and the name of the Secret with its serving certificate.

@@ -2,6 +2,9 @@
 
 Every request is answered with a verdict under its uid, whatever fails in between. If the uid is unreadable, the answer is
 HTTP 400. The answer is never HTTP 500, and an error never admits. Only this module catches all exceptions.
+
+`/mutate` *pins* images: it adds the digest to `app:1`. `/validate` admits or denies images. `/policies` checks policies.
+A `Subject` is an image in a request, and a `Snapshot` is the current set of compiled policies.
 """
 
 import asyncio
@@ -212,7 +215,8 @@ class AdmissionHandler:
         snapshot = evaluator.snapshot()
         if snapshot is None:
             raise Undecided(Code.POLICIES_UNKNOWN, "the policies are not loaded yet; try again")
-        # A ReplicaSet that a Deployment creates may be admitted unevaluated, because each of its Pods is evaluated.
+        # A ReplicaSet that a Deployment creates needs no evaluation, because each of its Pods is evaluated. The setting
+        # `evaluateOwnedReplicaSets` turns this shortcut off.
         if review.kind in rollouts.REPLICA_SETS and not evaluator.evaluates_owned_replica_sets:
             policies = (policy for subject in subjects for policy in evaluator.gate.candidates(subject, snapshot))
             if rollouts.leaves_verdict_to_pods(review, evaluator.table, policies):
@@ -234,7 +238,11 @@ class AdmissionHandler:
         return answer
 
     def _pod_may_be_exempt(self, subject: Subject) -> bool:
-        """Whether the Pod that a controller creates from a template might not be evaluated."""
+        """Whether an image must be evaluated in the template, because its evaluation cannot be left to the Pods.
+
+        That is so if the setting `evaluateOwnedReplicaSets` turns such shortcuts off, if the policies are not loaded, or if
+        a policy's conditions could match the template and yet exempt its Pods.
+        """
         evaluator = self._evaluator
         snapshot = evaluator.snapshot()
         if evaluator.evaluates_owned_replica_sets or snapshot is None:
@@ -242,7 +250,11 @@ class AdmissionHandler:
         return rollouts.may_exempt_pods(evaluator.gate.candidates(subject, snapshot))
 
     def _provisional_reports(self, subjects: Sequence[Subject], snapshot: Snapshot) -> ProvisionalReports:
-        """Return provisional reports for the images that only policies in mode Audit match."""
+        """Return provisional reports for the images that only policies in mode Audit match, by position in `subjects`.
+
+        No evidence can deny such an image, so the answer need not wait for its registry. A *provisional* report says "not
+        evaluated", and stands in for the real report.
+        """
         candidates = [self._evaluator.gate.candidates(subject, snapshot) for subject in subjects]
         for policies in candidates:
             if policies.has_audit:
@@ -330,6 +342,7 @@ class AdmissionHandler:
                     self._telemetry.excepted.labels(exception.name, str(policy.policy)).inc()
             # `enforced` is the result if all modes were Enforce.
             would_deny_if_enforced = policy.enforced is Effect.DENY and policy.effect is not Effect.DENY
+            # Count it only if Enforce would change the image's verdict, so not if the image is denied anyway.
             if would_deny_if_enforced and report.enforced is not report.verdict:
                 self._telemetry.unenforced.labels(str(policy.policy)).inc()
 

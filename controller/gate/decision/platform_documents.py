@@ -1,13 +1,23 @@
 """Evaluates the documents (SBOMs, scans, provenance) that are attached to an index, platform by platform.
 
-`Documents` has them sorted by the digests that they contain: into `by_platform` if they name a platform, and otherwise into
-`groups`. A *shared* group covers all platforms; a group is not shared if it names an index entry that is no platform.
+A document *names* a platform if it contains the digest of its manifest or configuration. `Documents` holds them sorted:
+
+- `by_platform`: documents that name a platform.
+- `groups`: documents that name no platform, grouped by their unknown digests (`hashes`). A group is *shared*, which means
+  that it covers all platforms, unless it names an index entry that is no platform, such as an artifact.
+- `about_other_images`: documents whose only fault is that they describe another image. They are added to the evaluation of
+  every platform and group, where a correct document can make up for them.
+
+A `Task` is the requirement, and `Findings` are verified evidence: `task.evaluate(findings)` gives a result.
 Every platform and every group is evaluated like the evidence of a single image, and all must pass (`combine_results`).
 
 Example: an index has a passing scan of amd64 and a failing scan of arm64. It fails even with `select: Any`.
 
 An image is read only as far as needed (`Depth`). If a result depends on a part that was not read, `task.request_depth` makes
-the gate read more and evaluate the image again.
+the caller read more and evaluate the image again. `with_coverage` adds hints for the caller to a result, and leaves its
+outcome as it is. The hint `explained_at` is a depth that would only improve the message.
+
+Evidence is *unread* if the registry did not answer or a limit was reached. It might be a platform's only document, and fail.
 """
 
 from collections.abc import Sequence
@@ -52,7 +62,7 @@ def evaluate_index_documents(task: Task, rule: CompiledAttestation, documents: D
 def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents: Documents) -> RequirementResult:
     """Return the result if it does not depend on the image's platforms. Otherwise ask for the manifests."""
     findings = documents.findings
-    if documents.names_unknown_image:
+    if documents.names_unknown_image:  # only the manifests tell whether that digest is a platform or another image
         return task.request_depth(Depth.PLATFORM_MANIFESTS)
     result = task.evaluate(findings)
     passes = result.outcome is Outcome.PASS
@@ -61,10 +71,12 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
         group_results = [task.evaluate(documents.findings_with_only(group.evidence_ids)) for group in documents.groups]
 
     # A group that does not pass might turn out to be the only documents of a platform, and then it fails the image.
+    # A group that passes with a warning about a new signer might likewise add its warning to the image.
     for group_result in group_results:
         if group_result.outcome is not Outcome.PASS or _has_new_signer(group_result):
             return task.request_depth(Depth.PLATFORM_MANIFESTS)
-    # An OpenVEX statement for an unknown digest might turn out to be for a platform.
+    # An OpenVEX statement for an unknown digest might turn out to be for a platform. If it suppresses a vulnerability, it
+    # could rescue a failing scan. If it withdraws an earlier suppression, it could fail a passing scan.
     vex_may_rescue = bool(documents.vex_suppression_hashes) and not passes
     if vex_may_rescue or documents.vex_withdrawal_hashes:
         return task.request_depth(Depth.PLATFORM_MANIFESTS)
@@ -86,6 +98,7 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
 
 
 def _has_new_signer(result: RequirementResult) -> bool:
+    """Whether the signer is not in the policy's `knownSigners`. With `newSigners: Warn`, such a result still passes."""
     return result.reason is not None and result.reason.code is Code.NEW_SIGNER
 
 
@@ -159,6 +172,7 @@ def _make_uncertain_failures_undecided(
     findings = documents.findings
     error = findings.unanswered_manifest
     groups_with_unknown_digests = [group for group in documents.groups if group.hashes]
+    # With `select: All`, a passing document never makes up for a failing document, so every failure is certain.
     if error is None or not groups_with_unknown_digests or rule.select is Select.ALL:
         return results
     if task.evaluate(findings).outcome is Outcome.FAILED:  # all documents together fail, too, so no regrouping helps
@@ -176,6 +190,7 @@ def _make_uncertain_failures_undecided(
     read_platforms = {platform.name for platform in findings.platforms if isinstance(platform.findings, Findings)}
     final_results = []
     for result in results:
+        # All digests of a platform that was read are known, so no further document can join the documents that name it.
         is_group_complete = result.platform in read_platforms and not result.coverage.is_shared
         if result.outcome is Outcome.FAILED and not is_group_complete:
             final_results.append(replace(task.unreadable_result(error), platform=result.platform))
@@ -216,6 +231,7 @@ def _evaluate_platform(
     """Evaluate the documents that describe a platform, and the documents that cover all platforms."""
     ids_naming_platform = index_documents.by_platform.get(platform.name, frozenset())
     if not isinstance(platform.findings, Findings):
+        # The platform could not be read. Evaluate the index's documents anyway, so that a certain failure is reported.
         results = [task.unreadable_result(error=platform.findings)]
         if ids_naming_platform:
             results.append(task.evaluate(index_documents.findings_with_only(ids_naming_platform)))
@@ -261,5 +277,6 @@ def _withhold_pass_if_unread(result: RequirementResult, unread_result: Requireme
     """Replace a pass by the result for unread evidence, if there is any."""
     if unread_result and result.outcome is Outcome.PASS:
         return replace(unread_result, platform=result.platform, checks=result.checks)
-    # Record that a further document could fail this result if the image is an index. The gate needs that in an outage.
+    # Tell the caller that, for an index, this result holds only as long as no further document exists. That matters when
+    # the registry is unavailable and the result rests on earlier evidence.
     return with_coverage(result, needs_all_if_index=True)

@@ -32,8 +32,9 @@ class Selection(Struct, frozen=True):
     Attributes:
         passing: The statements with which the requirement passes.
         failing: The statements with which it fails.
-        deciding: The statements that a cache must watch: if the registry deletes any of them, the outcome may change.
-        needs_all: Whether a further statement could turn a pass into a failure.
+        deciding: The statements on which the outcome rests. If any of them is deleted from the registry, a cached outcome
+            may be wrong.
+        needs_all: Whether all statements must be read before a pass counts, because a further statement could fail it.
     """
 
     passing: tuple[Verified, ...] = ()
@@ -78,9 +79,9 @@ def _has_component_problem(sbom: Verified) -> bool:
 
 def _select_any(facts: Sequence[Verified]) -> Selection:
     passing = tuple(fact for fact in facts if fact.problem is None)
-    if not passing:
+    if not passing:  # `deciding` stays empty, because no deletion can turn this failure into a pass
         return Selection(failing=tuple(facts), needs_all=False)
-    # An empty SBOM cannot decide: it does not outvote a failing SBOM once the passing SBOMs with components are deleted.
+    # The pass must rest on an SBOM with components: left alone, an empty SBOM would not outvote a failing SBOM.
     not_empty = tuple(fact for fact in passing if fact.content != EMPTY_SBOM_CONTENT)
     return Selection(passing=passing[:1], deciding=not_empty[:1], needs_all=False)
 
@@ -111,8 +112,10 @@ def _backdate_passing_statements(facts: Sequence[Verified]) -> list[Verified]:
     """Date a passing statement by the earliest proven time of the same payload by the same signer.
 
     A timestamp proves that a signature existed by then, and an attacker can have an old signature stamped again. So a new
-    timestamp does not make a passing statement newer. A failing statement keeps its time, because a signer may withdraw an
-    image twice with the same payload.
+    timestamp does not make a passing statement newer.
+
+    A failing statement keeps its own time. Example: a signer attests "rejected", then "approved", then "rejected" again with
+    the first payload. The second rejection must count as the newest statement.
     """
     earliest_times: dict[tuple[str, str], float] = {}
     for fact in facts:

@@ -6,6 +6,9 @@ the required content.
 A statement arrives here as a *fact* (`Verified`): its signature is verified, and its content was already compared with the
 requirement. `fact.problem` describes the fault in the content; None means that the statement passes. `requirements.py`
 calls `evaluate_attestation`.
+
+The *document* of a statement is its predicate, such as an SBOM. `findings` holds all evidence for the image with the results
+of its verification. `revoked` lists the signers whose evidence is ignored.
 """
 
 from collections.abc import Sequence
@@ -60,8 +63,8 @@ def evaluate_attestation(
     """Evaluate a requirement for statements.
 
     With `select: Any`, a single passing statement is enough, and no further evidence changes the outcome. `Newest` and `All`
-    also depend on failing statements. They trust the registry not to hide any. An attacker who can only push cannot hide a
-    statement either: the requirement does not pass while evidence is unread.
+    also depend on failing statements. So they do not pass while evidence is unread: otherwise an attacker could push so much
+    evidence that a limit hides a failing statement. A registry that hides a statement is not detected.
     """
     results = statement_results(policy, rule, findings, revoked)
 
@@ -76,7 +79,8 @@ def evaluate_attestation(
         deciding_vex = vex.deciding_evidence(facts)
         facts = [vex.apply(fact) for fact in facts]
         if vex.is_incomplete:
-            # An unfetched statement may withdraw a suppression. If no other scan decides, the result is undecided.
+            # OpenVEX *suppresses* a vulnerability by saying that the image is not affected. An OpenVEX statement that was
+            # not fetched may take that back, so drop the scans that need it. If no scan is left, the result is undecided.
             facts = [scan for scan in facts if not _passes_by_suppression(scan)]
         vex_results, vex_checks = vex.results, vex.checks
 
@@ -84,6 +88,7 @@ def evaluate_attestation(
     selection = select_statements(rule, facts)
     deciding_ids = frozenset(fact.evidence for fact in selection.deciding)
     deciding_evidence = deciding_vex | DecidingEvidence(deciding_ids, needs_all_statements=selection.needs_all)
+    # `cosign sign` may write a plain signature as a statement. It is no attestation, so the report leaves it out.
     attestation_results = [result for result in results if reasons.stated_type(result) != COSIGN_SIGN_PREDICATE]
     checks = (*document_checks(attestation_results, partial(is_document, rule), facts, selection.failing), *vex_checks)
 
@@ -111,8 +116,8 @@ def evaluate_attestation(
     if selection.failing:
         problem = selection.failing[0].problem or NO_PROVEN_TIME
         # A statement is *unconfirmed* if the required second opinion (sigstore-python) did not confirm it, so it may be
-        # forged. If all are, report no failing facts. The caller then applies the stricter of `onMissing` and `onFailure`,
-        # so that a forgery cannot earn a milder effect than no statement at all.
+        # forged. If all statements are unconfirmed, report no failing facts. For a failure without facts, the caller applies
+        # the stricter of `onMissing` and `onFailure`. So a forgery cannot earn a milder effect than no statement at all.
         failing_facts = () if all(fact.is_unconfirmed for fact in facts) else selection.failing
         return Evaluation(kind.field, Outcome.FAILED, problem, checks, failing_facts, deciding_evidence=deciding_evidence)
     reason = limit_reason or _refused_statement_reason(rule, results) or reasons.rejected_lookup_reason(findings, expected)
@@ -126,6 +131,7 @@ def statement_results(
     policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: frozenset[str]
 ) -> list[AuthorityResult]:
     """Return the results of the requirement's authorities for all evidence."""
+    # `wrapped_authorities` are the authorities in `of` with an added check of the content. Without such a check it is empty.
     authorities = rule.wrapped_authorities or tuple(policy.authorities[index] for index in rule.of)
     return [result for authority in authorities for result in authority_results(findings, authority, revoked)]
 
@@ -147,7 +153,8 @@ def _check_subjects(facts: Sequence[Verified], findings: Findings) -> tuple[list
     image. Image names in a document prove nothing and are ignored.
 
     Returns:
-        The checked facts, and the error of a manifest without an answer if a fact was left out because of it.
+        The checked facts, and an error if a fact was left out. That happens if the registry did not answer for a manifest
+        of the image: some digests of the image are then unknown, so the fact can neither pass nor fail.
     """
     checked_facts: list[Verified] = []
     manifest_error: Undecided | None = None

@@ -3,6 +3,7 @@
 An entry holds all answers of a lookup, so no part of an image's evidence can be removed or exchanged alone. After any
 problem with the server or an entry, the replica asks the registry.
 
+- A *lookup* is a function that sends requests to a registry (`Source`), to resolve a tag or to fetch an image's evidence.
 - A *lookup hash* covers a lookup, its credentials and the relevant settings. It determines the name of the entry.
 - An *entry* is an encrypted `Transcript`: the registry's raw answers. The lookup runs again on them, so no result is shared.
 - A *lease* is a short-lived key by which a replica says that it is asking the registry. The rest wait for its entry.
@@ -81,8 +82,9 @@ class ValkeyCache:
         # Another version, mirror or limit may lead to other answers.
         relevant_settings = settings.model_dump(mode="json", include={"registries", "limits"})
         self._settings_hash = hashlib.sha256(msgpack.encode((__version__, relevant_settings), order="sorted")).digest()
-        # By lookup hash, the time of this replica's last lookup. Older entries are not accepted. An image needs two lookups:
-        # for its tag and for its evidence.
+        # By lookup hash, how recent this replica's own knowledge is. Older entries are refused, so that the replica never
+        # goes back to older answers. A hit sets it to the start of the entry. A lookup in the registry sets it when it
+        # starts and again when it ends. There are two places per cached image: for its tag and for its evidence.
         self._last_lookup_times: LRUCache[bytes, float] = LRUCache(max(2 * settings.cache.entries, 1))
         self._writes: set[asyncio.Task[None]] = set()
         self._buffered_bytes = 0
@@ -92,11 +94,15 @@ class ValkeyCache:
     ) -> tuple[T, float | None]:
         """Return the result of a lookup, from the answers of another replica if there are any.
 
+        `accepted` identifies the lookup (`name`), and says how recent shared answers must be: younger than `ttl` seconds,
+        and not from before the time `not_before`.
+
         Returns:
             The result, and the earliest time at which that replica may have asked the registry (POSIX seconds). The time is
             None if this replica has asked the registry itself.
         """
-        # Every entry is treated as `clockSkew` older than it claims, so with such a short TTL none could ever be used.
+        # The replicas' clocks may differ, so every entry counts as `clockSkew` older than it claims. With a TTL of at most
+        # `clockSkew`, every entry would be expired from the start.
         if accepted.ttl <= self._settings.clock_skew:
             return await lookup(caller.source), None
         lookup_hash = hashlib.sha256(msgpack.encode((self._settings_hash, caller.source.scope, accepted.name))).digest()
@@ -235,7 +241,10 @@ class ValkeyCache:
             self._publish(lookup_hash, keys, sealed, accepted.ttl)
 
     def _publish(self, lookup_hash: bytes, keys: Sequence[SealingKey], sealed: bytes | None, ttl: float) -> None:
-        """In the background, remove the earlier entries, store the new entry `sealed` if any, and release the lease."""
+        """In the background, remove the earlier entries, store the new entry `sealed` if any, and release the lease.
+
+        The earlier entries are removed even without a new entry, because this replica may have seen newer answers.
+        """
         commands: list[Command] = [("DEL", key.entry_name(lookup_hash)) for key in keys]
         size = _WRITE_OVERHEAD_BYTES
         if sealed:

@@ -1,7 +1,10 @@
 """The functions with regular expressions: CEL's `matches`, and Kubernetes' `find` and `findAll`.
 
-`evaluation` calls `with_pattern` when a policy is compiled, because the pattern must be a literal. Patterns run in RE2.
-Its time is bounded by the size of the pattern times the length of the text, so a search can spend its steps in advance.
+A pattern must be a literal, so `with_pattern` compiles it once, together with the policy.
+
+The work of a CEL expression is counted in *steps*, and a `StepBudget` ends the evaluation when its steps are used up.
+Patterns run in RE2, which needs at most the size of the pattern times the length of the text. So every search pays for its
+worst case before it starts.
 """
 
 from collections.abc import Callable
@@ -28,7 +31,7 @@ _MATCH_STEPS: Final = 20
 
 
 def with_pattern(function: str, pattern: str) -> Callable[..., Any]:
-    """Return a function with its pattern compiled. The function takes the budget and the other arguments.
+    """Return the CEL function named `function`, bound to `pattern`. Call it with the budget, the text and any limit.
 
     Raises:
         Unsupported: The pattern is invalid or too large.

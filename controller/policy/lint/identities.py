@@ -6,7 +6,7 @@ its *head* is the part before the `@`. Every user of github.com and gitlab.com c
 
 `lint/authorities.py` calls the public functions. They use two heuristics: they look for wildcards in the owner's part of the
 pattern, and they try example subjects on it. In the examples, `zq` stands for a name that another person can register.
-`spend` counts the work against the limit of lint.
+Tenants write the patterns, so the work is limited: `spend` counts steps, and raises when too many are used.
 """
 
 import re
@@ -40,7 +40,10 @@ _HEAD_TEMPLATES: Final = (
 )
 """Subjects without their ref."""
 _SERVICE_ACCOUNT_TEMPLATE: Final = "https://kubernetes.io/namespaces/zq-stranger/serviceaccounts/{name}"
-"""The subject of a service account. Only an unrelated namespace is tried, because strangers cannot register `acme-zq`."""
+"""The subject of a service account in an unrelated namespace.
+
+Similar names, such as `acme-zq` for `acme`, are not tried: a stranger cannot create a namespace in the cluster.
+"""
 _PUBLIC_HOSTS: Final = ("github.com", "gitlab.com")
 """Hosts on which the first segment of the path is the owner, and everybody can register one."""
 _ISSUER_HOSTS: Final[Mapping[str, str]] = {
@@ -96,7 +99,8 @@ def matches_other_owners(subject: IdentityPattern) -> bool:
     if subject.kind == "regex":
         if any(_regex_has_wildcard_owner(text[host.end() :]) for host in _HOST.finditer(text)):
             return True
-        # The owner after every host is fixed. That settles it for a pattern such as `https://github.com/acme/.*`.
+        # No owner has a wildcard. If every match must also start with the host, as in `https://github.com/acme/.*`, no other
+        # owner can match. A pattern such as `.*github.com/acme/.*` still has to be tried on examples.
         if _STARTS_WITH_HOST.match(text) and not _has_top_level_alternative(text):
             return False
     return _matches_foreign_example(subject)

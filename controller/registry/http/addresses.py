@@ -130,9 +130,11 @@ class SystemResolver(AbstractResolver):
     """The system's resolver in its own threads. Concurrent requests for a name share one lookup.
 
     If the DNS servers of a name do not answer, a thread may be blocked for half a minute. An attacker can choose such names.
-    In the threads of asyncio, a few of them would block all other work. So this class has its own threads, and the names of
-    a domain or of a namespace may use only a share of them. A host that the settings or policies of the cluster name has a
-    share of its own, because many tenants of a cloud have their registries in the same domain.
+    In the threads of asyncio, a few of them would block all other work. So this class has its own threads.
+
+    A *share* is the most threads that one party can occupy. Every lookup counts towards two shares: that of the Kubernetes
+    namespace whose request needs it, and that of the name's registered domain. A host that is listed in the settings or in
+    the cluster's policies has its own share instead of its domain's, because the registries of a cloud have a common domain.
 
     Args:
         limits: `names_resolved` is the number of threads. A lookup waits at most half of `connect_timeout` for a thread.

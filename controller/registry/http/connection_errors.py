@@ -23,14 +23,25 @@ _PLAIN_HTTP_REASONS: Final = frozenset({"WRONG_VERSION_NUMBER", "RECORD_LAYER_FA
 def busy_error(
     call: Call, host: str, error: Exception, requesters: Requesters, *, lookup_timeout: float, has_left_queue: bool
 ) -> Undecided | None:
-    """Return the error `Busy` if Sigward itself held the request up; else None. Such a failure is no outage of the host."""
+    """Return the error `Busy` if Sigward itself held the request up; else None. Such a failure is no outage of the host.
+
+    Sigward limits its concurrent requests, so a request first waits in a queue for its host.
+
+    Args:
+        call: The request.
+        host: The host that was to be called.
+        error: The exception that ended the request.
+        requesters: Has recorded when and why the request waited inside Sigward.
+        lookup_timeout: The seconds allowed. A timeout is Sigward's fault if its waits left the host less than half of them.
+        has_left_queue: Whether the wait in the queue had ended before the error.
+    """
     not_sent = f"timed out in the queue for {host}; the request was not sent"
     if resolver_error := _find_cause(error, ResolverBusyError):  # no thread was free for DNS
         return Undecided(Code.BUSY, f"{call.what}: {not_sent}: {resolver_error}", source=host)
     if not isinstance(error, TimeoutError):
         return None
     delay_reason = requesters.delay_within(lookup_timeout)
-    if not delay_reason:
+    if not delay_reason:  # the host had enough time
         return None
     message = f"too little time was left for {host} after the queue" if has_left_queue else not_sent
     return Undecided(Code.BUSY, f"{call.what}: {message}: {delay_reason}", source=host)

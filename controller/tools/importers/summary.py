@@ -41,8 +41,8 @@ def _grouped(notes: Iterable[Note]) -> list[list[Note]]:
     groups: dict[tuple[str, ...], list[Note]] = {}
     for note in sorted(dict.fromkeys(notes), key=lambda note: (note.node.file, note.node.line)):
         field = note.node.path
-        # Group by the last name of the path, so that `rules[0].key` and `rules[1].key` share a line. A note "is left out"
-        # has only its path to say which part is lost, so it is grouped by the whole path.
+        # Group by the last name of the path, so that `rules[0].key` and `rules[1].key` share a line. The exception is the
+        # problem `LEFT_OUT`: its text does not say which part is lost, so every whole path needs its own line.
         if note.problem != LEFT_OUT:
             field = re.sub(r"\[\d+\]", "", field).rpartition(".")[2]
         groups.setdefault((note.level, note.problem, note.advice, field), []).append(note)
@@ -57,7 +57,11 @@ def _short_location(note: Note, first: Note) -> str:
 
 
 def _describe_blocked(results: Sequence[Imported]) -> str:
-    """Return the end of a sentence that names the policies that refuse all their images; empty if there are none."""
+    """Return the end of a sentence that names the policies that refuse all their images; empty if there are none.
+
+    A policy is *blocked* if a part of its original could not be translated. It then gets a requirement named `untranslated`,
+    which no image meets.
+    """
     names = [result.value["metadata"]["name"] for result in results if result.is_blocked]
     if not names:
         return ""

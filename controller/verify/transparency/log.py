@@ -49,7 +49,7 @@ class VerifiedSignature(Struct, frozen=True):
 
 
 class Inclusion(Struct, frozen=True):
-    """The log that contains an entry. `time` (POSIX seconds) is set if the log signed when it included the entry."""
+    """The log that contains an entry. `time` (POSIX seconds) comes from the signed entry timestamp; None without one."""
 
     log: Log
     time: float | None
@@ -314,8 +314,9 @@ def _key_hints(name: str, log: Log, key: PublicKey) -> set[bytes]:
 
     A hint is the four bytes before a signature that say which key made it.
     """
-    rekor_1_hint = bytes.fromhex(key.spki_sha256)[:4]
+    rekor_1_hint = bytes.fromhex(key.spki_sha256)[:4]  # Rekor v1 derives the hint in this way for every type of key
     if key.algorithm != "Ed25519":
+        # The trusted root may state the hint, as the start of the log's `checkpointKeyId` or `logId`.
         return {rekor_1_hint} | {log_id[:4] for log_id in log.ids}
     raw_key = key.spki[-32:]  # RFC 8410 section 4: the key is the last 32 bytes of its SubjectPublicKeyInfo
     signed_note_hint = hashlib.sha256(name.encode() + b"\n" + bytes((_ED25519_SIGNATURE_TYPE,)) + raw_key).digest()[:4]

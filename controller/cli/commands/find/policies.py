@@ -36,7 +36,14 @@ _SELECTORS: Final = ("namespaceSelector", "objectSelector", "matchConditions")
 
 
 class _TrustedHits(Struct):
-    """The hits in the documents that a policy trusts: their repositories, authorities, storage and `deny` entries."""
+    """The hits in the documents (SBOMs) that a policy trusts.
+
+    Attributes:
+        repositories: The repositories of the images with a hit.
+        authorities: The names of the policy's authorities that trust the documents.
+        stored_as: The forms in which the registry holds the documents, as values of the policy field `storedAs`.
+        deny_entries: For every hit, the text that denies it in a policy's list `deny`.
+    """
 
     repositories: set[str] = field(default_factory=set)
     authorities: set[str] = field(default_factory=set)
@@ -45,7 +52,10 @@ class _TrustedHits(Struct):
 
 
 def denying_policies(answers: Sequence[TargetAnswer], query: SbomQuery, snapshot: Snapshot) -> tuple[str, list[str]]:
-    """Return the policies as YAML, and the repositories that get none because only unverified documents have a hit."""
+    """Return the policies as YAML, and the repositories that get none because only unverified documents have a hit.
+
+    `answers` has the search result of every image. `snapshot` has the existing policies.
+    """
     hits_by_policy: dict[PolicyId, _TrustedHits] = defaultdict(_TrustedHits)
     unverified_repositories: set[str] = set()
     for target, image in answers:
@@ -68,7 +78,7 @@ def denying_policies(answers: Sequence[TargetAnswer], query: SbomQuery, snapshot
         if policy_id not in hits_by_policy:
             continue
         hits = hits_by_policy[policy_id]
-        unverified_repositories -= hits.repositories
+        unverified_repositories -= hits.repositories  # these also have a verified hit, so they get a policy
         repositories = sorted(hits.repositories)
         for start in range(0, len(repositories), _MAX_IMAGE_PATTERNS):
             policy = _denying_policy(existing_policy, repositories[start : start + _MAX_IMAGE_PATTERNS], hits, query)

@@ -26,8 +26,9 @@ _INVALID_IN_NAME: Final = re.compile(
     r"(?<=.)@"  # an `@` that does not begin an npm scope
     r"|^@[^/]*$"  # an npm scope without a package
     r"|(^|/)\.{1,2}(/|$)"  # `.` or `..` as a folder
-    r"|[?%]"  # the rest of a character that was escaped twice
+    r"|[?%]"  # an escaped `?`, or the `%` that is left of a double escape: `%2540` becomes `%40`
 )
+"""Searched in a name after its percent escapes are decoded."""
 _NAMED_AFTER_FILES: Final = frozenset({"generic", "maven", "nuget"})
 """Types whose names may contain `#`, because generators take them from files: Tomcat's `shop#admin.war`."""
 _CANONICAL_SEGMENT: Final = r"[a-z0-9_-][a-z0-9._-]*+"
@@ -160,7 +161,7 @@ def parse_purl(text: str) -> PackageUrl | None:
 def short_names(purls: Sequence[str]) -> Sequence[str]:
     """Return the short name of every package URL, in canonical form: `core` for `pkg:npm/%40babel/core@7.0.0`.
 
-    It is much faster than `parse_purl`. The result is empty for a URL in an unusual form, which needs `parse_purl`.
+    It is much faster than `parse_purl`. A URL in an unusual form gets "", and the caller must use `parse_purl` for it.
     """
     lines = "\n".join(purls)
     has_one_line_per_purl = lines.count("\n") == len(purls) - 1

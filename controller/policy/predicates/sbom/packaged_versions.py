@@ -2,9 +2,12 @@
 
 For example, `within("deb", "xz-utils", "5.6.1-1", (("=", "5.6.1"),))` is True.
 
-A *limit* is a version in the policy. *Additions* are the parts that a distribution adds to the upstream version: in
-`1:5.6.1+dfsg-2`, the epoch `1:`, the mark of a repacked source `+dfsg`, and the release `-2`. An addition is compared only
-if the limit has an addition of the same kind.
+A *bound* is a condition in the policy, such as `< 5.6.2`, and its *limit* is the version in it. `kind` is the type of the
+package URL, such as `deb`.
+
+*Additions* are the parts that a distribution adds to the upstream version: in `1:5.6.1+dfsg-2`, the epoch `1:`, the mark of
+a repacked source `+dfsg`, and the release `-2` (Debian's "revision"). An addition is compared only if the limit has such an
+addition, too: the epoch only if the limit has an epoch, and so on.
 """
 
 import re
@@ -30,19 +33,19 @@ _ADDITIONS: Final[Mapping[str, tuple[re.Pattern[str], ...]]] = {
 }
 """Additions of packagers to the version of the packaged software, by purl type."""
 _DEBIAN_VERSION: Final = re.compile(r"(\s*\d+:|)(.*?)(-[^-]*|)", re.DOTALL)
-"""Epoch, upstream version and revision."""
+"""Epoch, upstream version and release."""
 _DEBIAN_UPSTREAM_ADDITIONS: Final = (
     re.compile(r"\+~.*$"),  # versions of other software in the same source: 4.17.20+dfsg+~cs8.31.189
     re.compile(r"^.*\+really"),  # 5.6.1+really5.4.5 is 5.4.5: a downgrade without an epoch
     # Upstream's source without the files that Debian may not ship.
     re.compile(r"(?:[.+~]?(?:dfsg|ds|repack)[\d.]*+)++(?=(?:\+b\d+)?$)"),
 )
-"""Debian's additions in front of the revision."""
+"""Debian's additions in front of the release."""
 _REQUIRED_ADDITIONS: Final = {
     **dict.fromkeys(("rpm", "alpm", "apk", "bitnami", "luarocks"), _RELEASE),
     "maven": _JAVA_RUNTIME,
 }
-"""Additions that a complete version has. If only the limit has it, `1.2` may be older or newer than `1.2-3`.
+"""By purl type, the addition without which a version is incomplete: `1.2` may be older or newer than the limit `1.2-3`.
 
 Debian is not listed, because a package of Debian may have no release at all.
 """
@@ -51,7 +54,7 @@ _SNAPSHOTS: Final[Mapping[str, re.Pattern[str]]] = {
     "deb": re.compile(r"\+(?:bzr|cvs|git|hg|svn|(?=\d{8}))[^-]*"),
     "rpm": re.compile(r"\^[^-]*"),
 }
-"""The addition behind a release in the version of a later snapshot of the source: `13.2.1_git20240309`.
+"""The addition that marks a snapshot of the source: `13.2.1_git20240309` was taken after the upstream version 13.2.1.
 
 Alpine: apk-package(5). Fedora: docs.fedoraproject.org/en-US/packaging-guidelines/Versioning, "Snapshots".
 """
@@ -75,7 +78,8 @@ Bounds = Sequence[tuple[str, str]]
 def within(kind: str, name: str, version: str, bounds: Bounds) -> bool | None:
     """Whether a version of the package `name` meets all bounds; None if the versions cannot be compared.
 
-    A snapshot that follows a release also counts as that release.
+    The build number of a JDK is ignored, unless a limit has a build number. A snapshot such as `13.2.1_git20240309` also
+    meets the bounds if `13.2.1` meets them, unless a limit is a snapshot.
     """
     limits = [limit for _, limit in bounds]
     build_number = _JDK_BUILD_NUMBERS.get(kind) if _JDK_NAME.search(name) else None
@@ -85,8 +89,8 @@ def within(kind: str, name: str, version: str, bounds: Bounds) -> bool | None:
     is_within = _meets_bounds(kind, version, bounds)
     snapshot = _SNAPSHOTS.get(kind)
     if snapshot and snapshot.search(version) and not _occurs_in_any(snapshot, limits):
-        release = snapshot.sub("", version)
-        if _meets_bounds(kind, release, bounds):
+        base_version = snapshot.sub("", version)
+        if _meets_bounds(kind, base_version, bounds):
             return True
     return is_within
 
@@ -134,9 +138,9 @@ def _remove_debian_upstream_additions(version: str, limit: str) -> str:
     limit_match = _DEBIAN_VERSION.fullmatch(limit)
     if version_match is None or limit_match is None:
         return version
-    epoch, upstream, revision = version_match.groups()
+    epoch, upstream, release = version_match.groups()
     _, limit_upstream, _ = limit_match.groups()
-    return epoch + _remove_additions(_DEBIAN_UPSTREAM_ADDITIONS, upstream, limit_upstream) + revision
+    return epoch + _remove_additions(_DEBIAN_UPSTREAM_ADDITIONS, upstream, limit_upstream) + release
 
 
 def _remove_additions(additions: Sequence[re.Pattern[str]], version: str, limit: str) -> str:
@@ -148,7 +152,7 @@ def _remove_additions(additions: Sequence[re.Pattern[str]], version: str, limit:
 
 
 def satisfies(operator: str, order: int) -> bool:
-    """Whether the order of a version and a bound (-1, 0 or 1) meets the operator."""
+    """Whether the order of a version and a limit (-1, 0 or 1) meets the operator."""
     match operator:
         case "<":
             return order < 0
