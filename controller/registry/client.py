@@ -3,6 +3,9 @@
 Every public method of `RegistryClient` passes a small function (`Read`) to `_read`. That chooses the host (the mirrors, then
 the registry) and the login, and calls the function with a `RepositoryRequests` for this pair, which sends the HTTP requests.
 `_Counted` reports the outcome to the metrics.
+
+*Evidence* is the signatures and attestations of an image. A *lookup* is all requests for an image or its evidence, with one
+deadline. A *block* (`is_block`) is a registry's deliberate refusal to serve content, such as a vulnerable image in Harbor.
 """
 
 import asyncio
@@ -70,7 +73,7 @@ class RegistryClient:
         return await self._resolve(reference, lambda requests: requests.manifest(name))
 
     async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
-        """Return the manifest of a tag, or only its announced digest."""
+        """Return the digest that the registry announces for a tag in answer to a HEAD request, or else the manifest."""
         return await self._resolve(reference, lambda requests: requests.resolve_tag(reference.wanted_tag or ""))
 
     async def _resolve(self, reference: Reference, read: Read[T]) -> T:
@@ -83,6 +86,7 @@ class RegistryClient:
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
         """Return a manifest that may hold evidence, or None if it does not exist."""
+        # A tag such as `sha256-<hex>.sig` names the image to which its evidence belongs. For other names, `image` is None.
         image = image_of(name) if isinstance(name, str) else None
         login_proof = self._login_proof(repository, image) if image else nullcontext()
         with _Counted(self._count, "manifest") as counted, login_proof as proof:
@@ -185,7 +189,8 @@ class RegistryClient:
                     note = self._credentials.note(repository_at_host)
                     logins, note = self._transport.with_cloud_login(endpoint, logins, note)
                     requests = RepositoryRequests(self._transport, endpoint, repository_at_host, login=None, note=note)
-                    # With a single login there is nothing to choose, unless an unreadable pull secret may have more.
+                    # A single login needs no choice. But if a pull secret was unreadable, the right login may be in it.
+                    # `_try_logins` then raises that error if the single login gets no content.
                     if len(logins.candidates) == 1 and not logins.read_failure:
                         content = await read(requests.with_login(logins.candidates[0]))
                     else:
@@ -217,7 +222,8 @@ class RegistryClient:
         access = RepositoryAccess(self.scope, requests.repository)
         if evidence_of and len(logins.candidates) > 1 and not accepted_logins.accepted_among(access, logins):
             await self._find_login_for_image(requests, access, logins, evidence_of, holds_image=holds_image)
-        # With `search`, concurrent reads wait for a single search for the login. For evidence, that search is over.
+        # With `search`, only one read at a time tries the logins, and concurrent reads wait for its result. Reads of
+        # evidence do not need this: they have already shared `_find_login_for_image` if the login was in doubt.
         return await accepted_logins.try_logins(
             access, logins, lambda login: read(requests.with_login(login)), search=evidence_of is None
         )
@@ -243,20 +249,22 @@ class RegistryClient:
             try:
                 await asyncio.shield(search)
             except Refused as error:
-                # The image's manifest was refused, for instance as too long. Its evidence may still be readable: go on.
+                # A block is final. After another refusal, such as a manifest that is too long, the evidence may still be
+                # readable, so that error is ignored.
                 if is_block(error):
                     raise
             except Undecided as error:
-                # In a repository with evidence only, the test lists tags. A login may lack that right and still read
-                # manifests, so go on in that case.
+                # The error is ignored only in a repository with evidence only. The test there lists tags, and a login may
+                # lack that right and still read manifests. `BUSY` comes from Sigward's own limits, and not from the login.
                 if holds_image or error.reason.code is Code.BUSY:
                     raise
 
     @contextmanager
     def _login_proof(self, repository: Repository, image: Digest) -> Iterator[LoginProof]:
-        """Register a read of an image's evidence, and return the proof that all such reads of a lookup share.
+        """Yield the `LoginProof` for a read of an image's evidence. All such reads of a lookup share it.
 
-        The proof shows whether a 403 for evidence means that there is none (`absence.py`).
+        Some registries answer 403 for evidence that does not exist. After a 403, the proof requests the image's manifest
+        with the same login (`get`), and can replace an expired token (`renew`). If the login works, the evidence is absent.
         """
         endpoint = self._registry_endpoint(repository)  # the answers of mirrors prove nothing
 

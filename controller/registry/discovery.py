@@ -1,14 +1,17 @@
 """Fetch the evidence for a digest from repositories, within limits. The evidence is not verified here.
 
-All sources are read concurrently: the cosign tags `sha256-<hex>.sig` and `.att`, the referrers, and for OpenPGP the
-signature stores beside the registry. A problem with a source is a `Gap` and does not affect the remaining sources. If a tag
+These are read concurrently: the cosign tags `sha256-<hex>.sig` and `.att`, the referrers, and for OpenPGP the
+signature stores beside the registry. A problem with one of them is a `Gap` and does not affect the rest. If a tag
 or listing holds more than a round may read, the newest entries are read. The rest is a gap, which `rounds.py` can close.
 
 Annotations that describe the content of a bundle (`dev.sigstore.bundle.predicateType`) can be written by anybody who can
 push, so nothing is omitted because of them. Only the media types of manifest and layer decide.
 
 Terms: an *entry* is a layer of a cosign tag, or a referrer in a listing. A *round* reads as many entries as the limits
-allow; a `Search` is one round. A gap *hides attestations* if content that an attacker may have pushed kept them unread.
+allow; a `Search` is one round. A *block* (`is_block`) is a registry's deliberate refusal to serve content.
+
+A gap *hides attestations* if a limit or a block has left attestations unread. This is marked because an attacker could push
+content that exceeds a limit, in order to hide a failing attestation such as a newer scan.
 """
 
 from collections.abc import Callable, Coroutine, Iterable, Sequence
@@ -69,8 +72,10 @@ async def discover(
         limits: Counts and sizes. All repositories share `evidence_bytes_per_image`.
         budget: The payload bytes of all lookups. The reservation ends when this function returns.
         image_repository: The repository that holds the image; by default the first of `repositories`.
-        on_listed: Receives the digests of entries that may hold attestations, before their content is fetched.
-        on_listing: Receives the name and the entries of each tag, listing or store that has answered completely.
+        on_listed: Receives the digests of entries that may hold attestations, before their content is fetched. With
+            them, a cache learns of new attestations even if the download fails.
+        on_listing: Receives the name and the entries of each tag, listing or store that has answered completely. With them,
+            a cache learns of deleted entries.
 
     Returns:
         Attachments in a stable order (repository, `.sig`, `.att`, referrers as listed), and the gaps. Errors of registries
@@ -115,7 +120,7 @@ class Search:
         self.blobs = BlobDownloads(source, digest, limits, budget)
 
     def readers(self, repository: Repository) -> Iterable[Coroutine[Any, Any, Findings]]:
-        """Return a coroutine for each source of evidence in a repository."""
+        """Return a coroutine for each tag, listing and signature store that may hold evidence in a repository."""
         # A tag has at most 128 characters, so cosign cannot write a tag for a sha512 digest.
         if self._digest.algorithm == "sha256":
             if EvidenceKind.SIGNATURES in self._evidence_kinds:
@@ -140,7 +145,9 @@ class Search:
             check_not_index(manifest, what)
         except SigwardError as error:
             is_too_long = error.reason.code is Code.LIMIT_EXCEEDED
-            if isinstance(error, Refused) and not is_too_long:  # the tag holds no usable evidence: report it as empty
+            # `Refused` is a final answer: the tag offers no usable evidence, so it is reported as empty. The exception is a
+            # manifest that is too long, because it may still contain the layers that were seen earlier.
+            if isinstance(error, Refused) and not is_too_long:
                 self._on_listing(suffix, ())
             may_hide_layers = is_too_long or is_block(error)
             return [gap_for_error(f"{repository} {what}", error, hides_attestations=is_attestation_tag and may_hide_layers)]
@@ -215,7 +222,7 @@ class Search:
             self._on_listed(frozenset(entry.descriptor.digest for entry in entries))
         positions = reading_order([entry.descriptor for entry in entries]) if len(entries) > 1 else range(len(entries))
         results = await run_concurrently([self.read_entry(entries[position]) for position in positions[:limit]])
-        # A result is None if the entry did not fit into the bytes of this round.
+        # `results` ends after `limit` positions. A result is None if the entry did not fit into the bytes of this round.
         findings_by_position = {
             position: result for position, result in zip(positions, results, strict=False) if result is not None
         }
@@ -232,6 +239,7 @@ class Search:
         """Start to fetch an entry of a tag or listing. Return None if the round has too few bytes left for it."""
         if not entry.is_referrer:
             return self._add_layers([entry])
+        # The layers of a referrer have no limit of their own. The limit for signatures applies, whatever they hold.
         origin, limit = entry.origin, self._limits.signatures_per_image
         try:
             manifest = await self._source.manifest(origin.repository, entry.descriptor.digest)
@@ -365,5 +373,6 @@ def _belongs_in_tag(media_type: str, suffix: str) -> bool:
 
 def _estimate_memory(entries: Sequence[UnreadEntry]) -> int:
     """Estimate the bytes of unread entries. They share the annotations of their manifest, so these are counted once."""
+    # The text of a whole entry includes those annotations.
     shared_bytes = len(repr(entries[0]))
     return shared_bytes + sum(_ENTRY_BYTES + len(repr(entry.descriptor)) for entry in entries)

@@ -67,7 +67,7 @@ def ping_call(endpoint: Endpoint, limits: Limits) -> Call:
 
 
 async def all_fail(pings: Sequence[asyncio.Task[bool]], deadline: float) -> bool:
-    """Return whether there are pings, and all have failed before `deadline` (event loop time)."""
+    """Whether there are pings, and each has found its registry down before `deadline` (event loop time)."""
     if not pings:
         return False
     if running := [ping for ping in pings if not ping.done()]:

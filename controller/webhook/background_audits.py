@@ -75,7 +75,7 @@ class BackgroundAudits:
         reports = {}
         for position, (subject, policies) in enumerate(zip(subjects, candidates, strict=True)):
             if not policies:
-                continue
+                continue  # without a policy, the real evaluation asks no registry, and so causes no wait
             workload, reference = subject.workload, Reference.parse(subject.image)
             if selector is None or selector.workload is not workload:  # each Pod template has its own labels
                 selector = PolicySelector(workload, snapshot, self._limits, self._clock())
@@ -103,7 +103,8 @@ class BackgroundAudits:
     ) -> tuple[tuple[Report, ...], PendingAudit | None]:
         """Evaluate all images, but wait only `limits.auditWait` for the images with a provisional report.
 
-        Return the reports for the answer, and the audit if it is still running.
+        `provisional` must not be empty. `review_bytes` is the size of the AdmissionReview, and `deadline` is the event loop
+        time at which the answer is due. Return the reports for the answer, and the audit if it is still running.
         """
         now = asyncio.get_running_loop().time
         wait_until = min(now() + self._limits.audit_wait, deadline)
@@ -112,7 +113,7 @@ class BackgroundAudits:
         results = await evaluate([subjects[position] for position in blocking_positions]) if blocking_positions else ()
         by_position = {**provisional, **dict(zip(blocking_positions, results, strict=True))}
         reports = tuple(by_position[position] for position in range(len(subjects)))
-        if task is None:
+        if task is None:  # no slot was free, so the provisional reports are final
             return reports, None
         await asyncio.wait((task,), timeout=max(wait_until - now(), 0))
         pending = PendingAudit(task, tuple(provisional))

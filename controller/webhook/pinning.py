@@ -47,7 +47,8 @@ class Pinning:
 
         Mode Audit usually pins nothing. But if unmatched images are denied, such an image must be pinned to be admitted.
         """
-        # `counts_as_match`: an image that this policy matches is not unmatched. `would_pin` is false in mode Audit.
+        # A policy matters here if all of this holds: its match spares an image from being denied as unmatched
+        # (`counts_as_match`), pinning can change its match (it has conditions), and it does not pin by itself (mode Audit).
         audit_policies = [
             policy for policy in candidates if policy.counts_as_match and policy.scope.conditions and not policy.would_pin
         ]
@@ -55,7 +56,7 @@ class Pinning:
             return False
         reference = Reference.parse(image)
         if self._selector.select(candidates, image, reference).is_covered:
-            return False
+            return False  # a cluster policy certainly matches the tag
         values = {**self._conditions_at_mutate.values(image, reference), **self._unknown_at_validate}
         for policy in audit_policies:
             if self._selector.may_select(policy) and _may_match(self._conditions_at_validate, policy, values):

@@ -4,6 +4,9 @@ A *document* is the content of an attestation, such as an SBOM or a scan. It *na
 the platform's manifest or configuration. `platform_documents.py` evaluates the groups separately, so that a passing scan of
 amd64 cannot make up for a failing scan of arm64.
 
+`Findings` has all evidence for a digest. Its *pieces* are the single signatures and attestations, and its *gaps* are the
+failed lookups. A *fact* (`Verified`) is the content of a piece that a trusted signer has signed.
+
 Example: an index has three scans. The first contains the digest of amd64, and goes to `by_platform`. The second contains no
 digest; it forms a `DocumentGroup`, which covers all platforms. The third has no vulnerabilities, but contains only the
 digest of an unrelated image; it goes to `about_other_images`.
@@ -31,7 +34,7 @@ class DocumentGroup(Struct, frozen=True):
     Attributes:
         evidence_ids: The IDs of the documents' evidence.
         hashes: The digests (hex) that the documents contain, without the image's digests.
-        is_shared: Whether the documents cover all platforms. False if they name an entry of the index that is not a
+        is_shared: Whether the documents cover all platforms. False if they name a manifest in the index that is not a
             platform, such as an artifact.
     """
 
@@ -53,7 +56,8 @@ class Documents(Struct, frozen=True):
         points_to_platforms: Whether an SBOM lists only images, and no software. Then the SBOMs of the platforms are needed.
         vex_suppression_hashes: The digests (hex) for which OpenVEX statements suppress vulnerabilities, without the image's
             digests. They may belong to platforms. Empty if no scan reports a vulnerability.
-        vex_withdrawal_hashes: The same for the statements that withdraw a suppression.
+        vex_withdrawal_hashes: The same for the statements that do not suppress, such as `affected`. They can override an
+            earlier suppression.
     """
 
     findings: Findings
@@ -127,7 +131,10 @@ def _is_faultless(rule: CompiledAttestation, fact: Verified) -> bool:
 
 
 def _is_about_other_image(fact: Verified, findings: Findings) -> bool:
-    """Whether a document is certainly about a different image. An unanswered manifest might contain its digest."""
+    """Whether a document is certainly about a different image.
+
+    That is never certain if the registry did not answer for a manifest, because some digests of this image are then unknown.
+    """
     return not findings.may_be_subject_of(fact) and not findings.unanswered_manifest
 
 
@@ -146,7 +153,10 @@ def _hashes_in_vex(task: Task, rule: CompiledVulnerabilities, findings: Findings
 def as_platform_findings(
     platform: PlatformFindings, index_evidence: Findings, platform_evidence: Findings | None = None
 ) -> Findings:
-    """Return findings for a platform that consist of evidence of its index and, if given, evidence of the platform."""
+    """Return the findings with which documents that are attached to an index are evaluated for one of its platforms.
+
+    The result has the platform's digests. Its evidence is only `index_evidence` and, if given, `platform_evidence`.
+    """
     if not isinstance(platform.findings, Findings):  # the platform's manifest is unreadable
         return index_evidence
     pieces, gaps, unreadable = index_evidence.pieces, index_evidence.gaps, index_evidence.unreadable
@@ -167,7 +177,7 @@ def as_platform_findings(
 
 
 def with_siblings(findings: Findings, platforms: Iterable[PlatformFindings]) -> Findings:
-    """Add the digests of its sibling platforms to the findings of a platform."""
+    """Add the digests of the other platforms to a platform's findings, so that documents about them are recognised."""
     image_hashes = findings.image_hashes
     siblings = {hex_digest: platform.name for platform in platforms for hex_digest in platform.image_hashes - image_hashes}
     return replace(findings, siblings=siblings)

@@ -1,7 +1,8 @@
 """The match conditions of policies, and the values of a request that CEL expressions can read.
 
-An unknown value is left out: a command has no request, and a namespace may be unavailable. An expression that reads an
-unknown value ends with an error. A match condition with an error does not count as false: the policy applies.
+A value may be unknown: on the command line there is no request, and a namespace may be unavailable. An unknown variable is
+left out, and an unknown item of a map is set to `UNKNOWN`. An expression that reads either ends with an error. A match
+condition with an error does not count as false: the policy applies.
 """
 
 from collections.abc import Mapping
@@ -52,7 +53,7 @@ class MatchConditions:
             "image.name": image,
             "image.registry": reference.repository.registry,
             "image.repository": str(reference.repository),
-            "image.tag": reference.tag or reference.wanted_tag or "",
+            "image.tag": reference.tag or reference.wanted_tag or "",  # `latest` if the name has neither tag nor digest
         }
         if reference.digest:
             values["image.digest"] = str(reference.digest)

@@ -62,7 +62,7 @@ class Coverage(Struct, frozen=True, gc=False):
             not depend on it.
         platforms: The value of the requirement's field `platforms`; None unless the image is known to be an index.
         is_shared: Whether the result comes from documents (SBOMs, scans) that name no platform, and so cover all.
-        uncovered: The platforms that no document describes, if that fails nothing (`platforms: Index`).
+        uncovered: The platforms that no document describes. Set only with `platforms: Index`, which tolerates them.
         is_single: Whether the image is known not to be an index.
         needs_all_if_index: Whether a further document could fail the result if the image is an index: it might be the only
             document about some platform.
@@ -133,8 +133,8 @@ class Evaluation(Struct, frozen=True):
         outcome: The outcome.
         reason: Why the requirement did not pass.
         checks: The checks of all evidence.
-        facts: The facts that the outcome is based on. For a failure these are verified statements about this image without
-            the required content.
+        facts: The verified signatures or statements that the outcome is based on. For a failure these are statements about
+            this image that lack the required content.
         signatures: All signatures that count for a passed requirement, even beyond its threshold.
         deciding_evidence: The statements on which the outcome depends.
         note: A remark for people.
@@ -184,7 +184,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
         kind: The field of the policy, such as `signature`.
         outcome: The outcome.
         effect: IGNORE for a pass. `unsafeAllowUnsigned` passes and still warns, with its reason.
-        reason: The expected and the existing evidence.
+        reason: Why the requirement did not pass, or why it warns: what was expected, and what was found.
         checks: The checks of all evidence.
         note: A remark for people.
         platform: The platform of the index, if the requirement has a result per platform.
@@ -291,8 +291,8 @@ class Report(Struct, frozen=True, gc=False):
         cached_until: How long the report may be reused (POSIX seconds); 0 if never.
         labels: The labels of the Pod that the object selectors of policies have read.
         listed_digests: The digests of the possible attestations that the registry has listed. Set only if the report is
-            stale or undecided. In an outage, the gate compares them to see whether an earlier report is based on more
-            evidence.
+            stale or undecided. In an outage, they reveal a listed attestation that a stale report has not considered, and
+            that might fail the image.
         tag_kept_by: The policies that let Pods keep this image's tag (`unsafeKeepTag`), with their reasons.
         revocation_check_error: The lookup error that prevented comparing the image with the revoked digests of a cluster
             policy.

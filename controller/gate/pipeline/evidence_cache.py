@@ -4,8 +4,10 @@ New evidence may appear at any time, so cached evidence expires: after `cache.ev
 after `cache.refusalTtl` if not. Expired evidence stays in the cache, because it may admit the image during an outage of the
 registry (`bridge_outage`). Later lookups, even if they fail, update it with the additions and deletions that they have seen.
 
-A *gap* is a failed lookup. Evidence is *settled* if the next lookup would give the same evidence and gaps. Evidence is
-*partial* if only the `.sig` tag or only the referrers were asked for signatures.
+- A *location* is a repository, the digest of an image, and the kinds of evidence to fetch for it.
+- A *listing* is a cosign tag or the list of referrers. Its *entries* hold the *pieces*: single signatures or attestations.
+- A *gap* is a failed lookup. Evidence is *settled* if the next lookup would give the same evidence and gaps.
+- Evidence is *partial* if only the `.sig` tag or only the referrers were asked for signatures.
 """
 
 import math
@@ -95,13 +97,16 @@ class EvidenceCache:
             cached.value = cached.value.with_listing(listing, present)
 
     def record_result(self, source: Source, location: Location, *, passed: bool) -> float:
-        """Store whether the image passed, drop long payloads, and return when the evidence expires."""
+        """Store whether the image passed, and drop long payloads, which only the verification needed, to save memory.
+
+        Return when the evidence expires. The caller may cache its verdict until then.
+        """
         if not location.evidence_kinds:  # no evidence was requested, so none can expire
             return math.inf
         key = (source.scope, location)
         cached = self._cache.get(key)
         if cached is None:
-            return 0.0
+            return 0.0  # evidence that is not cached counts as expired
         cached.passing = passed
         shortened = cached.value.without_long_payloads(self._settings.payload_kept_bytes)
         if shortened is not cached.value:
@@ -140,8 +145,10 @@ class EvidenceCache:
         that name this repository.
 
         Returns:
-            None if the image's repository has a gap that is not an outage, or no such evidence.
+            The evidence with the gaps filled. None if the image's repository has failed for another reason than an outage,
+            or if it has an outage and no such cached evidence.
         """
+        # `is_outage` means "has no temporary gap other than an outage". So it is true for settled evidence, too.
         for location, fetched in evidence.items():
             if not location.is_signature_repository and not fetched.is_outage:
                 return None
@@ -158,11 +165,11 @@ class EvidenceCache:
 
 
 def _merge_for_outage(current: FetchedEvidence, earlier: FetchedEvidence) -> FetchedEvidence:
-    """Combine the pieces of a failed lookup with earlier evidence. A current statement may fail the image, so it is kept."""
+    """Add earlier evidence to a failed lookup. The pieces that the lookup did fetch stay, since one may fail the image."""
     current_ids = {piece.id for piece in current.pieces}
     earlier_pieces = [piece for piece in earlier.pieces if piece.id not in current_ids]
-    # A gap of the outage is dropped unless it may hide a newer statement. Every gap may do so if the registry has listed an
-    # entry that neither lookup could fetch.
+    # The earlier evidence fills the gaps of the outage, so they are dropped. A gap stays if it may hide a newer attestation.
+    # All gaps stay if the registry has listed an entry that neither lookup could fetch, because that may be the attestation.
     lacks_listed_entry = bool(earlier.listed_unfetched - current.listed)
     outage_gaps = [gap for gap in current.gaps if gap.hides_attestations or lacks_listed_entry]
     return replace(

@@ -100,7 +100,7 @@ class Connections:
         """
         self._settings = settings
         self._count_error = count_error
-        # The only host is the one in the settings, so it gets its own share of the resolver's threads (`named`).
+        # The resolver gives a host from the settings its own share of threads. The server is the only host resolved here.
         self._resolver = SystemResolver(limits, is_configured_host=lambda _: True)
         # The library creates the parser itself from a class, so the limit must be an attribute of that class.
         self._parser_class = type("Parser", (_BoundedParser,), {"max_string_bytes": settings.entry_bytes})
@@ -128,6 +128,7 @@ class Connections:
                     self._report_error("timeout", "no answer within sharedCache.timeout")
                 except Exception as error:  # noqa: BLE001 - the library raises errors of many types for an invalid reply
                     self._report_error("login" if isinstance(error, exceptions.AuthenticationError) else "connection", error)
+                # Success has returned above, so the exchange has failed: start a pause.
                 self._paused_until = loop.time() + self._settings.retry_after
                 self._close_idle()
         raise Undecided(Code.UNREACHABLE, "the shared cache is unavailable")
@@ -155,7 +156,8 @@ class Connections:
         try:
             return await connection.read_response()
         except exceptions.ReadOnlyError:
-            # A failover has made this server a replica. The caller closes the connection, and the next reaches the primary.
+            # A failover has made this server a replica. Raising closes the connection, so that a new connection can reach
+            # the primary.
             raise
         except exceptions.ResponseError as error:  # a full server rejects writes, but still answers reads
             self._report_error("command", error)
@@ -217,6 +219,7 @@ def _load_tls_context(settings: SharedCacheSettings) -> ssl.SSLContext:
         raise _invalid_file("caFile", error, expected="a PEM file with certificates") from None
     if settings.cert_file:
         try:
+            # Without `password`, OpenSSL would prompt on the terminal for an encrypted key.
             context.load_cert_chain(settings.cert_file, settings.cert_key_file, password="")
         except OSError as error:
             expected = "a PEM certificate, and its unencrypted key in certKeyFile"

@@ -1,4 +1,9 @@
-"""Start the worker process, send it requests, and stop it. Only one thread may use a `WorkerConnection` at a time."""
+"""Start the worker process, send it requests, and stop it. Only one thread may use a `WorkerConnection` at a time.
+
+The worker parses long in-toto statements, such as SBOMs, on a second core for the webhook process (the *replica*). After a
+`ParseRequest` it keeps the statement's predicate. An `ApplyRequest` calls a function, such as a policy's rule, with that
+predicate, and a `DropRequest` frees it.
+"""
 
 import logging
 import pickle
@@ -51,7 +56,7 @@ class WorkerConnection:
         if self.is_stopped:
             return False
         if not self._has_started and _is_readable(self._channel):
-            # The versions differ if the package was upgraded while this replica was running.
+            # The worker's first message is its version. It differs if Sigward was upgraded while this replica was running.
             self._has_started = self._receive() == controller.__version__
             if not self._has_started:
                 self.stop()
@@ -62,7 +67,7 @@ class WorkerConnection:
         return self._receive() if self._send(request) else None
 
     def drop_predicate(self) -> None:
-        """Let the worker free the statement that it holds."""
+        """Let the worker free the predicate that it keeps."""
         self._send(DropRequest())
 
     def stop(self) -> None:
@@ -73,7 +78,7 @@ class WorkerConnection:
         self._channel.close()
 
     def _send(self, request: object) -> bool:
-        """Return whether the request was sent."""
+        """Whether the request was sent. A request that cannot be pickled is not sent, and does not stop the worker."""
         if self.is_stopped:
             return False
         try:

@@ -64,7 +64,7 @@ class RunningCounts(Struct, frozen=True):
         exceptions: The number of images by the name of the exception that applies to them.
         at: The time of the last change (POSIX seconds).
         failures: The failing images by workload and image name.
-        fingerprint: The fingerprint of the snapshot with which the last full round began.
+        fingerprint: The fingerprint of the snapshot (all policies in force) with which the last full round began.
         evaluated: The policies of that snapshot.
         is_complete: False if Pods or workloads were left out.
     """
@@ -196,6 +196,7 @@ def _expiring_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     expiring.sort()
     texts = []
     for expiry, name, sha256 in expiring:
+        # The text reads "[valid] until TIME" before the expiry, and "[expired] since TIME" after it.
         texts.append(f"{name}: SHA256:{sha256[:12]} {'until' if expiry > state.now else 'since'} {format_time(expiry)}")
     first_expiry, _, _ = expiring[0]
     return _condition(EXPIRING, "True", "KeyExpired" if first_expiry <= state.now else "KeyExpires", "; ".join(texts))
@@ -273,7 +274,7 @@ def _exception_status(document: Document, state: State) -> dict[str, Any]:
         if name == document.name:
             return {"conditions": [_condition(READY, "False", "Void", f"the exception has no effect: {reason}")]}
     exception = next((candidate for candidate in state.snapshot.exceptions if candidate.name == document.name), None)
-    if exception is None:
+    if exception is None:  # the snapshot has the exception neither as valid nor as invalid
         return {"conditions": [_condition(READY, "Unknown", "NotCompiled", "")]}
     until = f"until {format_time(exception.until)}"
     ready = _condition(READY, "True", "Active", until)

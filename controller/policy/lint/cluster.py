@@ -3,8 +3,8 @@
 A cluster policy is compared only with cluster policies, and a TrustPolicy also with the policies of its namespace. So a
 tenant learns nothing about foreign namespaces, and cannot cause findings in cluster policies.
 
-The webhook and the operator create a `ClusterLint` and call `check`. Unlike `sigward lint`, it limits its work (see `work`),
-because tenants write the policies that it compares.
+The webhook and the operator create a `ClusterLint` and call `check`. Tenants write the policies that it compares, so a
+check may take only a limited number of steps (`work.py`). The command `sigward lint` has no such limit.
 """
 
 from collections.abc import Iterator, Sequence
@@ -52,7 +52,7 @@ class ClusterLint:
         self._limits = limits
         self._soon = soon
         self._compiled_policies = {policy.id: policy for policy in snapshot.policies}
-        # Both have the valid policies by namespace. `_policies_in` fills the second on demand.
+        # The valid policies by namespace: as documents, and parsed. `_policies_in` parses them on demand.
         self._valid_documents: dict[str, dict[PolicyId, Document]] = {}
         self._parsed_policies: dict[str, list[LintedPolicy]] = {}
         for document in documents:
@@ -138,7 +138,7 @@ class ClusterLint:
         them.
         """
         for index, authority in enumerate(policy.spec.authorities):
-            # `root_problems` loads the root. If that is a TUF root, loading adds it to `tuf_repositories`, tested below.
+            # This call must come first: it loads the root, and only a loaded TUF root is in `tuf_repositories`.
             problems = root_problems([authority], self._roots)
             root_name = authority.keyless.trust_root if authority.keyless else authority.trust_root
             if root_name not in self._roots.tuf_repositories:

@@ -93,7 +93,11 @@ class Endpoints:
         return self._lookasides.get(name, ())
 
     def allows_private(self, name: str) -> bool:
-        """Return whether the settings allow a private address for the host `name`, as they do for lookaside servers."""
+        """Return whether the settings allow a private address for the host `name`.
+
+        They do if the host has `privateAddress: true`, if it is a lookaside server, or if it lists itself in `hosts`. That
+        setting names the hosts of a registry that may have private addresses.
+        """
         host_settings = self.settings(name)
         return host_settings.private_address or name in host_settings.hosts or name in self._lookaside_hosts
 

@@ -7,6 +7,8 @@ A proxy resolves names itself, and may get another answer than Sigward. So there
   resolve public names only at the proxy. A registry is trusted if it is well known, or if the settings or a cluster policy
   name it.
 
+A host that is explicitly allowed a private address needs no check, so its route is always by name.
+
 `transport.py` calls `ProxyRoutes.find` for every request.
 """
 
@@ -56,7 +58,7 @@ class Route(Struct, frozen=True):
     by_address: bool
 
     def explain(self, call: Call, host: str, error: Exception) -> Undecided | None:
-        """Return the error if the proxy itself has failed or refused. It never contains the proxy's password."""
+        """Turn a failure or refusal of the proxy into a message without its password. Return None for any other `error`."""
         expected = f"a proxy that connects to {host}, or this host in proxy.noProxy"
         if isinstance(error, ClientHttpProxyError):
             found = f"HTTP {error.status}"
@@ -83,7 +85,7 @@ class ProxyRoutes:
         self._trusted_registries = settings.trusted_registries
         self._endpoints = endpoints
         self._resolver = PublicResolver(resolver)
-        # The results of `_checked_address`, by host and `trusted`.
+        # The results of `_checked_address`, by host and `trusted`. The limit on cached tokens also serves as its size.
         self._addresses: TTLCache[tuple[str, bool], str] = TTLCache(limits.tokens, _ADDRESS_CACHE_SECONDS)
         self._contexts: dict[Path | None, ssl.SSLContext] = {}
 

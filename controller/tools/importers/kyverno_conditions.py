@@ -101,7 +101,8 @@ def to_cel(condition: Node, variables: Collection[str], limits: Limits) -> str:
 def precondition(condition: Node, *, only_pods: bool) -> str:
     """Translate a comparison of the namespace, the operation or a Pod's label with words (texts that may have wildcards).
 
-    Return `true` if it holds for every request that Sigward checks, and the empty text if it has no translation.
+    Return CEL, or the empty text if there is no translation. Sigward checks only CREATE and UPDATE, so a comparison of the
+    operation becomes `true` if it holds for both. `only_pods` says that the Kyverno rule matches no other kind than Pod.
     """
     key = re.fullmatch(rf"\{{\{{\s*(?P<path>{_PATH}){_DEFAULT}\s*\}}\}}", str(condition["key"].value), re.ASCII)
     operator, value = condition["operator"].text(), condition["value"].value
@@ -160,13 +161,17 @@ def _filter_test(parts: dict[str, str | None]) -> str:
 
 
 def _filtered_members_test(names: list[str], parts: dict[str, str | None], operator: str, value: object) -> str:
-    """Translate a test of `list[?member=='wanted'].result || 'default'`. The default replaces an empty list."""
+    """Translate a test of `list[?member=='wanted'].result || 'default'`; return the empty text if that is impossible.
+
+    JMESPath uses the default if the list is absent, or if the filter leaves no item.
+    """
     if operator not in _SET_OPERATORS or not (words := _texts(value)):
         return ""
     macro, must_be_among = _SET_OPERATORS[operator]
     items = "predicate" + _members(names)
     if (default := parts["default"]) is not None:
-        # The CEL has no default, so it is right only if the default has the same result as an empty list.
+        # Where Kyverno tests the default, the CEL tests an empty list. That is right only if both pass or both fail.
+        # `_is_among` cannot tell this for a default with wildcards, because Kyverno also uses the default as a pattern.
         default_passes = _is_among(default, words) == must_be_among
         empty_list_passes = macro == "all"
         if default_passes != empty_list_passes or re.search(r"[*?]", default):
@@ -190,6 +195,7 @@ def _comparison(field: str, operator: str, value: object) -> str:  # noqa: PLR09
         # "60m", and an inequality of texts would admit more.
         case "NotEquals" | "NotEqual", str(text) if not re.match(r"[-+.0-9]", text):
             return "!" + scopes.cel_matches(field, scopes.across_segments(text))
+        # Only a size is certain to be a number. A field may hold the text "5", for which `!= 5` would be true in CEL.
         case "NotEquals" | "NotEqual", int() if field.startswith("size("):
             return f"{field} != {_constant(value)}"
         case _ if operator in _SET_OPERATORS and (words := _texts(value)):

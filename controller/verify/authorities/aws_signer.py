@@ -45,7 +45,7 @@ class SigningJob(Struct, frozen=True):
 
 
 def read_job(headers: SignedHeaders) -> SigningJob:
-    """Read the signed headers of AWS Signer. Every signer can write them, so they prove nothing until the chain is trusted.
+    """Read the signed headers of AWS Signer. They can be forged, so they prove nothing until the chain is trusted.
 
     Raises:
         Refused: `WrongSubject` for a signature of another signer; `Malformed`.
@@ -78,7 +78,13 @@ def check_profile(job: SigningJob, trusted_arns: tuple[str, ...]) -> None:
 
 
 def examine(job: SigningJob, chain: Chain, inquiry: Inquiry) -> ChainStatus:
-    """Return the status of the job, its profile and its certificates. It replaces OCSP and CRLs, as in notation.
+    """Return the revocation status of the job, its profile and its certificates. As in notation, it replaces OCSP and CRLs.
+
+    `inquiry` holds the answers that the caller has fetched so far. The result has one of three forms:
+
+    - `requests` has the request that the caller must send before it calls again.
+    - `unknown` has the error, if the request got no usable answer.
+    - Both are empty: nothing is revoked. Only in this form does `until` set a time for the next check.
 
     Call this only for a trusted chain and profile: the request is sent with Sigward's identity.
 
@@ -87,7 +93,7 @@ def examine(job: SigningJob, chain: Chain, inquiry: Inquiry) -> ChainStatus:
     """
     request = status_request(job, chain)
     if inquiry.unanswered((request,)):
-        return ChainStatus(requests=(request,), unknown=(), until=math.inf)  # the caller must send the request first
+        return ChainStatus(requests=(request,), unknown=(), until=math.inf)
     try:
         revoked = _read_answer(inquiry.answer(request), inquiry.limits.token_bytes)
     except Undecided as error:

@@ -47,7 +47,7 @@ class TargetAnswer(NamedTuple):
         return self.image.digest or self.target.image
 
     def row_key(self, workload: OwnedWorkload, platform: str) -> _RowKey:
-        """Return the key of a row. The image has its name in the spec, and the digest that was searched."""
+        """Return the key of a row. `image` is the name as the workload's spec writes it; `digest` is the searched digest."""
         return _RowKey(
             namespace=workload.namespace,
             workload_kind=workload.kind,
@@ -59,8 +59,9 @@ class TargetAnswer(NamedTuple):
 
 
 def search_result(answers: Sequence[TargetAnswer], inventory: Inventory) -> SearchResult:
-    """Return the result. Its exit status is 0 only if every image of every workload was searched."""
+    """Return the result. Its exit status is 1 with a hit, else 3 if the search was incomplete, and else 0."""
     matches = _match_rows(answers)
+    # Descriptions of the objects whose images are unknown: unreadable in the cluster, or skipped in files.
     gaps = [*inventory.workloads.gaps, *inventory.workloads.skipped]
     summary = _summarize(answers)
     exit_code: Literal[0, 1, 3] = exit_codes.PASS

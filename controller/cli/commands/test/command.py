@@ -2,7 +2,8 @@
 
 A test names an image and the verdict that the policies must give it. The image comes from a record, a folder that `sigward
 record` has written. `file.py` reads the test files, `run.py` runs them, and this module prints the results. A requirement
-is covered if it fails in any test, which shows that it can deny an image.
+is covered if it fails in any test, which shows that it can deny an image. An *unusable input* is an invalid policy or
+trusted root that a test file names. It counts as a failed test.
 """
 
 import argparse
@@ -109,6 +110,7 @@ def _text(test_run: Run, *, explain: bool) -> str:
 
 
 def _unusable_branch(unusable: UnusableInput) -> Branch:
+    # `problems` always starts with the lines "expected …" and "found …".
     expected, found, *more = map(_problem_field, unusable.problems)
     # `found` contains FILE:LINE, which editors and terminals turn into a link. Wrapping would break the link.
     return Branch(unusable.name, Mark.BAD, (expected, replace(found, no_wrap=True), *more))

@@ -5,7 +5,8 @@ example, a statement covers `pkg:npm/lodash@4.17.20`, but the scan found 4.17.19
 apply: it does not name pkg:npm/lodash@4.17.19".
 
 A statement *suppresses* if its status is `fixed`, or `not_affected` with a reason. Other statements, such as `affected`,
-keep the finding. An `Occurrence` is the vulnerable package within one program that contains it.
+keep the finding, and can *withdraw* (override) a statement that suppresses. The *remaining* findings are those that are
+not suppressed. An `Occurrence` is the vulnerable package within one program that contains it.
 """
 
 from collections.abc import Sequence
@@ -41,7 +42,7 @@ def _explanation(finding: ScanFinding, vex: TrustedVex) -> str:
 
     Several statements may name the vulnerability. The first of these cases that fits is explained:
 
-    1. A statement that does not suppress may be about the package. It is the cause if it overrides a matching statement that
+    1. A statement that does not suppress may be about the package. It is the cause if it withdraws a matching statement that
        suppresses, or if no statement suppresses.
     2. A statement that suppresses matches the package, but is not in force.
     3. A statement that suppresses is about something else, such as another version or image.
@@ -100,7 +101,7 @@ def _names_package(statement: VexStatement, occurrence: Occurrence) -> bool:
 
 def _describe_mismatch(statement: VexStatement, occurrence: Occurrence, vex: TrustedVex) -> str:
     """Return the first difference between a statement and the occurrence of a finding: image, program, then package."""
-    if statement.flaw:
+    if statement.flaw:  # in a statement that suppresses, a flaw is a defect that disables it, and so matters most
         return statement.flaw
     if not vex.is_for_this_image(statement):
         return "it names the digest of another image"
