@@ -1,6 +1,10 @@
 """List the manifests that may hold documents: SBOMs, scans and statements without a signature of their own.
 
-`stored_documents.py` reads the listed manifests. The errors of registries become gaps, and are not raised.
+A *listing* is a list of manifests, such as the referrers of an image. Each listed manifest is an *entry*.
+`stored_documents.py` fetches the entries in *rounds*: batches with a limited number of manifests and bytes.
+
+A *gap* records what was not read: a listing that failed, or the entries that a round left over. The errors of registries
+become gaps, and are not raised.
 """
 
 from collections.abc import Iterable
@@ -36,7 +40,10 @@ class ManifestListing(Struct, frozen=True):
 async def list_document_referrers(
     source: Source, repository: Repository, digest: Digest, listing_name: str, on_listing: OnListing
 ) -> ManifestListing:
-    """List the referrers that may hold documents, the newest first. `on_listing` receives a complete listing."""
+    """List the referrers that may hold documents, the newest first.
+
+    If the registry lists all referrers, `on_listing` is called with them, so that a cache can drop deleted entries.
+    """
     gaps = []
     try:
         referrers = await source.referrers(repository, digest)
@@ -57,6 +64,7 @@ def unread_entries(
     entries = {}
     for manifest in manifests:
         origin = Origin(repository, manifest.digest, f"{noun} {manifest.digest.short}")
+        # `is_referrer` says that the descriptor is a manifest and not a layer. So it is set for a child of an index, too.
         entry = UnreadEntry(origin, manifest, ListingEntryId(listing_name, manifest.digest), is_referrer=True)
         entries[entry.id] = entry
     return list(entries.values())
@@ -65,10 +73,12 @@ def unread_entries(
 def gap_for_unread(unread: tuple[UnreadEntry, ...], limits: Limits, *, listed_count: int) -> Gap:
     """Return the gap for the entries that a round has left for later rounds, out of `listed_count` entries."""
     repository, listing_name = unread[0].origin.repository, unread[0].listed.listing
+    # A round ends at the limit for manifests or at the limit for bytes. The error names the limit that was reached.
     if listed_count > limits.documents_per_image:
         error = over_limit(listing_name, "limits.documentsPerImage", limits.documents_per_image, listed_count)
     else:
         error = over_limit(listing_name, "limits.evidenceBytesPerImage", limits.evidence_bytes_per_image, "more")
+    # The gap may be cached. Its weight estimates its memory in bytes.
     weight = sum(_ENTRY_BYTES + len(repr(entry.descriptor)) for entry in unread)
     gap = gap_for_error(f"{repository} {listing_name}", error, hides_attestations=True)
     return replace(gap, unread=unread, per_round=limits.documents_per_image, weight=weight)

@@ -5,7 +5,11 @@ or the index that lists this manifest. `stored_documents.py` needs the holder's 
 document trustworthy.
 
 A *gap* records something that was not read. A gap in the holder's signatures may hide a signed document, so it becomes a gap
-in the image's documents (`_to_document_gap`).
+in the image's documents (`_to_document_gap`). A gap is *final* if a retry would not help, as with a limit or malformed
+content. Otherwise the next attempt may succeed, as after an outage.
+
+A *listing* is a cosign tag or a list of referrers, and an *entry* is one of its layers or referrers. Entries are fetched in
+*rounds*: batches with a limited number of entries and bytes.
 """
 
 import asyncio
@@ -29,7 +33,7 @@ from controller.verify.formats.stored_documents import signatures_in
 _SIGNATURE_SIZE_LIMIT: Final = "limits.signatureBytes"
 """The name of the size limit for signatures. A longer layer is something else, for example an attestation with an SBOM."""
 _HOLDER_LISTING_PREFIX: Final = "signatures of "
-"""Begins the names of a holder's listings. Each holder has a tag `sig`, so the name also contains its digest."""
+"""Begins the names of a holder's listings. The holder's digest follows, to tell the listings of two holders apart."""
 
 
 class HolderSignatures(Struct, frozen=True):
@@ -62,7 +66,11 @@ async def fetch_signatures(
     *,
     on_listing: OnListing,
 ) -> HolderSignatures:
-    """Fetch the newest signatures of `holder` from `repository`, in a single round."""
+    """Fetch the newest signatures of `holder` from `repository`, in a single round.
+
+    `budget` limits the bytes that all lookups download at once. `image_repository` holds the image itself. `on_listing` is
+    called for every listing that was read completely, so that a cache can drop deleted entries.
+    """
     listed_digests: set[Digest] = set()
 
     def note_listing(listing: str, entries: Iterable[ListingEntryId]) -> None:
@@ -141,7 +149,7 @@ def is_holder_signature_entry(entry: ListingEntryId | None) -> bool:
 
 
 def _qualify_with_holder(entry: ListingEntryId, holder: Manifest) -> ListingEntryId:
-    """Add the holder to the name of the entry's listing. Otherwise its tag `sig` would be taken for the image's tag."""
+    """Add the holder to the name of the entry's listing. Otherwise its `.sig` tag would be taken for the image's."""
     return replace(entry, listing=_holder_listing_name(entry.listing, holder))
 
 
@@ -151,9 +159,11 @@ def _holder_listing_name(listing: str, holder: Manifest) -> str:
 
 def _may_hide_signature(gap: Gap) -> bool:
     """Whether a valid signature may be unread. A malformed or deleted entry hides no other entry."""
+    # A failed request may hide anything. So may a limit that other content has used up (`hides_attestations`).
     if not gap.is_final or gap.hides_attestations:
         return True
-    # Content that was not read because of a limit or a block may be a signature, unless it is longer than any signature.
+    # Content that exceeded a limit or was blocked may be a signature. The exception is content that exceeded the size limit
+    # for signatures. The message names the exceeded limit.
     return gap.reason.code in {Code.LIMIT_EXCEEDED, Code.BLOCKED} and _SIGNATURE_SIZE_LIMIT not in gap.reason.message
 
 

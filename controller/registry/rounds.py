@@ -1,6 +1,7 @@
 """Fetch the entries that `discover` left unread, in further rounds with the same limits.
 
-An *entry* is a layer of a cosign tag, or a referrer. If an image has more entries than one round may read, `discover`
+An *entry* is a layer of a cosign tag, or a referrer. A *round* fetches a limited number of entries and bytes. `discover`
+searches for an image's signatures and attestations, and is the first round. If the image has more entries, `discover`
 returns a `Gap` that lists the rest as `unread`. A caller repeats `next_round`, `fetch_round` and `remaining_gaps` until no
 entry is left; `discover_all` shows how.
 """
@@ -45,7 +46,8 @@ async def fetch_round(
     """Return the evidence by the ID of its entry. Entries beyond `limits.evidenceBytesPerImage` are left out."""
     search = Search(source, digest, evidence_kinds, limits, budget)
     try:
-        with current_lookup(limits.lookup_timeout):
+        with current_lookup(limits.lookup_timeout):  # keeps the caller's deadline if there is one
+            # `read_entry` only registers or starts the downloads of an entry's blobs. `fetch_all` completes all of them.
             async with asyncio.TaskGroup() as group:
                 tasks = {entry.id: group.create_task(search.read_entry(entry)) for entry in entries}
             await search.blobs.fetch_all()

@@ -1,7 +1,7 @@
 """Establishes that a registry's hosts do not answer at all, and notices when they answer again (ADR 0057).
 
-A slow request of a tenant only starts the probes. Their result does not depend on any tenant: a probe is `GET /v2/` without
-a login, on connections and in queues of its own. Every HTTP status is an answer, also 401, 429 and 503.
+A *probe* is `GET /v2/` without a login. Every HTTP status is an answer, also 401, 429 and 503. A slow request of a tenant
+(a namespace) starts the probes, but cannot influence their result, because probes have their own connections and queues.
 
 A host is *silent* after two probes in a row without any answer. The pipeline (`silent_registries.py`) calls `start_probing`
 for a slow registry, and asks `is_silent` later. If the registry is silent, an image whose earlier evidence passed is
@@ -58,7 +58,8 @@ class SilentHosts:
     Args:
         settings: Registries and limits. A probe waits for half of `limits.readTimeout`, so that its result
             is known when the first hanging lookup ends.
-        is_in_cluster_policy: Whether a cluster policy names the registry literally.
+        is_in_cluster_policy: Whether a cluster policy names the registry without a wildcard. Such a registry may have a
+            private address, and is probed regardless of the limit for the hosts of tenants.
     """
 
     def __init__(self, settings: Settings, is_in_cluster_policy: Callable[[str], bool]) -> None:
@@ -142,11 +143,11 @@ class SilentHosts:
             # A proxy's refusal and a bad certificate are `UNREACHABLE`, too, although a server has answered. These errors
             # have a text in `expected`, such as "a certificate of a trusted CA". The error for a missing answer has none.
             got_no_answer = error.reason.code is Code.UNREACHABLE and not error.reason.expected
-            if not got_no_answer:
+            if not got_no_answer:  # any other error is no proof of silence, so the count starts again
                 host.failures = 0
                 return
             host.failures += 1
-            if host.is_silent and host.failures == _FAILURES_UNTIL_SILENT:
+            if host.is_silent and host.failures == _FAILURES_UNTIL_SILENT:  # log only when the silence begins
                 _LOG.info("host %s does not answer; earlier evidence is used without waiting for it", name)
 
     async def close(self) -> None:

@@ -1,8 +1,12 @@
 """Limits that all lookups (requests for images and evidence) share: their number, payload bytes, threads and connections.
 
-A `Budget` is a semaphore with fair shares; read `Budget.reserve` first. A reservation is charged to a namespace and to a
-"holder", usually a registry. Both are limited to a `Share` of the total. A namespace at its share waits, and does not delay
-other namespaces. The waiting namespace with the lowest use is served first.
+A `Budget` is a semaphore with fair shares; read `Budget.reserve` first. A reservation is charged to two accounts: the
+namespace that needs the units, and the *holder*, which is usually the registry that is contacted. Each account is limited to
+a `Share` of the total. An empty name has no such limit. A namespace at its share waits, and does not delay other namespaces.
+The waiting namespace with the lowest use is served first.
+
+Several namespaces may need the same lookup, which is made only once. `Requesters` lists these namespaces. The reservation
+then waits in the queues of all of them, and is charged to the namespace that is served first.
 
 Small reservations may overtake a large one, but not for ever. Example: 4 of 10 units are free, and A waits for 6. Later
 requests for 2 units are granted while A waits. After three of them, they have got the 6 units that A needs. From then on,
@@ -65,7 +69,10 @@ class Reservation:
 
 @dataclass(slots=True, eq=False)
 class _Waiting:
-    """A reservation that waits for `count` units. It is in the queues of all namespaces that requested it."""
+    """A reservation that waits for `count` units. It is in the queues of all namespaces that requested it.
+
+    During the wait, `requesters` calls `why` to explain a timeout, and `join` if a further namespace requests the lookup.
+    """
 
     budget: "Budget"
     count: int
@@ -172,7 +179,8 @@ class Budget:
         for namespace in waiting.namespaces:
             self.enqueue(waiting, namespace)
         try:
-            with waiting.requesters.waiting(waiting):  # records this time as Sigward's own delay, not the registry's
+            # Record the wait, so that a timeout in this queue is not mistaken for an outage of the registry.
+            with waiting.requesters.waiting(waiting):
                 return await granted
         except asyncio.CancelledError:
             if granted.done() and not granted.cancelled():
@@ -245,8 +253,9 @@ class Budget:
         """Grant free units to the namespace with the lowest use. Equal namespaces take turns."""
         self._is_serving_scheduled = self._has_skipped = False
         starved = self._starved
-        if starved:
+        if starved:  # it comes first: nothing else is granted until it has its units, or has left the queue
             namespace = self._namespace_with_room(starved.count, starved.holder, starved.namespaces)
+            # Stop if it does not fit yet, or was cancelled (`done`). The next release or dequeue schedules a new attempt.
             if namespace is None or starved.count > self._free or starved.granted.done():
                 return
             self._grant(starved, namespace)

@@ -1,7 +1,8 @@
 """TrustExceptions: they turn the denial of the policies that they name into a warning.
 
 A result has two effects, and both are lowered: `effect` is the real effect, and `enforced` is the effect if all modes were
-Enforce. An exception is recorded as used only if it lowers the real effect.
+Enforce. An exception is recorded as used (in the result's field `exception`) only if it lowers the real effect. Effects are
+ordered: IGNORE < AUDIT < WARN < DENY.
 """
 
 from collections.abc import Collection, Iterable
@@ -22,13 +23,14 @@ def apply_exceptions(
     A requirement needs an exception that names it. A policy that failed as a whole needs an exception that names all its
     requirements.
 
-    A revoked image stays denied. So does an image that `might_be_revoked`, because some of its digests are unknown.
+    A revoked image stays denied. So does an image that `might_be_revoked`: the policy revokes digests, and a digest of the
+    image or of its platforms could not be read for the comparison.
     """
     denies = Effect.DENY in {result.effect, result.enforced}
     is_revoked = result.reason is not None and result.reason.code is Code.REVOKED
     if not denies or is_revoked or might_be_revoked:
         return result
-    policy_exceptions = [
+    policy_exceptions = [  # an exception without a list of policies applies to all policies
         exception for exception in exceptions if exception.policies is None or str(policy.id) in exception.policies
     ]
     if not policy_exceptions:
@@ -41,10 +43,11 @@ def apply_exceptions(
     minimum_effect = Effect.IGNORE
     if result.reason is not None:  # the policy failed as a whole, for example because it is invalid
         whole_policy_exception = _find_exception(policy_exceptions, policy, _names_of_all_requirements(policy))
-        if whole_policy_exception is None:
+        if whole_policy_exception is None:  # the policy keeps its denial
             return replace(result, requirements=requirements)
-        minimum_effect = Effect.WARN
+        minimum_effect = Effect.WARN  # the excepted failure remains a warning, whatever the requirements say
 
+    # Replace each denial by the strictest effect that is left. It is still DENY if a denying requirement has no exception.
     new_result = replace(result, requirements=requirements, exception=None)
     if result.effect is Effect.DENY:
         effect = max([minimum_effect, *(requirement.effect for requirement in requirements)])

@@ -41,7 +41,7 @@ class Task(Struct, frozen=True):
 
     def evaluate(self, findings: Findings) -> RequirementResult:
         """Evaluate the requirement as for a single image, and record the digests that supplied the evidence."""
-        if self.revoked_by_namespace <= self.revoked:
+        if self.revoked_by_namespace <= self.revoked:  # a subset: the namespace revokes no further signer
             result = evaluate_requirement(self.policy, self.requirement, findings, self.revoked)
         else:
             result = self._evaluate_with_namespace_revocations(findings)
@@ -53,14 +53,15 @@ class Task(Struct, frozen=True):
     def _evaluate_with_namespace_revocations(self, findings: Findings) -> RequirementResult:
         """Evaluate with and without the revocations of the namespace, and return the stricter result.
 
-        A signed statement can fail an image: an SBOM with a denied package, or a withdrawn `not_affected`. A namespace must
-        not be able to remove this statement by revoking its signer.
+        A signed statement can fail an image: an SBOM with a denied package, or a VEX statement that replaces an earlier
+        `not_affected`. A namespace must not be able to remove this statement by revoking its signer.
         """
         results = [
             evaluate_requirement(self.policy, self.requirement, findings, self.revoked | self.revoked_by_namespace),
             evaluate_requirement(self.policy, self.requirement, findings, self.revoked),
         ]
-        # The report explains a denial, or else an undecided result, because that might still become a denial.
+        # Choose the result whose outcome and reason the user sees. A denial comes first. An undecided result comes next,
+        # because it might still become a denial. Otherwise the stricter effect wins.
         reported = max(
             results, key=lambda result: (result.effect is Effect.DENY, result.outcome is Outcome.UNDECIDED, result.effect)
         )
@@ -76,9 +77,10 @@ class Task(Struct, frozen=True):
         return self.unevaluated_result(outcome, error.reason)
 
     def request_depth(self, depth: Depth) -> RequirementResult:
-        """Return a placeholder result that asks the gate to read the image to this depth and to evaluate it again.
+        """Return a placeholder result that asks the pipeline to read more of the image, and to evaluate it again.
 
-        It is undecided with an internal error. So if the gate did not do so, it would deny the image in mode Enforce.
+        `depth` says how much is needed: the manifest, the manifests of the platforms, or also their evidence. The
+        placeholder is undecided with an internal error, so it denies the image in mode Enforce if it is never replaced.
         """
         return with_coverage(self.unevaluated_result(Outcome.UNDECIDED, _NOT_READ), needed_depth=depth)
 
@@ -127,6 +129,7 @@ def combine_results(results: Sequence[RequirementResult]) -> RequirementResult:
 
 
 def _severity(result: RequirementResult) -> tuple[bool, int, Effect]:
+    """Return the sort key of `combine_results`. The result with the greatest key is reported."""
     is_certain_denial = result.effect is Effect.DENY and result.outcome is not Outcome.UNDECIDED
     return is_certain_denial, _BEST_FIRST.index(result.outcome), result.effect
 

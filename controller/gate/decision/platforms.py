@@ -10,8 +10,10 @@ Documents (SBOMs, scans, provenance) that are attached to an index may describe 
 evaluates them for `Index` and `IndexOrEach`.
 
 An image is read only as far as needed (`Depth`). If a result depends on a part that was not read, it names the depth that it
-needs, and the gate reads more and evaluates the image again. A result also lists its `source_digests`: the digests with
-unread evidence that may change it.
+needs, and the pipeline reads more and evaluates the image again.
+
+A result also lists its `source_digests`: the index or platforms on whose evidence it depends. If older evidence of these
+digests is still unread, it may change the result. `Findings` is the verified evidence of an image, an index or a platform.
 """
 
 from collections.abc import Sequence
@@ -59,7 +61,7 @@ def _evaluate_with_stored_documents(task: Task, rule: CompiledAttestation, findi
     # The index stores documents about its platforms, and `add_stored_documents` has moved them to these platforms. So
     # evaluate as for `IndexOrEach`. Report the result as `Index`, because no evidence attached to a platform was used.
     results = _evaluate_in_scope(task, index_only.findings, Platforms.INDEX_OR_EACH)
-    if not findings.is_index:
+    if not findings.is_index:  # only the results for an index have platform labels to correct
         return results
     return [with_coverage(replace(result, platform_digest=None), platforms=scope) for result in results]
 
@@ -67,7 +69,7 @@ def _evaluate_with_stored_documents(task: Task, rule: CompiledAttestation, findi
 def _evaluate_in_scope(task: Task, findings: Findings, scope: Platforms) -> list[RequirementResult]:
     """Choose the way of evaluation by the kind of the rule and by `scope`, the value of `platforms` that applies."""
     rule = task.requirement.rule
-    is_index = findings.is_index or bool(findings.children)
+    is_index = findings.is_index or bool(findings.children)  # only an index lists child manifests
     is_manifest_read = findings.depth >= Depth.MANIFEST and findings.manifest_error is None
     if is_manifest_read and not is_index:
         return [with_coverage(task.evaluate(findings), is_single=True)]
@@ -86,7 +88,7 @@ def _evaluate_in_scope(task: Task, findings: Findings, scope: Platforms) -> list
         else:
             scope = Platforms.INDEX_OR_EACH
             results = evaluate_index_and_platform_documents(task, rule, documents)
-    if not is_index:
+    if not is_index:  # the manifest is unread or unreadable, so it is unknown whether `platforms` applies to the image
         return results
     return [with_coverage(result, platforms=scope) for result in results]
 
@@ -98,6 +100,7 @@ def _evaluate_each_platform(task: Task, findings: Findings, needed_depth: Depth)
     results = []
     for platform in findings.platforms:
         if isinstance(platform.findings, Findings):
+            # With the digests of the other platforms (siblings), a document about one of them is recognised as such.
             result = task.evaluate(with_siblings(platform.findings, findings.platforms))
         else:
             result = task.unreadable_result(error=platform.findings)
@@ -134,12 +137,14 @@ def _evaluate_index_first(task: Task, findings: Findings) -> list[RequirementRes
 def _index_explains_better(index_result: RequirementResult, platform_results: Sequence[RequirementResult]) -> bool:
     """Whether a platform has failed, and the result for the index tells the user more than the platforms' results."""
     failed = [result for result in platform_results if result.outcome in {Outcome.MISSING, Outcome.FAILED}]
-    if not failed:
+    if not failed:  # the platforms pass, or still may
         return False
-    if index_result.outcome is Outcome.UNDECIDED:
+    if index_result.outcome is Outcome.UNDECIDED:  # the index may still pass, so the failure is not certain
         return True
-    if all(map(_is_too_new, failed)):  # they lack only `minAge`, and say when the image will pass
+    if all(map(_is_too_new, failed)):  # these platforms lack only `minAge`, and their results say when they will pass
         return False
+    # If all platforms fail, one message for the index is enough. If the index lacks only `minAge`, its result says when the
+    # image will pass. Otherwise only some platforms fail, and the user needs their names.
     return len(failed) == len(platform_results) or _is_too_new(index_result)
 
 

@@ -76,16 +76,17 @@ def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) ->
 
     Examples: `none`, `1 signature by an untrusted key (key SHA256:9c41…)`, `3 attestations, none of them valid: …`.
     """
-    reasons: dict[str, Reason] = {}
-    noun = "attestation"  # unless a refused piece is a document or a signature; then the last such piece gives the noun
+    reasons: dict[str, Reason] = {}  # by the ID of the refused evidence
+    # The text has one noun for all refused evidence. The last document or signature sets it; the default is "attestation".
+    noun = "attestation"
     for result in results:
         if isinstance(result.verification, Refused):
-            if result.evidence.holder:
+            if result.evidence.holder:  # unsigned itself, and held by a signed index or manifest
                 noun = "document"
             elif hinted_type(result.evidence) in {COSIGN_SIGN_PREDICATE, None}:
                 noun = "signature"
             earlier_reason = reasons.get(result.evidence.id)
-            # Several authorities may refuse the same piece. Keep the first reason that is not an untrusted key.
+            # Several authorities may refuse the same evidence. Keep the first reason that is not an untrusted key.
             if earlier_reason is None or earlier_reason.code is Code.WRONG_KEY:
                 reasons[result.evidence.id] = result.verification.reason
     phrases = list(dict.fromkeys(map(_rejection_phrase, reasons.values())))
@@ -135,7 +136,10 @@ def _most_helpful(refusals: Sequence[Reason]) -> Reason:
 def undecided_reason(
     findings: Findings, results: Iterable[AuthorityResult], expected: str, manifest_error: Undecided | None = None
 ) -> Reason | None:
-    """Return a reason if a lookup, a verification or a needed manifest has no answer; otherwise None."""
+    """Return a reason if a lookup, a verification or a needed manifest has no answer; otherwise None.
+
+    A lookup is reported before a verification, and a verification before the manifest.
+    """
     if findings.unanswered_gaps:
         return _gap_reason(findings.unanswered_gaps[0], UNDECIDED, expected)
     error = manifest_error
@@ -173,6 +177,7 @@ def _gap_reason(gap: Gap, message: str, expected: str) -> Reason:
     text = str(gap.reason)
     # `gap.source` starts with the repository. After a space, it may name the tag or referrer that was looked up.
     repository = gap.source.partition(" ")[0]
+    # The error names its source in full, or in a phrase that ends with "of REPOSITORY".
     names_source = f" of {repository}" in text or gap.source in text
     found = text if names_source else f"{gap.source}: {text}"
     return Reason(gap.reason.code, message, expected, found, cause=gap.reason)

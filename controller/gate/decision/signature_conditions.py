@@ -1,7 +1,10 @@
 """The conditions that `signature` puts on each signature: its annotations, the name in it, and its age.
 
-A single signature must meet all of them. So every check takes the result of an authority for a piece of evidence, and
-returns it without the facts that fail.
+A *fact* (`Verified`) is a signature or attestation that an authority (a trusted signer) has verified. An `AuthorityResult`
+is the answer of one authority for one stored signature or attestation. Its `verification` is either facts or an error.
+
+A single signature must meet all conditions. So the `check_*` functions are applied in turn, and each keeps only the
+signatures that pass. If none passes, `verification` becomes a refusal. A result without signatures is returned unchanged.
 """
 
 import math
@@ -151,7 +154,10 @@ def age_reason(
 
 
 def next_change_by_age(policies: Iterable[CompiledPolicy], findings: Findings) -> float:
-    """Return when the next signature becomes old enough for a requirement (POSIX seconds). No report may outlast it."""
+    """Return when the next signature becomes old enough for a requirement (POSIX seconds); infinity if none will.
+
+    The verdict may change at that time, so a report must not be cached any longer.
+    """
     all_rules = [requirement.rule for policy in policies for requirement in policy.requirements]
     rules = [rule for rule in all_rules if isinstance(rule, CompiledSignature) and rule.min_age is not None]
     if not rules:

@@ -1,4 +1,7 @@
-"""Step 5 of `gate.py` for the requirement `config`: evaluate its rules for every configuration, and cache the results.
+"""Evaluate the requirement `config` for the OCI configurations of an image or its platforms, and cache the results.
+
+The *rules* are the CEL expressions of one requirement; policies and messages call them "validations". A *check* is one
+evaluation of the rules for one configuration.
 
 Rules may be slow, so they run in threads. Cluster policies have a thread, and the namespaces take turns in a second thread.
 Rules run after the evidence was fetched. Otherwise a slow rule could use up the time, and make a registry seem unavailable.
@@ -39,8 +42,12 @@ class ConfigChecks:
         self._namespaced_thread = _RuleThread(settings.limits)
 
     async def add_to(self, findings: Findings, layout: Layout, caller: Caller) -> Findings:
-        """Return the findings of the image and of its platforms with their `config_results`."""
-        if layout.configs is None:
+        """Return the findings of the image and of its platforms with their `config_results`.
+
+        `findings` is the verified evidence of the image. `layout` has its policies, and the task that fetches its
+        configurations. `caller` has the namespace and the deadline of the request.
+        """
+        if layout.configs is None:  # no policy has the requirement `config`
             return findings
         configs = await layout.configs
         all_rules = [rules for policy in layout.policies.evaluated for rules in config_rules(policy.requirements)]
@@ -76,7 +83,7 @@ class ConfigChecks:
         self, rules: ConfigRules, config: ImageConfig, image: Digest, caller: Caller
     ) -> ConfigResult | Undecided:
         """Return the result of the rules for a configuration: from the cache, or from the thread for such rules."""
-        key = (rules.fingerprint, config.digest, image)
+        key = (rules.fingerprint, config.digest, image)  # rules can read `image.digest`, so the result depends on it
         cached = self._results.get(key)
         if cached and self._clock() < cached.value.valid_until:
             return cached.value

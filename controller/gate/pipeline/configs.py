@@ -1,7 +1,10 @@
-"""Step 4 of `gate.py` for the requirement `config`: fetch the configuration of an image, or of all its platforms.
+"""Fetch the OCI configuration (user, labels, entrypoint) of an image or of its platforms, for the requirement `config`.
 
 A configuration is fetched only if a policy has this requirement. It is read from the repository that the workload names, by
 the digest in the manifest. The bytes of a digest never change, so it is cached without a time limit.
+
+A `Layout` holds the manifests that were read for an image, and the policies that match it. A `Caller` is the request that
+needs the image, with its registry client (`source`), namespace and deadline.
 """
 
 import asyncio
@@ -42,6 +45,7 @@ class ImageConfigs:
         self._configs: LruCache[Hashable, ImageConfig] = LruCache(cache.entries, cache.bytes // _CACHE_SIZE_DIVISOR)
         # When `keep_stored` last requested each manifest. Only the time of an entry matters, so its value is None.
         self._last_renewals: LruCache[Hashable, None] = LruCache(cache.entries, cache.entries * 1024)
+        # `SharedLookups.join` starts a lookup, or waits for the running lookup with the same key.
         self._lookups: SharedLookups[Hashable, ImageConfig] = registry_lookups(settings.limits)
         self._renewals: SharedLookups[Hashable, None] = registry_lookups(settings.limits)
         self._parser = ThreadPoolExecutor(1, thread_name_prefix="configs")
@@ -70,10 +74,12 @@ class ImageConfigs:
     async def keep_stored(self, layout: Layout, caller: Caller) -> None:
         """Request the manifest again from time to time, so that the configuration stays available for registry outages.
 
-        For outages, the operator stores the answers that it gets from registries (`outage.py`). A stored configuration is
-        dropped unless the registry has recently answered some request about its image. Usually the regular lookup of
-        evidence is that request. If the policies need no evidence, there is none, because manifests and configurations are
-        cached without a time limit. So this method sends the request.
+        The operator stores the answers of registries, to use them during an outage (`outage.py`). It drops a stored
+        configuration unless the registry has recently answered a request about the image.
+
+        If a policy needs evidence (signatures or attestations), the regular lookups of evidence are such requests, and this
+        method does nothing. Otherwise the registry would never be asked again, because manifests and configurations are
+        cached without a time limit.
         """
         if layout.configs is None or any(policy.evidence_kinds for policy in layout.policies.evaluated):
             return
@@ -87,7 +93,7 @@ class ImageConfigs:
             await caller.source.resolve(reference)
             self._last_renewals.put(key, None, now)
 
-        with suppress(Refused, Undecided):
+        with suppress(Refused, Undecided):  # a failed renewal does not affect the verdict; the next call tries again
             registry = reference.repository.registry
             await self._renewals.join(key, renew, caller.deadline, registry=registry, namespace=caller.namespace)
 
@@ -147,6 +153,7 @@ class ImageConfigs:
 
         if self._shared is None:
             return await fetch(caller.source)
+        # Reuse another replica's answer for this name if it is at most `evidence_ttl` old. Otherwise `fetch` is called.
         name = ("config", str(repository), str(descriptor.digest), str(descriptor.size))
         content, _ = await self._shared.run(caller, AcceptedAnswers(name, self._settings.cache.evidence_ttl), fetch)
         return content

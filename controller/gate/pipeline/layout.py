@@ -1,4 +1,4 @@
-"""Step 3 of `gate.py`, continued: read as much of an image as the requirements need.
+"""Read as many of an image's manifests as the requirements of its policies need.
 
 Most images are admitted by the evidence for their digest alone. The manifest, the manifests of an index's platforms and the
 evidence for these are read only if a result depends on them, or to explain a refusal.
@@ -7,6 +7,9 @@ A `Layout` holds the parts that have been read, and its `Depth` says how far: `D
 `PLATFORM_EVIDENCE`. `image.py` starts with `Layouts.read_initial`, evaluates the image, and calls `Layouts.read_deeper`
 until that returns None. Example: a signature of the digest passes at depth `DIGEST`. A scan that names an unknown digest
 needs `PLATFORM_MANIFESTS`, to find out whether it describes a platform of this index.
+
+A *single image* is an image that is not an index. A *document* is an SBOM, a scan or provenance. A `Location` is a place at
+which evidence is looked up. A `Caller` is the request, with its registry credentials, namespace and deadline.
 """
 
 from collections.abc import Awaitable, Hashable, Mapping, Sequence
@@ -56,7 +59,8 @@ class Layout(Struct, frozen=True):
         depth: How much was read.
         platforms: The platforms of an index.
         error: Why the manifest could not be read.
-        is_late: Whether Sigward had used much of the request's time before it read to this depth.
+        is_late: Whether Sigward had used much of the request's time before it read to this depth. `image.py` sets it. A
+            timeout is then reported as `Busy`, and not as an outage of the registry.
         configs: The task that fetches the configurations, if a policy has the requirement `config`.
         unused_documents: The documents inside the index (such as BuildKit's SBOM) that no requirement accepts. They are only
             named in a refusal. None until they are looked up.
@@ -77,11 +81,12 @@ class Layout(Struct, frozen=True):
         """Return the locations of the evidence that this depth needs. `repository` is the image's, after remapping."""
         policies, digest = self.policies.evaluated, self.manifest.digest
         inside_index: list[Location] = []
-        if self.manifest.attestation_manifests:
+        if self.manifest.attestation_manifests:  # the children of an index in which BuildKit stores unsigned documents
             inside_index = document_locations(policies, repository, digest, in_index=True)
         if not self.manifest.is_index or self.depth < Depth.PLATFORM_EVIDENCE:
             return _attached_locations(policies, repository, digest) + inside_index
 
+        # The index and every platform may have evidence. For each, look up only what a requirement can use from there.
         index_policies = [_with_index_requirements(policy) for policy in policies]
         platform_policies = [_with_platform_requirements(policy) for policy in policies]
         locations = _attached_locations(index_policies, repository, digest) + inside_index
@@ -151,7 +156,9 @@ class Layouts:
         then uses up the time, and none is left for a second step.
         """
         layout = Layout(reference, policies, is_volume, resolved)
-        if resolved.is_read and not resolved.lacks_nested:  # resolving the tag has read the manifest already
+        # Resolving the tag may already have read the manifest, and all indexes that are nested in it.
+        if resolved.is_read and not resolved.lacks_nested:
+            # `unsupported` are the children with a digest algorithm that Sigward cannot compute.
             has_platforms = bool(resolved.platforms or resolved.unsupported)
             layout = replace(layout, depth=Depth.MANIFEST if has_platforms else _COMPLETE)
         if evaluates_each_platform(policies) or _combines_index_and_platforms(policies):
@@ -205,7 +212,10 @@ class Layouts:
         return depth
 
     async def _list_documents_in_index(self, caller: Caller, layout: Layout) -> tuple[UnusedDocument, ...]:
-        """Return the documents in the first attestation manifest. They only explain a refusal, so errors are ignored."""
+        """Return the documents in the first attestation manifest.
+
+        They only explain a refusal. So errors are ignored, and the lookup gets only half of the remaining time.
+        """
         repository, index = layout.reference.repository, layout.manifest
         reference = Reference(repository, digest=index.attestation_manifests[0])
         try:
@@ -222,6 +232,7 @@ class Layouts:
         if depth <= layout.depth:
             return layout
         try:
+            # `revocable=True` would refuse an index with an unsupported child digest. Only revocation checks need that.
             manifest = await self._digests.with_children(caller, layout.reference, layout.manifest, revocable=False)
         except (Refused, Undecided) as error:
             return replace(layout, depth=_COMPLETE, error=error)
@@ -320,7 +331,10 @@ def _depth_key(layout: Layout) -> Hashable:
 
 
 def _is_worth_explaining(result: RequirementResult, layout: Layout) -> bool:
-    """Whether to read further manifests for a message. The admission of a single image never waits for them."""
+    """Whether to read further manifests only to improve the message of this result.
+
+    A denial is always worth the delay. A warning or an audit result is worth it only if the image is known to be an index.
+    """
     if result.effect is Effect.DENY:
         return True
     return layout.manifest.is_index and result.outcome is not Outcome.PASS

@@ -46,7 +46,11 @@ class Refreshed(Struct, frozen=True):
 
 
 class _RootState(Struct):
-    """The last valid root, when a mirror last confirmed it (POSIX seconds), and why the last refresh failed."""
+    """The last valid version of a root.
+
+    `confirmed` is the time of the last successful refresh, even if it changed nothing (POSIX seconds). `failure` says why
+    the last refresh failed; None if it succeeded.
+    """
 
     root: TrustedRoot
     confirmed: float
@@ -61,8 +65,8 @@ class RootKeeper:
         mirrors: The repositories from which roots are refreshed. Their roots may be missing at the start.
         settings: Interval, timeout and maximum age.
         limits: Bounds for the fetched files.
-        confirmed: By name, when an earlier process fetched a root (POSIX seconds). The age of a root that is not listed
-            starts at 0.
+        confirmed: By name, when an earlier process fetched a root (POSIX seconds). A root that is not listed counts as
+            fresh at the start.
         observe: Called after every refresh, for metrics and alerts.
         changed: Called after a refresh that changed a root, so that the policies are compiled again.
         clock: Returns POSIX seconds.
@@ -170,6 +174,7 @@ class RootKeeper:
             self._temporary_folder.cleanup()
 
     def _longest_retry_pause(self, interval: float) -> float:
+        """Return the limit for the pause after a failure. It is at most a minute until every root was fetched once."""
         longest_pause = interval * _LONGEST_RETRY_FRACTION
         if self._fetched_names.issuperset(self._mirrored_names):
             return longest_pause

@@ -45,7 +45,10 @@ class LintConditions:
         self._cache: dict[PolicyId, _CachedCondition] = {}
 
     async def of(self, documents: Sequence[Document], snapshot: Snapshot, now: float) -> Mapping[PolicyId, Condition]:
-        """Return the conditions by the `policy_id` of their objects. An invalid policy has none: `Ready` reports it."""
+        """Return the condition of every object. A `PolicyId` (kind, namespace, name) identifies objects of any kind here.
+
+        An invalid policy gets no `LintPassed`, because its condition `Ready` already reports the error.
+        """
         self._cache = await asyncio.to_thread(self._lint, documents, snapshot, now)
         return {object_id: cached.condition for object_id, cached in self._cache.items()}
 
@@ -68,7 +71,8 @@ class LintConditions:
             elif document.kind in {*POLICY_KINDS, SECRET, CONFIG_MAP}:
                 continue  # invalid policies, Secrets and ConfigMaps get no condition
             else:
-                inputs += (all_objects_hash,)  # a trust root or an exception: it may affect the policies of any namespace
+                # The findings of a trust root or an exception may depend on the policies of any namespace.
+                inputs += (all_objects_hash,)
             cached = self._cache.get(object_id)
             if cached is None or cached.inputs != inputs:
                 cached = _CachedCondition(inputs, _lint_object(lint, document, now))
@@ -79,7 +83,7 @@ class LintConditions:
 def _hash_by_namespace(documents: Sequence[Document]) -> dict[str, int]:
     """Return a hash of the objects per namespace; the namespace "" has the cluster-scoped objects.
 
-    Exceptions are left out: an exception affects only its own findings.
+    Exceptions are left out, because the findings of other objects never depend on an exception.
     """
     contents = defaultdict[str, set[Hashable]](set)
     for document in documents:

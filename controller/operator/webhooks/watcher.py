@@ -3,6 +3,9 @@
 `drift.py` finds the differences. They appear in the metrics at once. A chart upgrade also causes drift for a moment, so an
 Event is written only for drift that has lasted for `limits.webhook_grace`. If the drift lets Pods skip the webhook,
 `bypass` says so, and the status of every policy repeats it.
+
+An *open start* is reported as drift, too, with the setting `startOpen`. It is the phase of a first installation in which
+Pods skip the webhook on purpose, until a check has shown that the API server can reach the webhook (`first_install.py`).
 """
 
 import asyncio
@@ -46,7 +49,13 @@ class Bypass:
 
 @dataclass
 class _Drift:
-    """The drift of a configuration, its start (loop time), and the part of it that was reported."""
+    """The drift of a configuration.
+
+    Attributes:
+        differences: The present differences from the chart.
+        since: The start of the grace period (event loop time). It restarts when drift begins or ends, and after each Event.
+        reported: The differences that an Event has named since the drift began.
+    """
 
     differences: tuple[Difference, ...] = ()
     since: float = 0.0
@@ -104,7 +113,7 @@ class WebhookWatch:
         )
 
     def set_open_start(self, drift: tuple[Difference, ...]) -> None:
-        """Report a first installation that checks no image yet (`first_install.py`) as drift of the validating webhook."""
+        """Set the differences that describe an open start; empty if there is none. They count for the validating webhook."""
         if drift != self._open_start:
             self._open_start = drift
             self._changed.set()
@@ -131,6 +140,7 @@ class WebhookWatch:
         """
         now = asyncio.get_running_loop().time()
         waits = [] if self._verifies is None else [_CERTIFICATE_CHECK]
+        # These two gauges have a series for each difference. `_export` fills them again.
         self._telemetry.webhook_gaps.clear()
         self._telemetry.webhook_repairs.clear()
         for reflector in self._reflectors:
@@ -209,7 +219,7 @@ class WebhookWatch:
 def _log_change(resource: ApiResource, differences: Sequence[Difference], *, exists: bool) -> None:
     """Log a change of the drift at once.
 
-    Only an edit is a warning. A missing configuration or an open first installation is normal for a while. If it lasts,
+    Only an edit is a warning. A missing configuration or an open start is normal for a while. If it lasts,
     `_check` reports it after the grace period.
     """
     if not differences:

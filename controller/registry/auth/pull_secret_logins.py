@@ -64,7 +64,10 @@ class PullSecrets:
         return f"{self._scope_prefix}{self._controller_credentials.scope}"
 
     async def find(self, repository: Repository) -> Credential | None:
-        """Return the first login for a repository. If a read failure leaves no login, raise that failure."""
+        """Return the first login for a repository. If a read failure leaves no login, raise that failure.
+
+        Without a read failure, there is always a candidate: the last one is None, for an anonymous request.
+        """
         logins = await self.logins(repository)
         if logins.read_failure and not logins.candidates:
             raise logins.read_failure
@@ -79,6 +82,7 @@ class PullSecrets:
         matching_logins = tuple(dict.fromkeys(self._matching_logins(repository)))
         secret_logins = matching_logins[: self._max_logins]
         left_out = len(matching_logins) - len(secret_logins)
+        # After an unread secret, the controller's logins are not tried either: they come later in the order.
         for secret in self._secrets:
             if failure := secret.read_failure:
                 error = Undecided(failure.code, failure.message, source="the API server", found=failure.found)
@@ -96,7 +100,7 @@ class PullSecrets:
                 yield from secret.config.matching(repository)
 
     def note(self, repository: Repository) -> str:
-        """Explain why there may be no login."""
+        """Return why the secrets and the controller may have no login for a repository, for error messages."""
         notes = [secret.config.note(repository) if secret.config else secret.note for secret in self._secrets]
         notes.append(self._controller_credentials.note(repository))
         return "; ".join(dict.fromkeys(note for note in notes if note))

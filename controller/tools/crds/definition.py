@@ -104,7 +104,11 @@ class Definition(Struct, frozen=True):
         }
 
     def _schema(self) -> dict[str, Any]:
-        """Return the OpenAPI schema of a whole object."""
+        """Return the OpenAPI schema of a whole object.
+
+        `structural` converts a model into a structural schema. With `strict`, the schema keeps unknown fields, so that
+        Sigward's webhook can refuse them.
+        """
         schema: dict[str, Any] = {
             "description": self.description,
             "type": "object",

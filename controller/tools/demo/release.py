@@ -1,6 +1,9 @@
 """A demo release for `sigward batch`: an image, an npm package and two firmware files.
 
 The manifest is the JSON file that lists these artifacts. The firmware sensor.bin is changed after signing, and so fails.
+
+The command `sigward demo` calls `write`, verifies the release, and compares the result with `EXPECTED`. It prints `NAME` as
+the heading, and `STORY` as the introduction.
 """
 
 import base64
@@ -23,7 +26,7 @@ EXPECTED: Final = (None, None, None, Code.WRONG_DIGEST)
 
 
 def write(stage: Stage, manifest: Path) -> None:
-    """Push the image, and write the manifest and all files into a new folder."""
+    """Push the image, and write the manifest and all files into a new folder. `stage` has the demo's registry and keys."""
     folder = manifest.parent
     folder.mkdir()
     stage.signer.sign(stage.push_image("shop/release:1.4"), stage.release_key)

@@ -2,8 +2,8 @@
 
 An authority is a key or identity that the Signer trusts. `spec.approvers` lists the Kubernetes users that can sign as an
 authority: a single user, or a whole team. Example: the authority `alice` has the user alice, and `security` has alice and
-bob. If alice creates a request, neither may approve it. If carol does, approvals by both count once, because alice may have
-made both.
+bob. If alice creates a signing request, neither authority may approve it. If carol creates the request, the approvals of the
+two authorities count as one, because alice may have made both.
 
 The same person is spelled differently by the API server (`oidc:Alice@example.com`) and in a certificate
 (`alice@example.com`). In doubt, two names are taken for the same person, because this can only withhold a signature.
@@ -82,8 +82,10 @@ class People:
     def personal_authorities(self) -> Iterator[str]:
         """Yield the names of the authorities with a known owner for every key or identity.
 
-        Such an authority names its signers exactly, and has a single user or a single signer. In a team's authority with
-        several users and several keys, the owner of a key is unknown.
+        The caller attributes a signature by such a key or identity to the users of this authority.
+
+        Such an authority names its signers (keys or identities) without patterns. It has a single user, who then owns all
+        signers, or a single signer, which all its users share. With several of both, the owner of a key is unknown.
         """
         for authority in self._spec.authorities:
             identities = authority.keyless.identities if authority.keyless else ()
@@ -137,7 +139,7 @@ class People:
         )
 
     def candidates(self, rule: Signature) -> list[Candidate]:
-        """Return the authorities that count for a requirement."""
+        """Return the authorities that count for a requirement: those in its list `of`, or all if it has no such list."""
         return [Candidate(name, self._users[name]) for name in rule.of or self._users]
 
     def shared_users(self) -> Iterator[SharedUser]:
@@ -172,6 +174,7 @@ class People:
                 return True
             if self._has_too_few_authorities(state, open_roles):
                 continue
+            # Fill the roles first. The check above guarantees that a suitable candidate is left.
             if open_roles:
                 chosen = next(candidate for candidate in state.candidates if self._roles[candidate.authority] in open_roles)
             else:

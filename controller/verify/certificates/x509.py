@@ -4,8 +4,8 @@ The library `cryptography` parses them. This module accepts exactly one certific
 key and signature algorithm, and without duplicate extensions. Unknown critical extensions are listed for the caller.
 
 `parse` returns a `Certificate` with the values that the checks of chains and identities need, including Fulcio's extensions.
-The parameter `what` always is the certificate's name in error messages. `spend_work` counts the effort for a piece of
-evidence, so that an attacker cannot cause unlimited work (`keys/work.py`).
+The parameter `what` always is the certificate's name in error messages. `spend_work` adds up the effort of verifying one
+signature or attestation, so that an attacker cannot cause unlimited work (`keys/work.py`).
 """
 
 import base64
@@ -35,7 +35,7 @@ CODE_SIGNING: Final = ExtendedKeyUsageOID.CODE_SIGNING.dotted_string
 TIME_STAMPING: Final = ExtendedKeyUsageOID.TIME_STAMPING.dotted_string
 ANY_USAGE: Final = ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE.dotted_string
 
-FULCIO: Final = "1.3.6.1.4.1.57264.1"
+FULCIO: Final = "1.3.6.1.4.1.57264.1"  # the common prefix of the object identifiers of Fulcio's extensions
 _FULCIO_USERNAME_OID: Final = f"{FULCIO}.7"  # the type of a subject alternative name that holds a user name
 FULCIO_CLAIMS: Final[Mapping[str, str]] = {
     "githubWorkflowTrigger": "2",
@@ -176,7 +176,7 @@ class Certificate:
             return False
         except InvalidSignature:
             is_valid = False
-        spend_work(self.key.cost)
+        spend_work(self.key.cost)  # an invalid signature costs as much work as a valid signature
         return is_valid
 
     def __eq__(self, other: object) -> bool:

@@ -39,7 +39,7 @@ def add(evidence: Evidence, facts: Facts, *, required: bool) -> Facts:
 
     If the opinion is `required` and does not confirm an attestation, its fact is returned, with a `problem` that fails the
     requirement. If the fact were dropped, older evidence could admit the image: the attestation may be the newest scan, or
-    withdraw a VEX statement.
+    may replace a VEX statement that said `not_affected`. The fact is also marked `is_unconfirmed`, because it may be forged.
 
     Raises:
         Refused: The opinion is `required` and does not confirm a signature: `SecondOpinionDisagrees` or

@@ -32,6 +32,7 @@ _MAX_LENGTH: Final = 128
 _MAX_EXPONENT: Final = 128
 """Without this limit, computing the amount of `1e999999999` would not end."""
 _PARSE_STEPS: Final = 15
+"""The cost of parsing a quantity. The step budget limits the total cost of an expression."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -91,7 +92,7 @@ def _has_short_form(digits: str, scale: int, binary_power: int) -> bool:
 
 def _add(budget: StepBudget, left: _Quantity, amount: _Quantity | int, *, sign: int) -> _Quantity:
     """Add `amount` to `left` if `sign` is 1, or subtract it if `sign` is -1. The scale follows Kubernetes."""
-    budget.spend(left.steps)
+    budget.spend(left.steps)  # a fixed cost from `Opaque`, the same as for a comparison
     right = _Quantity(amount * _NANOS_PER_UNIT, scale=0) if isinstance(amount, int) else amount
     nanos = left.nanos + sign * right.nanos
     if left.scale is None or right.scale is None:

@@ -66,6 +66,7 @@ def _highest_severity(value: Any) -> ScanSeverity:
     # numeric score, the vector only explains that score, and is left out.
     if any(rating.is_cvss_score for rating in ratings):
         ratings = [rating for rating in ratings if not _VECTOR.match(rating.score)]
+    # `UNKNOWN` sorts above all other severities, so a single unreadable rating makes the result unknown.
     return max((rating.severity for rating in ratings), default=ScanSeverity.UNKNOWN)
 
 
