@@ -70,15 +70,19 @@ class SearchedRepository(Struct, frozen=True):
 
 
 class LoginProof:
-    """Proves that the login can read an image. A single request serves all reads of the image's evidence.
+    """Proves that the login can read an image, by requesting the image's manifest. That request is the *proof*.
 
-    A *read* is a request for an evidence tag or for the referrers. Several of them run at the same time.
-    The request is sent when every read has its answer or waits for the proof. So the proof always follows the 403
-    answers that it explains. If the login loses its rights between a 403 and the proof, the proof fails.
+    A *read* is a request for an evidence tag or for the referrers. Several reads run at the same time, and share a proof.
+    The proof must be sent after the 403 answers that it explains: an earlier proof could succeed just before the login
+    expires, and a 403 for the expired login would be taken for "absent". So:
+
+    1. `reading` counts a read as *open*, and discards earlier proofs.
+    2. A read that gets a 403 stops counting as open, and waits until no read is open.
+    3. The first waiting read with a given token sends the proof. The other reads with that token await the same proof.
 
     Attributes:
         uses_404: Whether the registry answered 404 for an evidence tag. Such a registry answers 403 only for forbidden
-            content, not for absent content.
+            content, not for absent content. `referrer_listing.py` interprets a 403 of the referrers API by this.
     """
 
     def __init__(self, searched: SearchedRepository, digest: Digest) -> None:
@@ -132,7 +136,8 @@ class LoginProof:
     async def wait_for_reads(self) -> None:
         """Wait until every other read has its answer, or is itself waiting here or for the proof.
 
-        Call this inside `reading`. The caller's own read does not count as open meanwhile, or it would wait for itself.
+        Call this inside `reading`, before looking at `uses_404`, which the answers to the other reads may set. The caller's
+        own read does not count as open meanwhile, or it would wait for itself.
         """
         self._close_read()
         try:
@@ -179,7 +184,7 @@ class LoginProof:
             try:
                 answer = await self._request_manifest(sent_as)
             except Refused as error:
-                if is_block(error):
+                if is_block(error):  # the registry blocks the image, which is a final answer for the caller
                     raise
                 return None  # the answer is too long, for instance: it proves nothing
             if answer.good:

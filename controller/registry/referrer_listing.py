@@ -97,7 +97,7 @@ class _ReferrerListing(Struct, frozen=True):
                 referrers_despite_403 = await self._read_after_403(answer)
                 if referrers_despite_403 is not None:
                     return referrers_despite_403
-            requests.check_status(answer, what)
+            requests.check_status(answer, what)  # this also raises for a 403 that rejects the login
             if is_first_page and not answer.is_json:
                 return await self._read_after_web_page(answer)
             bytes_left -= len(answer.body)
@@ -126,12 +126,15 @@ class _ReferrerListing(Struct, frozen=True):
     async def _read_after_403(self, api_answer: Answer) -> tuple[Descriptor, ...] | None:
         """Return the referrers in the fallback tag after the API answered 403; None if that 403 rejects the login.
 
-        A registry that answers 403 for absent content may lack the referrers API. A registry that answers 404 for an absent
-        tag uses 403 for forbidden content only: there, the login can read manifests, but may not list referrers.
+        The other answers of the registry show what the 403 means:
+
+        - If it also answers 403 for absent tags, the 403 may only say that it has no referrers API. The tag is used.
+        - If it answers 404 for an absent tag (`uses_404`), a 403 means "forbidden". The login may not list referrers.
         """
         tag = await self._read_fallback_tag()
         await self.proof.wait_for_reads()  # the answers for the tags `.sig` and `.att` may also set `uses_404`
-        if tag.sent_as == api_answer.sent_as:  # the token that got the 403 works
+        # Reading the tag has raised no error, so its token is accepted. Here the API got the same token.
+        if tag.sent_as == api_answer.sent_as:
             return None if self.proof.uses_404 else tag.referrers
         # The tag was read with a newer token, so the 403 may have been due to the old token. Ask the API once more.
         if self.is_second_attempt:
@@ -158,8 +161,11 @@ class _ReferrerListing(Struct, frozen=True):
         """Add the referrers that only the fallback tag lists, as in proxy caches and in registries that got the API later.
 
         An attacker with push access can write the tag, and must not be able to spoil the API's listing by it. So a tag that
-        is no listing is ignored. And the tag's entries lose their annotations: only the newest referrers are fetched at
-        first, so a forged date could displace the API's entries.
+        is no listing is ignored. And the tag's entries lose their annotations: the caller fetches the newest referrers
+        first, by the date in their annotations, so a forged date could displace the API's entries.
+
+        Raises:
+            PartialListing: The tag could not be fetched. The error carries the API's referrers, which may be incomplete.
         """
         try:
             answer = await self._wait_briefly_for_tag()
@@ -182,8 +188,8 @@ class _ReferrerListing(Struct, frozen=True):
         requests, seconds = self.requests, self.requests.transport.limits.connect_timeout
         while not self.tag_request.done():
             await asyncio.wait([self.tag_request], timeout=seconds)
-            # Give up only if the registry was slow. If the request waited in Sigward's own queues, which a tenant can fill,
-            # wait again: that must not look like an outage.
+            # Give up only if the registry was slow. `delay_within` says whether the request spent most of the time in
+            # Sigward's own queues. Then wait again: a tenant can fill these queues, and that must not look like an outage.
             if not self.tag_request.done() and not current_requesters().delay_within(seconds):
                 found = f"no answer {seconds:g} s after the referrers API (limits.connectTimeout)"
                 raise unreachable(_describe_fallback_tag(requests, self.digest), host_and_port(requests.endpoint.url), found)

@@ -55,11 +55,15 @@ class RepositoryRequests(Struct, frozen=True):
         return replace(self, login=login)
 
     async def manifest(self, name: Digest | str, proof: LoginProof | None = None) -> Manifest | None:
-        """Return a manifest; None if it is absent. `proof` is set for the tags of an image's evidence."""
+        """Return a manifest; None if it is absent.
+
+        `name` is a digest, an image's tag, or an evidence tag such as `sha256-<hex>.sig`. Only the last comes with `proof`.
+        """
         what = f"manifest {name.short if isinstance(name, Digest) else name} of {self.repository}"
         accept = media_types.ACCEPT_BY_DIGEST if isinstance(name, Digest) else media_types.ACCEPT_MANIFEST
-        if isinstance(name, str) and proof is None:
-            # The tag of an image is always fetched: `request` might answer with a cached copy after a HEAD.
+        is_image_tag = isinstance(name, str) and proof is None
+        if is_image_tag:
+            # Send a GET directly. `request` would first try a HEAD and a cached manifest at a registry with a pull quota.
             url, limit = self.url_of(f"manifests/{name}"), self.transport.limits.manifest_bytes
             answer = await self._send(Call(self.endpoint, url, what, limit, _MANIFEST_LIMIT_NAME, accept))
         else:
@@ -142,7 +146,8 @@ class RepositoryRequests(Struct, frozen=True):
         """Send a request and return the answer, also if its status is an error.
 
         `path` is a path below the repository, or a complete URL. By default, the answer may be as long as a manifest.
-        The request carries the token of `sent_as`, by default the current token of the login.
+        The request carries the token of `sent_as`, by default the current token of the login. `see_other` says whether a
+        redirect with status 303 is followed. `limit_name` names the limit in the error for a longer answer.
         """
         url = self.url_of(path) if isinstance(path, str) else path
         if limit is None:
@@ -185,8 +190,9 @@ class RepositoryRequests(Struct, frozen=True):
         call = replace(call, authorization=header)
         answer = await self.transport.fetch(call)
 
-        # 2. Some registries answer a request without a token with 404 or an empty listing, and not with 401. So unless a
-        # manifest came back, repeat such a request with a token if this repository needed a token before.
+        # 2. Some registries answer a request without a token with 404 or an empty listing, and not with 401. So repeat such
+        # a request with a token if the repository has sent a challenge before. The exception is a manifest that came back
+        # without a token: the repository is public, and its old challenge is forgotten.
         if not header and not sent_as and answer.status != _UNAUTHORIZED:
             if answer.good and _is_manifest_url(url):
                 authenticator.forget_last_challenge(endpoint, repository, login)
@@ -249,7 +255,7 @@ class RepositoryRequests(Struct, frozen=True):
         if answer.good:
             return
         hint = ""
-        if answer.status == _UNAUTHORIZED and answer.host != answer.sent_as.host:
+        if answer.status == _UNAUTHORIZED and answer.host != answer.sent_as.host:  # the 401 came after a redirect
             hint = f"no login follows a redirect: name this host in the image, or in registries.{self.endpoint.name}.mirrors"
         elif answer.status in {_UNAUTHORIZED, _FORBIDDEN}:
             hint = f"sent {'with' if self.login else 'without'} credentials"

@@ -23,6 +23,7 @@ from controller.report.sanitize import clean, clip, clip_middle
 
 _ENCODER: Final = msgspec.json.Encoder()
 _WITHOUT_WARNING: Final = frozenset({Verdict.ALLOW, Verdict.AUDIT})
+"""Verdicts whose reasons are not shown. `AUDIT` admits a failing image without a warning, and `WARN` admits it with one."""
 _SHORT_WARNING: Final = 120  # characters; a longer warning is shortened by leaving out its part "found …"
 _SHORT_IMAGE_LENGTH: Final = 60
 _MAX_AUDITED_POLICIES: Final = 16
@@ -69,6 +70,8 @@ def warnings(reports: Sequence[Report]) -> tuple[str, ...]:
 def _image_warnings(report: Report) -> Iterator[str]:
     """Yield the warnings about an image: reasons and help of its policies, and remarks on outages and unpinned tags."""
     is_admitted = report.verdict is not Verdict.DENY
+    # To *pin* an image is to add its verified digest to its name in the Pod. `report.unpinned` says that the Pod has only a
+    # tag, although a policy that can deny matches the image.
     is_unpinned = report.unpinned and is_admitted
     is_pulled_by_tag = report.container_image.in_pod and is_admitted and "@" not in report.container_image.image
     # The policies that let the Pod keep its tag instead of a digest (`unsafeKeepTag`), each with its stated reason.
@@ -103,7 +106,7 @@ def _reason_warnings(report: Report, name: str) -> Iterator[str]:
         prefix = f"{name}: "
         if finding.policy_and_requirement:
             prefix += f"{clip(clean(finding.policy_and_requirement), _POLICY_LENGTH)}: "
-        if finding.denies:
+        if finding.denies:  # it would deny the image if all policies were in mode Enforce
             prefix += _ENFORCE_WOULD_DENY
         yield _format_finding(prefix, finding)
     # The reason may be about the image as a whole, and belong to no policy.
@@ -120,7 +123,7 @@ def _format_finding(prefix: str, finding: Finding) -> str:
 
 
 def _help_warnings(report: Report) -> Iterator[str]:
-    """Yield the help message and help URL of every policy that warns. Together they might not fit into a warning."""
+    """Yield the help of every policy that warns. Message and URL are separate warnings, because a warning must be short."""
     for result in report.policies:
         if result.effect is Effect.WARN:
             for text in (result.help.message, result.help.url):
@@ -135,11 +138,13 @@ def _next_step_warning(report: Report) -> Iterator[str]:
     main_finding = leading_finding(report)
     if main_finding is None or main_finding.reason.code in _WITHOUT_NEXT_STEP:
         return
-    is_about_requirement = bool(main_finding.kind)
-    if not is_about_requirement or not main_finding.is_definite:  # the result may be unknown, as in an outage
+    is_about_requirement = bool(main_finding.kind)  # `kind` is the type of the requirement, such as `signature`
+    # A step is advised only for a requirement that has certainly failed, and not for an unknown result, as in an outage.
+    if not is_about_requirement or not main_finding.is_definite:
         return
     step, name = main_finding.next_step, _short_name(report)
-    # Use the longest variant that fits: the whole step, text and command, or the text alone. Half a command is useless.
+    # A step has a text, and may have a command and a further sentence. If it is too long, drop first that sentence and then
+    # the command. The command is never cut, because half a command is useless.
     for variant in (step, Step(step.text, step.command), Step(step.text)):
         text = clean(f"Next for {name}: {variant}")
         if len(text) <= MAX_WARNING:

@@ -91,13 +91,15 @@ class Evaluator(Struct, frozen=True):
     def _withdraw_keep_tag(
         self, subjects: Sequence[Subject], reports: tuple[Report, ...], snapshot: Snapshot
     ) -> tuple[Report, ...]:
-        """Withdraw the permission to keep a tag (`unsafeKeepTag`) from images that `/mutate` should have pinned.
+        """Clear `tag_kept_by` in the reports of images that `/mutate` should have pinned.
+
+        `tag_kept_by` lists the policies that allow a Pod to keep a tag (`unsafeKeepTag`). Without it, the tag may be denied.
 
         Example: policy A lets the Pod keep `app:1`, and policy B matches only names with a digest. B is not in the report of
-        `app:1`, so a Pod that keeps the tag would escape B. Clearing `tag_kept_by` makes the image count as not pinned.
+        `app:1`, so a Pod that keeps the tag would escape B.
         """
         workload = subjects[0].workload
-        # `/mutate` changes only Pods, so this concerns only an admission request for a Pod itself.
+        # `/mutate` changes only Pods. So the workload must be a Pod, and the admission request must be for that Pod itself.
         if workload.kind != "Pod" or workload.request is None or workload.request.kind != POD:
             return reports
         pinning = Pinning(workload, snapshot, self.limits, self.clock())
@@ -122,6 +124,8 @@ class Evaluator(Struct, frozen=True):
         to_pin = []
         denies_unmatched = self.unmatched is Unmatched.DENY
         for subject, candidates in unpinned_images:
+            # Pin an image if a policy needs its digest. Also pin it if its tag would be denied because no policy matches it,
+            # while a policy may match the name with the digest.
             if pinning.is_needed(subject.image, candidates):  # noqa: SIM114 - two separate cases
                 to_pin.append(subject)
             elif denies_unmatched and pinning.may_match_only_when_pinned(subject.image, candidates):

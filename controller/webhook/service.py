@@ -92,12 +92,13 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
     async def _answer(self, request: web.BaseRequest) -> web.Response:
         self._first_request_deadlines.pop(request.protocol, None)
         response = await self._handler(request)
+        # A connection that is already lost has no entry in `_close_at`, and counts as too old.
         if self._draining or self._now() >= self._close_at.get(request.protocol, 0.0):
             response.force_close()
         return response
 
     def close_unused_connections(self) -> None:
-        """Close connections on which no request has arrived in time."""
+        """Close connections without a first request after `_FIRST_REQUEST` seconds. The process calls this periodically."""
         now = self._now()
         for handler, deadline in list(self._first_request_deadlines.items()):
             if now >= deadline:
@@ -106,9 +107,9 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
     async def drain(self, *, wait: bool = True) -> None:
         """Stop without failing a request. The process must already report that it is not ready.
 
-        API servers learn later than the replica that it stops. So for `lame_duck` seconds all requests are still answered,
-        and every answer closes its connection. Then no new connection is accepted, and requests in progress have `drain`
-        seconds.
+        API servers keep sending requests for a while after this process has begun to stop. So for `limits.lame_duck` seconds
+        all requests are still answered, and every answer closes its connection. Then no new connection is accepted, and
+        requests in progress have `limits.drain` seconds.
 
         Args:
             wait: False skips the `lame_duck` period, for when no API server is sending requests.

@@ -3,8 +3,8 @@
 There are two parts. `LruCache` stores values. `SharedLookups` runs the work that fetches a value: if 100 Pods need the
 same image at once, the registry is asked once. The state of such work, above all its deadline, is in `lookup.py`.
 
-This module does not interpret the cached values. The pipeline caches final answers only. An undecided answer goes to the
-callers that wait for it, and is then dropped.
+This module does not interpret the cached values. `SharedLookups` stores nothing: a result or an error goes to the callers
+that wait for it, and they decide whether to cache it.
 """
 
 import asyncio
@@ -177,10 +177,13 @@ class SharedLookups(Generic[K, V]):
                 full, `Unreachable` if the caller does not wait for this registry; or the error of the lookup.
         """
         what = what or registry
-        holder = f"registry {registry}" if registry else ""
+        holder = f"registry {registry}" if registry else ""  # the name under which the budget counts the registry's share
         flight = self._flights.get(key)
-        grace = grace_for(registry)  # not None if the registry is known to be down, and the caller does not wait for it
+        # `grace` is usually None. If the registry is known to be down, the calling task may have chosen not to wait for it.
+        # It then waits only until `grace` seconds after the start of the lookup, in case a cache supplies the answer.
+        grace = grace_for(registry)
         if flight is None:
+            # A new lookup is refused if its namespace has filled its share of the queue.
             waiting_namespaces = max(self._budget.waiting_namespace_count, 1)
             queue_share = max(self._max_waiting // waiting_namespaces, 1)
             if self._budget.queued(namespace) >= min(self._max_waiting_per_namespace, queue_share):
@@ -202,6 +205,7 @@ class SharedLookups(Generic[K, V]):
             return flight.task.result()
 
         # The caller's time is over, and the lookup continues. The error says whether Sigward or the registry was slow.
+        # `delay_within` returns a reason if Sigward's own queues left the registry less than half of the time.
         if grace is not None:
             raise _registry_down_error(registry)
         if delay := flight.requesters.delay_within(remaining):

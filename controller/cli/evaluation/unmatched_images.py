@@ -41,6 +41,7 @@ def _first_unmet_condition(repository: Repository, workload: Workload, snapshot:
             continue
         if not scope.matches(repository):
             return f"that policy {policy.id} does not exclude it (match.excludeImages)"
+        # A policy without requirements only lists revocations. Its images still count as unmatched.
         if not policy.counts_as_match:
             return f"a requirement in policy {policy.id}, which only revokes"
         if scope.namespace_selector is not None:
@@ -57,7 +58,7 @@ def _first_unmet_condition(repository: Repository, workload: Workload, snapshot:
 def _unmet_namespace_condition(policy: CompiledPolicy, selector: Selector, workload: Workload, snapshot: Snapshot) -> str:
     """Return why the policy's namespace selector does not select the workload; empty if it does.
 
-    This repeats the decision of gate/decision/match_conditions.py. `NAME_LABEL` is the label that every namespace has.
+    This repeats the decision of gate/decision/matching.py. `NAME_LABEL` is `kubernetes.io/metadata.name`.
     Keep the beginnings "a namespace" and "the labels of namespace": report/command_advice.py chooses advice by them.
     """
     name = workload.namespace
@@ -67,7 +68,7 @@ def _unmet_namespace_condition(policy: CompiledPolicy, selector: Selector, workl
         selects = bool(workload.kind) or selector.matches({})
         return "" if selects else f"a namespace, because policy {policy.id} selects namespaces: add -n"
     namespace = snapshot.namespaces.get(name)
-    # The labels of the namespace are unknown. That matters unless the selector asks only for the namespace's name.
+    # If the namespace is None, its labels are unknown. A selector that reads only `NAME_LABEL` can still be evaluated.
     if namespace is None and selector.keys != {NAME_LABEL}:
         return f"the labels of namespace {name}, by which policy {policy.id} selects"
     labels = namespace.labels if namespace else {}

@@ -1,8 +1,8 @@
-"""Step 2 of a request: select the policies that match an image in its namespace.
+"""Select the policies that match an image in its namespace.
 
-It has two stages. `PolicyIndex` belongs to a snapshot of the policies, and finds the `Candidates` whose image patterns
+There are two stages. `PolicyIndex` belongs to a snapshot of the policies, and finds the `Candidates` whose image patterns
 match. `PolicySelector` belongs to a request, and applies the label selectors and match conditions to these candidates. The
-result is `MatchedPolicies`.
+result is `MatchedPolicies`. To *pin* an image is to add its verified digest to its name in the Pod.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
@@ -27,11 +27,13 @@ class MatchedPolicies(Struct, frozen=True):
     Attributes:
         evaluated: The policies with requirements to evaluate.
         failed: The policies that fail without evaluation, with the reason.
-        is_covered: Whether a cluster policy certainly matches and requires something. Otherwise `unmatchedImages` applies,
-            too. So a policy that only revokes, or that might not match, does not admit an unmatched image.
+        is_covered: Whether a cluster policy certainly matches and requires something. If not, the setting `unmatchedImages`
+            applies in addition. So a policy that only revokes, or that might not match, does not admit an unmatched image.
         exceptions: The TrustExceptions for this image that are in force.
-        uncertain: The policies that apply because it is unknown whether they match, with the reason.
-        labels: The labels of the Pod that object selectors have read. The command in a refusal repeats them.
+        uncertain: The policies that apply because it is unknown whether they match, with the reason. Each of them is also in
+            `evaluated` or `failed`.
+        labels: The labels of the Pod that object selectors have read. A denial suggests a command with these labels, which
+            reproduces the result.
     """
 
     evaluated: tuple[CompiledPolicy, ...] = ()
@@ -78,11 +80,11 @@ class MatchedPolicies(Struct, frozen=True):
 
     @property
     def key(self) -> Hashable:
-        """The part of the report's cache key that identifies these policies; within a snapshot an ID names one policy.
+        """The part of the cache key of an image's report that identifies these policies.
 
-        A policy that failed differs from the same policy evaluated, and `request_cache_key` identifies the request's values
-        that its expressions read. An expired exception is not part of the key, so a report that it allowed is not found
-        again.
+        An ID suffices, because it names one policy within a snapshot. `request_cache_key` stands for the values of the
+        request that the policy's expressions read. When an exception expires, it leaves `exceptions` and the key changes. So
+        a cached report that relied on the exception is not found again.
         """
         evaluated = tuple((policy.id, policy.request_cache_key) for policy in self.evaluated)
         failed = tuple((policy.id, reason) for policy, reason in self.failed)
@@ -256,7 +258,7 @@ class PolicySelector:
         evaluated: list[CompiledPolicy] = []
         failed: list[tuple[CompiledPolicy, Reason]] = []
         uncertain: list[tuple[CompiledPolicy, Reason]] = []
-        cel_values: Mapping[str, Any] = {}  # computed for the first policy with expressions
+        cel_values: Mapping[str, Any] = {}  # the variables for CEL expressions, computed when a policy first needs them
         labels: list[tuple[str, str]] = []
         for policy in candidates.possible_in(workload.namespace, self._snapshot):
             if object_selector := policy.scope.object_selector:
@@ -266,12 +268,13 @@ class PolicySelector:
             selects_namespace = self._selects_namespace(policy)
             if selects_namespace is False:
                 continue
+            # `request_variables` are the values of the request that the policy's rules read. They need `cel_values`, too.
             if policy.scope.conditions or policy.request_variables:
                 cel_values = cel_values or self._match_conditions().values(image, reference)
                 conditions_result = self._match_conditions().evaluate(policy, cel_values)
                 if conditions_result is False:
                     continue
-                if isinstance(conditions_result, Reason):
+                if isinstance(conditions_result, Reason):  # a condition could not be evaluated
                     uncertain.append((policy, conditions_result))
 
             if selects_namespace is None:

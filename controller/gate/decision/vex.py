@@ -2,6 +2,10 @@
 
 Example: a scan reports CVE-2024-1234, and a trusted signer has attested that the image is `not_affected` by it. The finding
 is removed, and the scan passes unless another one remains. `statements.py` calls `VexStatements.apply` for each scan.
+
+A *fact* (`Verified`) is a verified attestation. Its `content` has the vulnerabilities of a scan, or the statements of an
+OpenVEX document. Its `problem` says why it fails. The type `Findings` is not about vulnerabilities: it holds all verified
+evidence of the image.
 """
 
 from collections.abc import Sequence
@@ -31,13 +35,14 @@ _EVERY_STATEMENT: Final = "every statement"
 class VexStatements:
     """The OpenVEX statements for an image, by the authorities that the requirement trusts for them.
 
-    If a statement is unreadable or was not read, no statement suppresses anything, because the unread statement may withdraw
-    a suppression.
+    A statement can cancel an earlier suppression, for example by saying `affected`. So suppressions count only if all
+    statements are known. If a document is damaged or exceeds a limit, `apply` suppresses nothing. If a statement may be
+    missing only for the moment, as in an outage, `apply` works as usual, and `is_incomplete` is set.
 
     Attributes:
         results: The results of these authorities for all evidence.
-        is_incomplete: Whether a lookup or a verification without an answer may hide a statement. The caller then
-            does not let a scan pass by suppressions.
+        is_incomplete: Whether a lookup or a verification had no result, so that a statement may be missing. The caller must
+            then ignore the scans that pass only by suppressions.
     """
 
     def __init__(self, rule: CompiledVulnerabilities, findings: Findings, revoked: frozenset[str]) -> None:
@@ -75,10 +80,10 @@ class VexStatements:
         return tuple(explain_results(vex_results, _is_vex))
 
     def deciding_evidence(self, scans: Sequence[Verified]) -> DecidingEvidence:
-        """Return the OpenVEX documents on which the suppressions in these scans depend, for the caches.
+        """Return the OpenVEX documents on which the result of these scans depends, for the caches.
 
-        If a document is unreadable, nothing is suppressed, and the result depends on this document alone. Once there is any
-        document, a further one could withdraw a suppression (`needs_all_statements`).
+        If a document is unreadable, nothing is suppressed, and the result depends on this document alone.
+        `needs_all_statements` says that a further document could turn a pass into a failure, by cancelling a suppression.
         """
         # The `content` of a scan is its findings. OpenVEX matters only for a scan that has findings and no other problem.
         if not any(scan.content and scan.problem is None for scan in scans):

@@ -1,4 +1,4 @@
-"""The status of certificates for `verification.py`: OCSP responses and revocation lists."""
+"""Fetch and cache the revocation status of certificates: OCSP responses, revocation lists and answers of AWS Signer."""
 
 import asyncio
 from collections.abc import Callable, Iterable
@@ -38,7 +38,7 @@ class CertificateStatuses:
         entry = self._cache.get(request)
         if entry:
             response, expires = entry.value
-            if entry.since <= self._clock() < expires:
+            if entry.since <= self._clock() < expires:  # before `since`, the clock was set back
                 return response
         deadline = asyncio.get_running_loop().time() + self._timeout
         server = server_names([request])
@@ -50,8 +50,8 @@ class CertificateStatuses:
     def remember(self, answers: StatusResponses, expires: float) -> None:
         """Cache verified responses until `expires` (POSIX seconds), when the first of them becomes outdated.
 
-        An answer of AWS Signer is not cached. It has no date of its own, so `expires` is counted from each verification, and
-        a cached answer that is used again and again would never expire.
+        A response of AWS Signer is not cached. Unlike an OCSP response it has no date, so the verifier counts its lifetime
+        from the time of the verification. Every use of a cached copy would extend that lifetime.
         """
         for request, answer in answers.items():
             if isinstance(answer, bytes) and not isinstance(request, AwsSignerRequest):

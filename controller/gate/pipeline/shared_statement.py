@@ -5,6 +5,8 @@ two `ContentAuthority` objects that wrap it and check the content. Separately, a
 
 So the first of these verifiers, the *leader*, checks the signature and parses the statement. Its *followers* only check the
 content of the parsed statement. `verification.py` forms the groups with `followers_by_leader`.
+
+*Facts* are the result of a successful verification: the signer, and the content of the statement.
 """
 
 from collections.abc import Iterable, Sequence
@@ -27,7 +29,8 @@ _MAX_FOLLOWERS: Final = 5
 class SharedStatement:
     """Verifies a statement as its `leader` would, and keeps the facts that its `followers` would return.
 
-    All checks run in the same call. The parsed statement is many times as large as its bytes, and must not wait in a queue.
+    All checks run in the same call, so that the parsed statement is freed at once. It is many times as large as its bytes.
+    If `keeps_predicates` is false, the content of the statement is also removed from the returned and the saved facts.
 
     Attributes:
         follower_facts: The facts of the followers by fingerprint. Use them only if the leader's verification succeeded.
@@ -46,8 +49,8 @@ class SharedStatement:
         """Return the leader's facts, or raise the leader's error."""
         self.follower_facts = {}
         verify_signature = partial(_signature_verifier(self._leader, evidence).verify, evidence, subject, now)
-        # This is `_check_contents(verify_signature())`, but also works if the verification pauses for a certificate's
-        # status.
+        # This is `_check_contents(verify_signature())`. But the verification may raise `NeedsStatus` to ask for the
+        # revocation status of a certificate, and be resumed later. `map_facts` runs the checks in that case, too.
         return map_facts(verify_signature, partial(self._check_contents, now=now))
 
     def _check_contents(self, verified: Facts, now: float) -> Facts:
@@ -91,4 +94,6 @@ def without_predicates(facts: Facts) -> Facts:
 def _signature_verifier(verifier: EvidenceVerifier, evidence: Evidence) -> EvidenceVerifier:
     """Return the part of a verifier that verifies and parses this evidence, without the checks of its content."""
     inner = verifier.inner if isinstance(verifier, ContentAuthority) else verifier
+    # A `DocumentAuthority` is a further wrapper, for unsigned documents. For an ordinary attestation that it accepts,
+    # `verifier_of` returns the wrapped authority.
     return inner.verifier_of(evidence) if isinstance(inner, DocumentAuthority) else inner

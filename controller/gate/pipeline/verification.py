@@ -1,6 +1,7 @@
-"""Step 5 of `gate.py`: verify evidence under every authority of the policies that match the image.
+"""Verify the fetched evidence of an image under every authority (trusted signer) of the policies that match it.
 
-A result is an error, or `Facts`: a tuple of verified facts.
+A *piece* of evidence is a single signature, attestation or document. A *gap* records evidence that could not be fetched.
+The result for a piece is an error, or `Facts`: a tuple of records with the verified signer and content.
 
 Results are cached by evidence, authority and digest. The fingerprint of an authority covers everything that it trusts. So an
 edited policy finds its earlier results, and an authority with a changed key finds none.
@@ -20,12 +21,7 @@ from controller.base.concurrency.cache import LruCache
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.evidence import Envelope, Evidence
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.verified import (
-    EvidenceVerifier,
-    Facts,
-    NeedsStatus,
-    StatusResponses,
-)
+from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, StatusResponses
 from controller.base.settings import SecondOpinion, Settings
 from controller.gate.decision.findings import (
     DocumentSource,
@@ -159,9 +155,10 @@ class Verification:
     async def verify_pieces(
         self, fetched: FetchedEvidence, digest: Digest, authorities: Sequence[EvidenceVerifier], caller: Caller
     ) -> RepositoryEvidence:
-        """Verify all pieces in order. A damaged piece is left out unless its signer may be trusted.
+        """Verify all pieces in order.
 
-        The gaps of entries that the registry has deleted are left out, too.
+        A piece with a `defect` (an invalid bundle or layer around it) is left out, unless its signer may be trusted.
+        A gap is left out if the registry lists the evidence, but has deleted it: such evidence is absent, and not unknown.
 
         Raises:
             PayloadDropped: The evidence must be fetched again.
@@ -212,13 +209,14 @@ class Verification:
             if not has_payload:
                 raise PayloadDropped
 
+            # Without facts from a leader, this authority is itself the leader of the authorities after it.
             facts = precomputed_facts.get(fingerprint)
             group_verifier = None
             if not facts and fingerprint in followers:
                 group_verifier = self._create_group_verifier(evidence, digest, authority, followers[fingerprint])
             result = await self._verify_uncached(key, evidence, group_verifier or authority, deadline, namespace, facts)
             results[fingerprint] = result
-            if group_verifier and isinstance(result, tuple):
+            if group_verifier and isinstance(result, tuple):  # a tuple is `Facts`: the verification succeeded
                 precomputed_facts |= group_verifier.follower_facts
             await asyncio.sleep(0)  # let other requests run between two verifications
         return results
@@ -266,7 +264,8 @@ class Verification:
             pool = self._signature_pool
             is_quick = evidence.size <= limits.large_payload_bytes
 
-        # An unfinished verification still needs the status of a certificate (`NeedsStatus`) or the second opinion (`Facts`).
+        # `unfinished` is the state from which a thread continues. With None it starts from the beginning, with `NeedsStatus`
+        # it waits for the status of a certificate, and with `Facts` it only adds the second opinion.
         unfinished: NeedsStatus | Facts | None = precomputed_facts
         # Try on the event loop, unless a thread is already running this check for another request.
         if unfinished is None and is_quick and key not in pool.checks:
@@ -351,8 +350,8 @@ class Verification:
     def _suits_worker_process(self, evidence: Evidence) -> bool:
         """Whether the worker process may parse a piece of evidence.
 
-        Its predicate must be too long for the cache of results, because only a placeholder comes back. And it must not be
-        huge, which bounds the worker's memory. A document without a signature of its own is always parsed in this process.
+        The worker does not send the predicate back, so the evidence must be so long that its predicate is not cached anyway.
+        It must not be huge, which bounds the worker's memory. An unsigned document is always parsed in this process.
         """
         if evidence.holder is not None:
             return False

@@ -27,7 +27,7 @@ _LOG: Final = logging.getLogger("sigward.roots")
 
 
 class StoredRoot(Struct, frozen=True):
-    """A trusted root from disk, and when it was fetched (POSIX seconds)."""
+    """A trusted root from disk. `confirmed` is the modification time of its file (POSIX seconds)."""
 
     root: TrustedRoot
     confirmed: float

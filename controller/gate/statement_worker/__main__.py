@@ -1,6 +1,12 @@
-"""The program of the worker process. Its standard input is the socket to the replica.
+"""The worker process, which parses long in-toto statements for a webhook process (the *replica*).
 
-It holds one statement at a time. It ends when the replica closes the socket, or sends nothing for `_IDLE_SECONDS`.
+Its standard input is the socket to the replica. It holds the predicate of one statement at a time. The requests are:
+
+- `ParseRequest`: parse a statement, keep its predicate, and answer with the rest of the statement;
+- `ApplyRequest`: call a function, such as a policy's check, with the kept predicate, and answer with the result;
+- `DropRequest`: free the predicate. There is no answer.
+
+The worker ends when the replica closes the socket, or sends nothing for `_IDLE_SECONDS`.
 """
 
 import gc
@@ -42,7 +48,7 @@ class RequestServer:
             request = pickle.loads(self._channel.receive())  # noqa: S301 - only the replica has the other end
             if isinstance(request, ParseRequest | ApplyRequest):
                 self._channel.send(self._pickled_answer(request))
-            else:
+            else:  # a `DropRequest`
                 self._predicate = None
 
     def _pickled_answer(self, request: ParseRequest | ApplyRequest) -> bytes:

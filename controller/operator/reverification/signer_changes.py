@@ -18,7 +18,7 @@ from controller.policy.api.history import RepositoryHistory, SeenImage, SeenSign
 
 _DAY: Final = timedelta(days=1)
 _LAST_SEEN_STEP: Final = timedelta(hours=12)
-"""`last_seen` moves in such steps, so that a round without news writes nothing."""
+"""`last_seen` moves in such steps, so that a history is not written again each time that the same image is seen."""
 _RECENT: Final = timedelta(days=30)
 """For this long, an image, a signer, a reported change or the last use of a repository is considered recent."""
 _SPREADING_MINIMUM: Final = 5
@@ -29,7 +29,10 @@ SignerKey = tuple[str, str]
 
 
 class Sighting(Struct, frozen=True):
-    """A running image and its signers. `confirmed` has the signers in `knownSigners` of a cluster policy."""
+    """A running image and its signers.
+
+    `confirmed` has the signers that a cluster policy lists in `knownSigners`. They are expected, and never reported as new.
+    """
 
     namespace: str
     repository: str
@@ -73,7 +76,7 @@ class Histories:
         last_images: dict[tuple[str, str], SeenImage] = {}  # by namespace and repository, before any sighting is stored
         for namespace, histories in self.namespaces.items():
             for repository, history in histories.items():
-                last_images[namespace, repository] = history.images[-1]
+                last_images[namespace, repository] = history.images[-1]  # the images are in the order of their start
         repositories = {repository for _, repository in last_images}
         for sighting in sorted(sightings, key=lambda seen: seen.image.date):
             changes = list(self._signer_changes(sighting, now, is_known_repository=sighting.repository in repositories))
@@ -81,6 +84,7 @@ class Histories:
                 changes += self._older_image(sighting, predecessor, now)
             self._store(sighting, now)
             changes = [change for change in changes if (change.reason, *change.about) not in self._reported]
+            # Bound the memory of `_reported` by the maximum number of Pods. Beyond it, a change may be reported again.
             if len(self._reported) < self._limits.scanned_pods:
                 self._reported.update({(change.reason, *change.about): now for change in changes})
             yield changes
@@ -100,6 +104,7 @@ class Histories:
             if signer.key in known_keys:
                 continue
             first_seen = self._first_seen(signer.key)
+            # A repository that first appears in this call has earlier signers, too: those of the sightings just stored.
             if is_known_repository and earlier_signers:
                 is_recent_signer = now - min(first_seen.values(), default=now) < _RECENT
                 yield _signer_changed(sighting, signer, earlier_signers, is_recent_signer=is_recent_signer)
@@ -165,7 +170,8 @@ class Histories:
         for signer in sighting.signers:
             known = signers.setdefault(signer.key, signer)
             is_new_image = sighting.image.digest not in images
-            # The history names the builder of the last new image. A known image supplies the builder only if none is stored.
+            # `builder` is the build system in the provenance of the signer's last new image. An image that is already in the
+            # history sets it only if it is still empty.
             builder = known.builder
             if signer.builder and (is_new_image or not builder):
                 builder = signer.builder
@@ -237,7 +243,8 @@ def _describe_signer_change(
     # Labels such as `release.yml@main` are short, but would hide that the workflow belongs to another issuer or project. In
     # these cases, and if both labels are equal, use the full names.
     is_other_issuer = predecessor.issuer and signer.issuer and predecessor.issuer != signer.issuer
-    is_other_project = signer.issuer and _workflow_folder(predecessor) != _workflow_folder(signer)
+    is_keyless = bool(signer.issuer)
+    is_other_project = is_keyless and _workflow_folder(predecessor) != _workflow_folder(signer)
     if is_other_issuer:
         old = f"{predecessor.signer} (issuer {predecessor.issuer})"
         new = f"{signer.signer} (issuer {signer.issuer})"

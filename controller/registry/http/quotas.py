@@ -59,11 +59,14 @@ class Quotas:
         self._manifests.put((repository, str(Digest.of(manifest))), manifest, since=0, weight=len(manifest))
 
     def can_head_save_pull(self, repository: Repository, name: str) -> bool:
-        """Return whether a `HEAD` may replace the `GET` of a manifest. `name` is a digest or an evidence tag."""
+        """Return whether a `HEAD` might make the `GET` of a manifest unnecessary.
+
+        `name` is a digest, or the tag of a signature or attestation, such as `sha256-<hex>.sig`.
+        """
         is_digest = ":" in name
         if is_digest:
             return bool(self._manifests.get((repository, name)))
-        return True  # only the `HEAD` shows the digest of a tag
+        return True  # the tag may be absent or name a cached manifest, which only the `HEAD` can show
 
     def complete_head_answer(self, repository: Repository, head_answer: Answer) -> Answer | None:
         """Return the answer that a `GET` of the manifest would give; None if the `GET` is needed.
@@ -73,4 +76,5 @@ class Quotas:
         if head_answer.status == HTTPStatus.OK:
             cached = self._manifests.get((repository, head_answer.headers.get("Docker-Content-Digest", "")))
             return replace(head_answer, body=cached.value) if cached else None
+        # A final error, such as a 404 of the registry itself, would be the same for a `GET`.
         return head_answer if head_answer.is_final_for_head else None

@@ -136,15 +136,16 @@ class X509Authority:
     def recognizes_signer(self, fact: Verified) -> bool:
         """Return whether the signer has a subject of this authority, regardless of times, logs and revocation.
 
-        `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.
+        `fact` may come from another authority. This is used to notice that the requester of a signature has approved their
+        own request. It never grants trust.
         """
         stores, subjects = self._trust.stores, self._trust.identities
-        # `depends_on` has the IDs of all certificates in the signer's chain.
+        # `depends_on` has the IDs (hashes of certificate and key) of all certificates in the signer's chain.
         anchor_ids = revocable_ids((*stores.ca, *stores.signing_authority))
         has_anchor = not fact.depends_on.isdisjoint(anchor_ids)
         if self._trust.signing_profiles:
             return _is_listed_profile(fact.signer.identity, self._trust.signing_profiles)
-        if subjects is None:
+        if subjects is None:  # every subject under the anchors is trusted
             return has_anchor and fact.signer.id.startswith("x509:")
         for subject in subjects:
             # A subject without a common name, such as `C=DE, O=Acme`, fits many signers. It is specific enough only if the
@@ -203,6 +204,7 @@ class X509Authority:
         # Level Audit accepts chains without a trusted anchor (`anchor` is None). Those are not checked for revocation: an
         # attacker may have chosen the URLs in their certificates, so Sigward must not call them.
         if trust.revocation is not Revocation.SKIP and result.anchor is not None:
+            # `existed_by` is a proven time at which the signature existed. A certificate may have become invalid only later.
             inquiry = Inquiry(answers, now, result.existed_by, trust.limits)
             outcome = _check_statuses(result, inquiry, _enforced_revocation(trust))
             if outcome.requests:
@@ -228,7 +230,10 @@ class X509Authority:
 
 
 def _is_listed_profile(profile_arn: str, trusted_arns: Sequence[str]) -> bool:
-    """Return whether `trusted_arns` contains the signing profile itself, or a version of it (`ARN/VERSION`)."""
+    """Return whether a signing profile is trusted, in any version.
+
+    `profile_arn` has no version. An entry of `trusted_arns` is such an ARN, or `ARN/VERSION`.
+    """
     if not profile_arn:
         return False
     return any(arn == profile_arn or arn.startswith(f"{profile_arn}/") for arn in trusted_arns)

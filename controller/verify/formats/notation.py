@@ -52,8 +52,8 @@ class SignedHeaders(Struct, frozen=True):
         authentic_time: The signing time of the scheme `SIGNING_AUTHORITY` (POSIX seconds).
         expiry: When the signature expires (POSIX seconds).
         critical: The labels of the critical headers.
-        labels: All labels that are text.
-        texts: The headers with text as label and value.
+        labels: The names of all signed headers. COSE also allows integers as names, which are left out.
+        texts: The values of the headers whose name and value are both strings, by name.
     """
 
     algorithm: str
@@ -147,6 +147,8 @@ def _refuse_plugin(headers: SignedHeaders, plugin_headers: frozenset[str]) -> No
     for label in sorted(headers.labels - plugin_headers):
         if not _PLUGIN_HEADER.fullmatch(label):
             continue
+        # AWS Signer is supported without its plugin, but only for an authority that lists signing profiles. Such an
+        # authority passes `plugin_headers`. So this authority lists none, and the error says how to add one.
         if label == PLUGIN and headers.texts.get(PLUGIN) == AWS_SIGNER_PLUGIN:
             message = "a signature of AWS Signer counts only by its signing profile"
             error = Refused(Code.PLUGIN_REQUIRED, message, found=label)

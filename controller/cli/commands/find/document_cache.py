@@ -1,5 +1,7 @@
 """Keep the blobs of registries in the user's cache folder, by their digests.
 
+A *search* is one run of `sigward find`. It downloads documents such as SBOMs, which the next search probably needs again.
+
 The cache only saves downloads. The registry is always asked which documents an image has, a file is used only if it has the
 digest that the registry lists, and its signature is verified like that of a download. An unusable cache changes no result.
 """

@@ -23,8 +23,8 @@ _UNTITLED_OPENINGS: Final[Mapping[str, tuple[str, ...]]] = {
     "this is free and unencumbered software released into the public domain": ("Unlicense",),
     "business source license 1 1 parameters licensor": ("BUSL-1.1",),
 }
-"""First words of common texts without a title, or with values between the title and the rest, and the licences with this
-beginning."""
+"""The first words of common texts, and the licences that begin with them. These texts have no title, or their title is
+followed by words that differ between copies, such as the licensor's name."""
 _NOTICES: Final[Mapping[str, tuple[str, ...]]] = {
     "licensed under the apache license version 2 0 the license you may not use this file except in compliance": (
         "Apache-2.0",
@@ -47,7 +47,8 @@ _GNU_VARIANTS: Final[Mapping[str, str]] = {
     "library general": "LGPL",
 }
 _AMENDED_LICENCES: Final = {"LGPL-3.0-only": ("GPL-3.0-only", "GPL-3.0-or-later")}
-"""The LGPL 3.0 only amends the GPL 3.0, so its file contains the GPL's text although the GPL does not apply."""
+"""By licence, the licences whose text it includes. The LGPL 3.0 is a supplement to the GPL 3.0, so its file contains the
+GPL's text although the GPL does not apply."""
 LicenseGroup = tuple[str, ...]
 """A licence, or several licences whose texts begin alike. In the second case the text is one of them."""
 
@@ -70,6 +71,7 @@ def licences_in_text(text: str) -> tuple[LicenseGroup, ...]:
         for opening, group in openings.get(pair, ()):
             if text_words[position : position + len(opening)] == opening:
                 groups[group] = None
+    # If the text has the LGPL 3.0, drop the GPL 3.0 that it includes.
     for amendment, amended in _AMENDED_LICENCES.items():
         if (amendment,) in groups:
             groups = {group: None for group in groups if group[0] not in amended}
@@ -83,7 +85,11 @@ def licences_in_text(text: str) -> tuple[LicenseGroup, ...]:
 
 
 def _licence_in_gnu_notice(notice: re.Match[str]) -> LicenseGroup:
-    """Return the licence in a GNU notice. With "either version 2", or without a version, later versions apply."""
+    """Return the licence in a GNU notice.
+
+    "version 2 as published by …" is `GPL-2.0-only`, and "… either version 2" is `GPL-2.0-or-later`. A notice without a
+    version allows every version, which is `GPL-1.0-or-later`.
+    """
     variant, only_version, first_version = notice.groups()
     version = (only_version or first_version or "1").replace(" ", ".")
     number = version if "." in version else f"{version}.0"
