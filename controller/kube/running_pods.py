@@ -43,7 +43,9 @@ PodChanged = Callable[[PodKey, int | None, bool], None]
 
 
 class Pod(Struct, frozen=True):
-    """A Pod that has not finished, or the template of a workload (`waiting_workloads`).
+    """A Pod that has not finished, or the Pod template of a workload such as a Deployment.
+
+    This module creates only real Pods. `waiting_workloads.py` creates the templates, so that future Pods are verified, too.
 
     Attributes:
         namespace: The namespace.
@@ -51,9 +53,9 @@ class Pod(Struct, frozen=True):
         owner: The object that controls the Pod, or the Pod itself.
         subjects: The images, with the digest that runs if the kubelet has reported it.
         generation: Number of changes of the spec; None before Kubernetes 1.33, which does not count them.
-        waiting: Whether this is the template of a Pod that its owner has yet to create.
-        refusal: Sigward's last denial of this Pod, if the status of the owner has it.
-        is_template: Whether this is a template, waiting or not.
+        waiting: Whether this is the template of a workload that lacks Pods, or of a CronJob.
+        refusal: For a template, Sigward's last denial of a Pod, if the status of the workload quotes it.
+        is_template: Whether this is a template. Unlike `waiting`, it is also true if the workload has all its Pods.
         images: Parallel to `subjects`: the image in spec and status; None for an image volume. Empty for a template.
         is_mirror: Whether it has the annotation of a mirror Pod. Users can forge that, so it must never relax a check.
     """
@@ -123,9 +125,9 @@ async def list_objects(
     for _ in range(_MAX_PAGES):
         query = {**selector, "continue": token} if token else selector
         answer, size = await read_page(client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes)
+        # 410 Gone means that the token has expired. The response offers a replacement, which continues in the present state
+        # of the cluster. A replacement is not replaced again: then `answer.json()` below raises the error.
         if answer.status == GONE and token != replacement_token:
-            # The token has expired. The response offers a replacement, which continues in the present state of the cluster.
-            # If the replacement has expired as well, this branch is skipped, and `answer.json()` raises the error.
             metadata = read_object(answer.body, answer.what).get("metadata")
             replacement_token = _text(metadata, "continue") if isinstance(metadata, dict) else ""
             if replacement_token:
@@ -176,6 +178,7 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
         if subject.volume is None:
             image = read_image_id(subject.image, image_ids.get(subject.container, ""), is_mirror=is_mirror)
             images.append(image)
+            # The spec may name only a tag. `presumed_name` adds the digest that the kubelet reports, if there is one.
             running_subjects.append(replace(subject, image=image.presumed_name(is_mirror=is_mirror)))
         else:  # an image volume has no container status
             images.append(None)
@@ -256,12 +259,13 @@ class PodWatch:
         while True:
             try:
                 await self._watch()
-            except Gone:
+            except Gone:  # the API server has forgotten the changes since `_version`
                 self._telemetry.count_disconnection(self.resource.plural)
                 self._missed()
                 return
             except SigwardError as error:
                 self._telemetry.count_disconnection(self.resource.plural)
+                # A retry does not help if the resource or the permission is missing. All other errors are retried.
                 if error.reason.code in {Code.NOT_FOUND, Code.UNAUTHORIZED}:
                     _LOG.warning(
                         "cannot watch %ss; new ones are verified by the next full re-verification: %s",

@@ -50,7 +50,7 @@ class LeaderElection:
         failure: Why the last request for the Lease failed; None if it succeeded.
         seen: Whether the API server has returned the Lease at least once.
         edit_annotations: Receives the annotations of the Lease at every renewal, and returns the annotations to write back.
-            The leader sets it to answer requests that users leave in annotations.
+            `lead` sets it to answer requests that users leave in annotations. It is reset when the leadership ends.
     """
 
     def __init__(
@@ -66,8 +66,8 @@ class LeaderElection:
         self._observed_record: tuple[object, ...] = ()  # holder, renewal time and transitions of the Lease as last read
         self._unchanged_since = 0.0  # when that record was first read (time of the event loop)
         self._renewed_at = float("-inf")  # when the last successful renewal began (time of the event loop)
-        self._leading = False
-        self._is_released = False
+        self._leading = False  # from acquiring the Lease until it is lost or `lead` ends
+        self._is_released = False  # set for good by `release`
         self.failure: Reason | None = None
         self.seen = False
         self.edit_annotations: Callable[[Mapping[str, str]], dict[str, str]] = _keep_annotations

@@ -94,11 +94,11 @@ class MessageSignature(Struct, frozen=True):
         algorithm: The hash algorithm that the bundle names.
         digest: The digest that the bundle names. It is only a hint.
         signature: The signature.
-        artifact: The bytes of the manifest, once the pipeline has fetched them. Algorithms that sign the message instead of
-            its hash need them.
-        by_file_tool: Always false for the evidence of an image. True for a plain or CMS signature of a file, made by a tool
-            outside Sigstore. The rules are then laxer: ECDSA may use the same SHA-2 hashes as RSA, and a timestamp may be
-            encoded in BER instead of DER.
+        artifact: The bytes of the manifest. The bundle lacks them, so this is None until they are fetched from the registry.
+            Algorithms that sign the message instead of its hash need them.
+        by_file_tool: Always false for an image. `tools/artifacts/` uses this type for signed files, too, and sets the flag
+            for a plain or CMS signature by a tool outside Sigstore. The rules are then laxer: ECDSA may use the same SHA-2
+            hashes as RSA, and a timestamp may be encoded in BER instead of DER.
     """
 
     algorithm: str
@@ -127,7 +127,7 @@ class NotationEnvelope(Struct, frozen=True):
     Attributes:
         media_type: The media type of its layer, which tells JWS from COSE.
         raw: The stored bytes.
-        target: The image manifest, once the pipeline has fetched it.
+        target: The type and size of the image manifest; None until the manifest is fetched from the registry.
     """
 
     media_type: str
@@ -212,7 +212,8 @@ class Holder(Struct, frozen=True):
         digest: The digest of the holder, which must be signed.
         attached_to: The image to which the document manifest belongs. For a referrer, this is the image that lists it as a
             referrer. For a manifest in an index, it is the platform image that the index entry points to.
-        subject: The image for which the document is verified.
+        subject: The image that the document claims to describe. It equals `attached_to`, except that a statement that is a
+            referrer of an index may name a single platform.
         manifest_subject: The OCI field `subject` of the document manifest, if any. It must equal `attached_to` or `subject`.
         predicate_type: The type according to the document manifest; empty for a statement without an annotation.
         is_statement: Whether the document is an in-toto statement, and not a plain SBOM or scan.
@@ -236,7 +237,8 @@ class Evidence(Struct, frozen=True, gc=False):
 
     Attributes:
         id: A hash of the format, the content and the material, which is everything that an authority may read. So a
-            cached result can never be used for other bytes.
+            cached result can never be used for other bytes. With a `holder`, the hash covers the holder, its signature, and
+            the manifest digest and layer number that determine the content.
         format: The format in which it is stored.
         origin: Its location.
         content: The signed content.

@@ -93,8 +93,10 @@ def file_errors(
 def read_policies(paths: Iterable[Path], limits: Limits, kinds: Sequence[str] = POLICY_KINDS) -> list[Document]:
     """Read all objects in files, folders and standard input (`-`).
 
-    Some object must have a kind in `kinds`. If `kinds` is empty, any object will do, and the caller is expected to
-    read subfolders itself: there is no warning about policies in them.
+    At least one object must have a kind in `kinds`. Subfolders are not read, and a warning names the policy files in them.
+
+    A caller that reads the subfolders itself passes an empty `kinds`. Then an object of any kind suffices, and there is no
+    warning.
 
     Raises:
         Invalid: A file cannot be read, or the required object is missing.
@@ -149,7 +151,7 @@ def _holds_policies(path: Path, limits: Limits) -> bool:
 
 
 def new_namespaces(namespaces: Iterable[Document], documents: Sequence[Document]) -> list[Document]:
-    """Return the Namespaces that are not among the documents."""
+    """Return the `namespaces` that are not among the `documents`, so that a caller can add them without duplicates."""
     known = {document.name for document in documents if document.kind == "Namespace"}
     return [namespace for namespace in namespaces if namespace.name not in known]
 

@@ -1,7 +1,8 @@
 """Requests of `sigward recheck`: verify the running images now, with evidence that is fetched anew.
 
-A request is an annotation of the operator's Lease, which the leader reads at every renewal. The leader removes it after
-the round, so a request outlasts a change of the leader, and the command can wait for its end.
+A request is an annotation of the operator's Lease. The leader reads the annotations at every renewal of the Lease, and
+starts a *round* for a new request: a re-verification of all running Pods. It removes the annotation only after the round.
+So a request outlasts a change of the leader, and the command can wait until its annotation disappears.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Commands that restore a webhook configuration to its rendered form. Nothing here does I/O.
+"""Commands that restore a webhook configuration in the cluster (*live*) to the form that the Helm chart *rendered*. No I/O.
 
 `helm upgrade` restores a missing webhook or a missing configuration. It does not undo every edit: Helm keeps fields that
 were added to the object, such as an `objectSelector`, and Helm 4 stops with a conflict at a field that a different client
@@ -87,6 +87,7 @@ def _restore_value(field: str, path: str, expected: Hook, _: Hook) -> Iterator[O
 
 def _restore_rules(field: str, path: str, expected: Hook, live: Hook) -> Iterator[Operation]:
     """Restore the rendered rules. If further rules were added by hand, keep them, and add only the missing rules."""
+    # `covers(webhook, rules)` says that the webhook receives every request that the rules name.
     live_has_no_extra_rules = covers(expected, live.get(field) or ())
     if live_has_no_extra_rules:  # on an existing field, the JSON patch operation `add` replaces the value
         yield {"op": "add", "path": f"{path}/{field}", "value": expected[field]}
@@ -134,6 +135,7 @@ def _restore_conditions(field: str, path: str, expected: Hook, live: Hook) -> It
     rendered = {entry["name"]: entry for entry in expected.get(field) or ()}
     # From the end, so that a removal does not shift the other positions.
     for position, condition in reversed(list(enumerate(live[field]))):
+        # `expressions` returns a set of CEL texts. So a condition with a rendered expression is kept, whatever its name.
         is_as_rendered = expressions([condition]) <= expressions(rendered.values())
         if is_as_rendered:
             continue

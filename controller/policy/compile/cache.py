@@ -1,8 +1,9 @@
 """A cache of compiled policies and trusted roots, so that a change compiles only the changed policy.
 
 The result of a compilation depends only on the policy itself, the keys in the Secrets and ConfigMaps to which it refers, and
-its trusted roots. So a result is used again, in any snapshot, while all of these are unchanged.
+its trusted roots. So a result is used again while all of these are unchanged.
 
+A *snapshot* is the set of all compiled policies. Its *fingerprint* is a hash of everything that their compilation read.
 `compile_policies` keeps a `CompilationCache` between snapshots. It calls `start`, then `reuse_or_make` for every document,
 and `finish` at the end. An *external input* is a value outside the document that its compilation read, such as a key in a
 Secret. The input's *version* changes with its value; usually it is a hash.
@@ -79,7 +80,7 @@ class Compilation:
         return entry.value
 
     def forget(self, key: Hashable) -> None:
-        """Drop a result, so that the next compilation makes it again."""
+        """Drop a result that must not be reused, such as an internal error. The next compilation makes it again."""
         del self._entries[key]
 
     def finish(self) -> None:

@@ -6,8 +6,9 @@ A compilation does no I/O, so these objects reach it in three steps:
 2. The caller fetches them, reduces them with `keep_referenced_texts`, and adds them to the documents.
 3. The compilation reads the texts from `ReferencedObjects`, which records every read.
 
-So a snapshot depends only on its documents, whether they come from a directory or a cluster. In this module, a *key* is a
-key in an object's `data`. `policy_namespace` is the namespace of a TrustPolicy, and empty for cluster-scoped resources.
+A *document* is a Kubernetes object as parsed JSON, from a directory or a cluster. The *snapshot* (all compiled policies)
+depends only on the documents. In this module, a *key* is a key in an object's `data`; only a *KMS key* is a cryptographic
+key. `policy_namespace` is the namespace of a TrustPolicy, and empty for cluster-scoped resources.
 """
 
 import hashlib
@@ -139,7 +140,8 @@ def references_of(document: Document, limits: Limits) -> KeysByObject:
 class _ReferenceSearch:
     """Collects every `secretKeyRef` and `configMapKeyRef` of a raw document in `references`.
 
-    The maximum length of a referenced text depends on the enclosing field: `max_bytes_below_field` has these limits.
+    The maximum length of a referenced text depends on the enclosing field. `max_bytes_below_field` maps the name of a field,
+    such as `keyring`, to the limit for all references inside it.
     """
 
     def __init__(self, policy_namespace: str, max_bytes_below_field: Mapping[str, int]) -> None:
@@ -202,7 +204,8 @@ def keep_referenced_texts(value: Mapping[str, Any], keys: MaxBytesByKey, *, secr
 def _is_base64_by_field(*, secret: bool) -> dict[str, bool]:
     """Return the fields of a Secret or ConfigMap that contain texts, and whether these texts are in base64.
 
-    The first field with a key counts. In a Secret, the API server lets `stringData` overwrite `data`.
+    If both fields have the same key, the field that is listed first wins. In a Secret, that is `stringData`, because the API
+    server lets it overwrite `data`.
     """
     if secret:
         return {"stringData": False, "data": True}
@@ -245,8 +248,12 @@ InputVersion = Hashable
 class ReferencedObjects:
     """The Secrets, ConfigMaps and KMS keys among the documents. Their content never appears in a message.
 
-    Every read is recorded for two purposes. The snapshot's fingerprint contains `used_hashes`. The cache of compiled
-    policies gets the inputs of a single policy from `recording_inputs`, and compiles it again only if an input has changed.
+    For a KMS key, the caller adds a document with the last answer of the key management service.
+
+    Every read is recorded for two purposes:
+
+    - `used_hashes` covers all reads. It is part of the snapshot's fingerprint, the hash by which replicas are compared.
+    - `recording_inputs` covers the reads of a single policy. The cache compiles the policy again only if an input changed.
     """
 
     __slots__ = ("_hash_by_source", "_input_versions", "_kms_keys", "_objects")

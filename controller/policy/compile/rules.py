@@ -1,9 +1,11 @@
 """Compiles the items of `require`. The results refer to authorities by their index.
 
 `compile/policy.py` calls `compile_requirements` after it has compiled the authorities (the trusted signers). A result has
-an *effect* on a request: ignore, audit, warn or deny. The *ceiling* is the strictest effect that a mode allows, so
-that a requirement in mode Warn never denies. `with problems.at(field)` catches an `Invalid` and records it, so that an
-author sees all errors at once.
+an *effect* on a request: ignore, audit, warn or deny. Effects compare in this order, so `min` gives the milder effect.
+A policy and a requirement each have a *mode*: Audit, Warn or Enforce. The *ceiling* is the strictest effect that both modes
+allow, so that a requirement in mode Warn never denies.
+
+`with problems.at(field)` catches an `Invalid` and records it, so that an author sees all errors at once.
 """
 
 from collections.abc import Mapping, Sequence
@@ -96,7 +98,8 @@ def _compile_requirement(
     """Compile an item of `require` with its effects. Return None if it is invalid; `context.problems` has the reason."""
     # For a multi-platform image, `platforms` says whether the signatures of the index or of the single platforms count.
     platforms = requirement.platforms or spec.platforms
-    if requirement.config:  # it needs no signatures, so choose the value that fetches the fewest
+    # A `config` requirement checks the image configuration and reads no signatures. `INDEX` fetches the fewest of them.
+    if requirement.config:
         platforms = Platforms.INDEX
     rule: Rule | None = None
     with context.problems.at(field):
@@ -104,6 +107,7 @@ def _compile_requirement(
     if rule is None:
         return None
     ceiling = min(CEILING[spec.mode], CEILING[requirement.mode or spec.mode])
+    # `on_missing` applies if the evidence is absent, and `on_failure` if it fails. A missing SBOM only warns by default.
     default_on_missing = OnFinding.WARN if requirement.sbom else OnFinding.DENY
     on_missing = _EFFECTS[requirement.on_missing or default_on_missing]
     on_failure = _EFFECTS[requirement.on_failure or OnFinding.DENY]
@@ -113,6 +117,7 @@ def _compile_requirement(
         on_missing=min(on_missing, ceiling),
         on_failure=min(on_failure, ceiling),
         ceiling=ceiling,
+        # The same two effects without the ceiling: they tell what would happen in mode Enforce.
         enforced_missing=on_missing,
         enforced_failure=on_failure,
         platforms=platforms,
@@ -120,7 +125,10 @@ def _compile_requirement(
 
 
 def _compile_rule(requirement: Requirement, context: RequirementContext, field: str, platforms: Platforms) -> Rule | None:
-    """Compile the kind that is set. Return None if no kind is set; the validation of the policy has reported that."""
+    """Compile the field that says what is required, such as `signature` or `sbom`. A requirement has exactly one such field.
+
+    Return None if it has none; the validation of the policy has reported that.
+    """
     if requirement.signature:
         return _compile_signature(requirement.signature, context)
     if requirement.config:

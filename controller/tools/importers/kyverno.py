@@ -4,6 +4,13 @@ A policy has rules, and a rule has a list `verifyImages`. An item of this list (
 signers (attestors) and attestations that they need. An item becomes a draft per alternative in the rule's `match`,
 and further drafts for namespaces in which it is enforced by an override. `kyverno_cel` shares the public functions.
 
+A *draft* is a future Sigward policy, and `run` collects the drafts and the notes for the user. `run.stricter` and
+`run.laxer` note that the translation refuses or admits more images than the original. A check that cannot be translated
+*blocks* its draft, which then refuses all its images until a person completes it. `run.attempt` blocks the draft if the code
+inside it cannot translate a part. A field that is never read blocks, too; `mark_read` prevents that for a harmless field.
+
+To *pin* a Pod means to add the verified digest to the names of its images.
+
 The meaning of the fields is from https://github.com/kyverno/kyverno/blob/main/pkg/engine/internal/imageverifier.go.
 """
 
@@ -122,7 +129,10 @@ def _digest_draft(base: Draft) -> Draft:
 
 
 def _keep_tags(run: Translation, draft: Draft, node: Node, *, demands_digest: bool) -> None:
-    """Translate `mutateDigest: false`. Only a ClusterTrustPolicy (a draft without a namespace) can leave tags unpinned."""
+    """Translate `mutateDigest: false`. Only a ClusterTrustPolicy (a draft without a namespace) can leave tags unpinned.
+
+    Every case gets a note. `demands_digest` is Kyverno's `verifyDigest`.
+    """
     if not draft.namespace:
         draft.keep_tag_reason = "mutateDigest is false in the policy of Kyverno"
     if demands_digest:
@@ -206,14 +216,17 @@ def _enforcing_copies(run: Translation, draft: Draft, overrides: Iterable[Node])
         ]
         if override["namespaces"].value:
             filters.append(kyverno_match.namespaces(override["namespaces"]))
+        # An override that only audits would have to exempt its namespaces from the draft. That is left to the user.
         if not kyverno_actions.enforces(override["action"]):
             run.stricter(override, "is left out", "exclude these namespaces from enforcing policies with namespaceSelector")
-        elif draft.mode != "Enforce":
+        elif draft.mode != "Enforce":  # a draft that enforces everywhere needs no copy
             yield kyverno_match.narrowed(replace(draft, name=f"{draft.name}-enforced", mode="Enforce"), filters)
 
 
 def _add_requirements(run: Translation, draft: Draft, check: Node, context: Node) -> None:
     """Add the signers, signatures and attestations of the item `check` to the draft. `context` has the rule's variables."""
+    # `SigstoreBundle` gets two notes. Stricter: Kyverno takes any bundle for a signature, even one with only provenance.
+    # Laxer: Kyverno reads only bundles, and Sigward reads the other formats, too.
     if check["type"].choice("Cosign", "SigstoreBundle", "Notary") == "SigstoreBundle" and check["attestors"].value:
         kyverno_attestations.report_bundles(run, check["attestors"])
     if check["type"].text() == "SigstoreBundle":

@@ -26,7 +26,10 @@ class UnavailableAuthority:
     __slots__ = ("_code", "_missing_part", "_reason", "description", "fingerprint", "name")
 
     def __init__(self, name: str, what: str, reason: Reason, *, code: Code = Code.ROOT_UNAVAILABLE) -> None:
-        """Stand in for authority `name`. `what` is the part that failed to load with `reason`, such as `trust root corp`."""
+        """Stand in for authority `name`. `what` is the part that failed to load with `reason`, such as `trust root corp`.
+
+        `code` is the code of the error that `verify` raises: `ROOT_UNAVAILABLE` or `KEY_UNAVAILABLE`.
+        """
         self.name = name
         self._missing_part = what
         self._reason = reason
@@ -37,9 +40,11 @@ class UnavailableAuthority:
     @property
     def root_rejected(self) -> bool:
         """Whether the trusted root was read and rejected. Such a root is invalid, not out of reach."""
-        is_root_missing = self._code is Code.ROOT_UNAVAILABLE  # otherwise a key is missing
-        has_fetch_failed = self._reason.code is Code.ROOT_UNAVAILABLE  # all other codes mean invalid content
-        return is_root_missing and not has_fetch_failed
+        # `_code` tells which part failed to load: a trusted root, or a key (`KEY_UNAVAILABLE`).
+        stands_in_for_root = self._code is Code.ROOT_UNAVAILABLE
+        # `_reason.code` tells why: the root could not be obtained, or (any other code) its content is invalid.
+        has_fetch_failed = self._reason.code is Code.ROOT_UNAVAILABLE
+        return stands_in_for_root and not has_fetch_failed
 
     def verify(self, evidence: Evidence, subject: Digest, now: float) -> tuple[Verified, ...]:  # noqa: ARG002 - same signature
         """Raise the reason why the authority cannot verify.

@@ -116,8 +116,9 @@ class TrustResult(Struct):
         chain: The signer's chain.
         anchor: The trust anchor; None if the chain is not trusted and the level only warns about that.
         content: The parsed signed content.
-        signed_at: The earliest proven time of the signature (POSIX seconds).
-        existed_by: A time at which the signature existed for certain (POSIX seconds).
+        signed_at: The earliest signing time that a timestamp or a log entry supports (POSIX seconds); None without proof.
+        existed_by: A time at which the signature existed for certain (POSIX seconds). It can be later than `signed_at`,
+            because it adds the inaccuracy of a timestamp. The revocation check compares it with the invalidity date.
         until: When the signature must be verified again (POSIX seconds).
         tsa_chains: The chains of the timestamp authorities that proved a time.
         depends_on: The keys and certificates of logs and timestamp authorities, as in `Verified.depends_on`.
@@ -195,12 +196,16 @@ def read_store(raw: bytes, field: str, limits: Limits) -> tuple[Certificate, ...
 
 
 def _without_text_after(block: bytes) -> bytes:
-    """Drop the text after a PEM certificate. CA bundles have comments there, such as the name of the next certificate."""
+    """Drop the text after a PEM certificate. CA bundles have comments there, such as the name of the next certificate.
+
+    `block` reaches from a `-----BEGIN ` up to the next. Text that may be a damaged certificate is kept, so that the parser
+    rejects the block, and no certificate is skipped silently.
+    """
     certificate, end, rest = block.partition(_END)
-    has_damaged_begin_line = b"-----" in rest
-    last_line = rest.rpartition(b"\n")[2]  # the next BEGIN follows directly, so it must be blank
+    has_damaged_begin_line = b"-----" in rest  # dashes that `read_store` did not recognize as the start of a block
+    last_line = rest.rpartition(b"\n")[2]  # any text here is on the same line as the next BEGIN, or ends without a newline
     if has_damaged_begin_line or last_line.strip():
-        return block  # keep the text, so that the parser rejects the block
+        return block
     return certificate + end
 
 

@@ -61,6 +61,8 @@ def is_sbom_of_stage(predicate_type: str, predicate: Any, *, is_first: bool) -> 
       earlier layer of the manifest has this predicate type.
     - BuildKit calls the image `sbom` and a stage `sbom-NAME` (frontend/attestations/sbom/sbom.go). The scanner uses these
       names for its documents (docker/buildkit-syft-scanner, internal/target.go). `sbom-sha256:…` is not a stage's name.
+
+    The position decides, unless the name contradicts it.
     """
     if not predicate_type.startswith(_SBOM_TYPES):
         return False

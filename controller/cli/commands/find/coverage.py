@@ -3,6 +3,9 @@
 `sigward find` may answer "not found" only for an image that was searched completely: every platform has a usable document
 (an SBOM, scan or provenance), and nothing that may hold a further document is unread.
 
+A *hit* is a match of the user's query, such as a package. A document with a `problem` is not usable: its hits are shown, but
+it does not prove that there are no further hits. If the problem is that a part of it is unread, `may_hide_hits` is true.
+
 A document applies only to the platform that it describes. For example, an index has amd64 and arm64, and its only
 SBOM names the digest of amd64. Then amd64 is searched, and arm64 is unknown.
 """
@@ -41,7 +44,7 @@ class SearchedImage(Struct):
         documents: Pairs of a platform and a document that describes it.
         unknown: The parts that were not searched completely.
         ignored: The number of documents that were left out because no trusted signer made them.
-        relies_on_unverified: Whether a platform has only documents that no trusted signer made (`--unverified`).
+        relies_on_unverified: Whether, for some platform, no usable document is from a trusted signer (`--unverified`).
         scanned_at: Every scanned platform has a scan from this time (POSIX seconds) or later.
     """
 
@@ -109,7 +112,8 @@ def _assign_document(
 ) -> None:
     """Add a document to `result`, and to the lists in `by_platform` of the platforms that it describes.
 
-    A document about another image is added with a problem: its hits are shown, but it does not prove their absence.
+    `attached_to` names the platforms to whose manifest the document is attached; it is empty for a document of the index.
+    A document that describes none of the platforms is added with a problem, so it is not usable.
     """
     described_platforms = _described_platforms(manifests, attached_to, document)
     if not described_platforms:
@@ -173,8 +177,8 @@ def _described_platforms(manifests: ImageManifests, attached_to: Sequence[str], 
         return []
     # Case 3: it describes the platform that it is attached to, or all if it is attached to the index, with two exceptions.
     candidates = list(attached_to or manifests.readable)
-    # Exception 1: it names an unknown hash. A pull by Docker can give a platform a new digest, so the document may
-    # describe a single platform. With several candidates, that platform cannot be identified.
+    # Exception 1: it names a hash that belongs neither to the image nor to a platform. That can be a platform under another
+    # digest, which a pull by Docker can cause. With several candidates it is unknown which platform, so it describes none.
     if len(candidates) > 1 and named_hashes - image_hashes:
         return []
     # Exception 2: it names an entry of the index that is none of the readable platforms, and so describes that entry.

@@ -46,7 +46,11 @@ _WEIGHTS: Final[Mapping[ReportState, int]] = {
     "Warned": 1,
     "Verified": 1,
 }
-"""How much a workload counts for the order of the steps: one unchecked workload matters as much as three warnings."""
+"""How much a workload in each state counts for the order of the steps.
+
+A workload that is refused, that no policy covers, or whose result is unknown matters as much as three with a warning.
+`Verified` is the weight of a passing workload in the step that suggests enforcing its policy.
+"""
 _REMEDY_BY_CODE: Final[Mapping[str, _Remedy]] = {
     Code.UNMATCHED: _Remedy("Cover every image with a policy", "the command 'sigward suggest' drafts the missing policies"),
     Code.EXCEPTED: _Remedy("End the need for exceptions", "correct these images before their exceptions expire"),
@@ -97,7 +101,10 @@ def _remedy_steps(workloads: Sequence[ReportedWorkload]) -> Iterator[_WeightedSt
 
 
 def _remedy_for(image: ReportedImage, problem: ImageProblem) -> _Remedy:
-    """Return the remedy for a problem: by its reason code if that is specific, or else by its kind of requirement."""
+    """Return the remedy for a problem: by its reason code if that is specific, or else by its kind of requirement.
+
+    `problem.next` is the problem's own advice. It is used if the result is unknown, or if neither table has a remedy.
+    """
     if problem.state == "Undecided":
         return _Remedy(f"Complete the checks for {image.registry}", problem.next)
     standard_remedy = _REMEDY_BY_CODE.get(problem.code) or _REMEDY_BY_REQUIREMENT.get(problem.kind)

@@ -1,7 +1,8 @@
-"""Comparison of groups of Java archives, which generators sometimes guess.
+"""Comparison of the groups (Maven's `groupId`) of Java archives, which SBOM generators sometimes guess.
 
 An archive that Maven did not build has no `pom.properties`, and does not state its group. Generators then take a group from
-the manifest, which names vendors, modules and classes (syft, java/package_url.go; cdxgen, `inferJarGroupFromManifest`):
+the manifest, which names vendors, modules and classes (syft, java/package_url.go; cdxgen, `inferJarGroupFromManifest`).
+Examples of the true `group/archive`, and of the guess:
 
     mysql/mysql-connector-java -> com.mysql/mysql-connector-java
     org.apache.derby/derby     -> org.apache.derby.osgi.EmbeddedActivator/derby
@@ -9,8 +10,12 @@ the manifest, which names vendors, modules and classes (syft, java/package_url.g
 
 The name of the archive is certain, because it comes from the file name.
 
-A denied package must not pass because its group was guessed wrongly. If a policy denies a single archive, the wide test
-`may_be_guess_for` applies. If the archive's name in the policy has a `*`, the stricter `is_spelling_of` applies.
+A denied package must not pass because its group was guessed wrongly. There are two tests:
+
+- A policy denies an exact name, such as `org.ow2.asm/asm`. The equal name of the archive is strong evidence, so a similar
+  group suffices: `may_be_guess_for`.
+- A policy denies a pattern, such as `org.ow2.asm/*`. The name of the archive proves little, so the group must be nearly
+  equal: `is_spelling_of`.
 """
 
 import re
@@ -50,6 +55,7 @@ def may_be_guess_for(denied_group: str, package: PackageUrl) -> bool:
     group, _, archive = package.name.rpartition("/")
     denied_words = _words(_without_top_level_domain(denied_group))
     guessed_words = _words(_without_top_level_domain(group))
+    # One group only adds words to the other: `org.apache.derby` and `org.apache.derby.osgi`.
     if denied_words <= guessed_words or guessed_words <= denied_words:
         return True
     # `org.ow2.asm` and `org.objectweb.asm` share the word that the archive `asm` is named after.
@@ -77,7 +83,7 @@ def is_spelling_of(denied_group: str, package: PackageUrl) -> bool:
 
 def _group_ends_in_class(package: PackageUrl) -> bool:
     """Whether the group ends in a class: `org.apache.derby.osgi.EmbeddedActivator`."""
-    group, _, _archive = package.original_name.rpartition("/")
+    group, _, _archive = package.original_name.rpartition("/")  # as written in the SBOM, with its capital letters
     last_word = group.rpartition(".")[2]
     return last_word[:1].isupper() and not group.lower().startswith(_ACCOUNT_PREFIXES)
 

@@ -10,7 +10,7 @@ from controller.registry.http.calls import read_url
 AUTHORITY: Final = "AZURE_AUTHORITY_HOST"
 _METADATA_HOST_VARIABLE: Final = "AZURE_POD_IDENTITY_AUTHORITY_HOST"
 _WORKLOAD_IDENTITY_VARIABLES: Final = ("AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE")
-"""Azure's webhook sets them in a Pod with a workload identity. Without them, a managed identity is used."""
+"""Azure's webhook sets them in a Pod with a workload identity. Without them, `token` uses a managed identity."""
 
 
 class AzureAccount:
@@ -23,7 +23,10 @@ class AzureAccount:
         self.name = f"the identity {environment.get('AZURE_CLIENT_ID') or 'of the node'}"
 
     def missing(self) -> str:
-        """Say how to set up the identity; empty if the environment has an identity. This sends no request."""
+        """Return advice for setting up an identity, or an empty text if an identity is configured. This sends no request.
+
+        A managed identity counts as configured only if `AZURE_POD_IDENTITY_AUTHORITY_HOST` names the metadata server.
+        """
         if self._is_workload_identity or self._environment.get(_METADATA_HOST_VARIABLE):
             return ""
         return (
@@ -32,7 +35,10 @@ class AzureAccount:
         )
 
     def country(self) -> str:
-        """Return `cn` or `us` for an identity in a national cloud, which has another operator; otherwise an empty text."""
+        """Return `cn` for an identity in Azure China, `us` for Azure Government, and an empty text for the public cloud.
+
+        Callers check with it that a token is never sent to a registry or vault in another of these clouds.
+        """
         authority = read_url(self.authority())
         # The top-level domain of the login host: `cn` for `login.chinacloudapi.cn`, `com` for the public cloud.
         top_level_domain = (authority.host or "").rpartition(".")[2] if authority else ""
