@@ -1,4 +1,4 @@
-"""Notices that the operator is uninstalled, and withdraws the status and reports that would become outdated (ADR 0024).
+"""Notices that the operator is uninstalled, and cleans up the status and reports that would become outdated (ADR 0024).
 
 Policies outlive an uninstall, and would say `Ready` for ever. So the operator watches its own Deployment and namespace.
 When either is deleted, it stops its work, sets `Ready` to `Unknown` on all of Sigward's objects, and deletes its
@@ -53,7 +53,8 @@ class Uninstall:
         client: Sends the requests.
         namespace: The namespace of Sigward.
         deployment: The operator's Deployment.
-        role: The ClusterRole and ClusterRoleBinding that Helm keeps for the cleanup, which deletes them last.
+        role: The name of the ClusterRole and ClusterRoleBinding that permit the cleanup. Both are deleted last. If the name
+            is empty, no role is deleted.
         limits: Limits of watches and lists.
         telemetry: Counts failed writes.
     """
@@ -78,7 +79,10 @@ class Uninstall:
         self._reflectors = (self._deployment_watch, watch(resources.NAMESPACES, namespace))
 
     async def run(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Run `work` until cancelled, except while the operator is uninstalled: it would write the status again."""
+        """Run `work`, the operator's ordinary tasks, and clean up after an uninstall. This continues until it is cancelled.
+
+        `work` is stopped before the cleanup, because it would write the status and the reports again.
+        """
         for reflector in self._reflectors:
             reflector.start()
         try:
@@ -133,7 +137,7 @@ class Uninstall:
         return not any(_is_alive(wanted.resource, deployment) for deployment in answer.json().get("items") or ())
 
     async def _clean_up(self) -> None:
-        """Mark every status, delete every report, then give up the role. After a failure, `finish` tries once more."""
+        """Mark every status, delete every report, then delete the role. If a status or report fails, `finish` retries."""
         reports = (resources.POLICY_REPORTS, resources.OPEN_REPORTS)
         succeeded = await asyncio.gather(
             *(self._for_all(resource, {}, self._mark_uninstalled) for resource in SIGWARD_RESOURCES),
@@ -143,6 +147,7 @@ class Uninstall:
             return
         _LOG.info("the operator is uninstalled: its reports are deleted, and every status is marked")
         if self._role:
+            # This lists a single role. `_delete_role` needs the UID from its metadata.
             await self._for_all(_ROLES, {"fieldSelector": f"metadata.name={self._role}"}, self._delete_role)
         self._needs_cleanup = False
 
@@ -182,6 +187,7 @@ class Uninstall:
             if answer.status == NOT_FOUND:  # the kind is not installed
                 return all_metadata
             page = answer.json()
+            # `policy_fields` works for any kind. It drops the large parts of the metadata, such as annotations.
             all_metadata += [resources.policy_fields(resource, item)["metadata"] for item in page.get("items") or ()]
             if not (token := page["metadata"].get("continue")):
                 return all_metadata

@@ -1,8 +1,11 @@
-"""Adapts the next step to facts that the reason does not contain: platforms, tools, and the other findings of the image.
+"""Adapts the advice for a failed requirement to the image's platforms, its signing tool, and its other failures.
 
-`next_step` chooses a step from the reason alone. `findings.py` then passes it through `Situation.adapt`. For example,
+The advice is a `Step`: a text that tells the user what to do next, and often a command. The first version of a step depends
+only on the requirement's `Reason` (its error). `findings.py` then passes the step through `Situation.adapt`. For example,
 "attest an SBOM of this digest" becomes "build again without the image's fault; then attest an SBOM of the new image" if
 another requirement rejects the image for a vulnerability. A "fault" is such a defect of the image itself (`new_image.py`).
+
+A *document* is content such as an SBOM or a scan. A *statement* is an attestation with such a document.
 """
 
 import re
@@ -81,7 +84,8 @@ class Situation(Struct, frozen=True):
         is_untrusted = reason is not None and reason.code is Code.CERTIFICATE_UNTRUSTED
         return cls(
             platform=PlatformSituation.of(report, result),
-            # `found` mentions storedAs if the image has a document that the policy does not accept in this form.
+            # "storedAs" in `found` means that the image has a document, but unsigned or stored in a way that the policy does
+            # not accept. Then the user must correct that document, and not copy evidence.
             may_be_copy=is_missing and not has_evidence and "storedAs" not in found,
             needs_removal=result.needs_removal and not is_in_index,  # a part of a signed index cannot be removed
             failing_statements=tuple(dict.fromkeys(check.failing for check in result.checks if check.failing)),
@@ -118,7 +122,8 @@ class Situation(Struct, frozen=True):
     def _removal_advice(self, step: Step) -> str:
         """Return the advice to delete the failing statements from the registry; empty if that is not needed.
 
-        It is also empty if a statement reports a fault of the image: without that statement, the image might be admitted.
+        Never advise deleting a statement that reports a fault of the image, such as a vulnerability. That would hide the
+        fault, and the image might be admitted.
         """
         if self.has_image_fault:
             return ""
@@ -147,6 +152,8 @@ class Situation(Struct, frozen=True):
         if needs_cosign and step.command.startswith("notation sign "):
             command = step.command.replace("notation sign ", f"cosign sign {WITH_CERTIFICATE} ")
             step = replace(step, command=command.replace(_NOTATION_TIMESTAMP_FLAGS, _COSIGN_TIMESTAMP_FLAGS))
+        # A command names the present image by the placeholder IMAGE. `command_for` replaces it with the placeholder for the
+        # next build, and returns a command without IMAGE unchanged.
         command = step.command_for(NEW_IMAGE)
         names_present_image = command != step.command
         if self.needs_new_image and names_present_image:

@@ -70,7 +70,8 @@ class ResourceState(Struct, frozen=True):
             return False
         if not self.mode:  # only policies have a mode
             return True
-        # After the evaluation, the status has `images`. A policy with `LimitExceeded` never gets that field.
+        # After the evaluation, the status has `images`. `LimitExceeded` means that the cluster has too many policies, and
+        # this one is never evaluated. It counts as evaluated, because there is no result to wait for.
         return "images" in self.status or self.reason == "LimitExceeded"
 
     @property
@@ -91,7 +92,10 @@ class ResourceState(Struct, frozen=True):
 
     @property
     def healthy(self) -> bool:
-        """Whether it is ready, an expired exception or an unused root. Without a current status it is not healthy."""
+        """Whether the resource is ready for its current version, and reports no registry outage.
+
+        An expired exception and a trusted root that no policy names (`NotUsed`) are healthy too: they have no effect.
+        """
         if self.kind == "TrustException" and self.reason == "Expired":
             return True
         if self.reason == "NotUsed":
@@ -310,6 +314,7 @@ async def _read_certificate(client: ClusterClient, installation: Installation, o
         if certificates:
             overview.certificate, overview.expires = "serving certificate", certificates[0].expires
             return
+    # The Secret has no certificate, or `part` has caught the error from reading it.
     with overview.part("caBundle"):
         configuration = await _get(client, resources.VALIDATING_WEBHOOKS.path(name=installation.name))
         for hook in configuration.get("webhooks") or ():
@@ -322,7 +327,8 @@ async def _read_certificate(client: ClusterClient, installation: Installation, o
 async def _read_drift(client: ClusterClient, installation: Installation, overview: Overview) -> None:
     """Note in `overview` where the webhook configurations admit more than the chart's rendered configurations.
 
-    If the user may not read the rendered configurations, only check that the API server sends Pods to Sigward.
+    The chart stores its rendered configurations in the ConfigMap. If they cannot be read, `MINIMAL_WEBHOOKS` is expected
+    instead: the API server must send Pods to Sigward. This also sets `overview.reverifies`, and runs the installation check.
     """
     expected = MINIMAL_WEBHOOKS
     with overview.part("configmap"):
@@ -337,6 +343,7 @@ async def _read_drift(client: ClusterClient, installation: Installation, overvie
             with overview.part(resource.plural):
                 answer = await client.get(resource.path(name=installation.name))
                 live = None if answer.status == _NOT_FOUND else answer.json()
+                # `with_repairs` adds to each difference the command or advice that corrects it.
                 overview.drift += with_repairs(find_drift(hooks, live), kind, installation.name, hooks, live)
                 if live is not None and resource is resources.VALIDATING_WEBHOOKS:
                     await _check_installation(client, installation, live.get("webhooks") or [], overview)

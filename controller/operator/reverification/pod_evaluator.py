@@ -56,15 +56,18 @@ class PodEvaluator:
         evaluate = partial(self._gate.evaluate, snapshot=snapshot, source=source, deadline=deadline)
         all_reports = await evaluate((*subjects, *self._tags_to_share(pod)))
         reports = all_reports[: len(subjects)]  # the tags are evaluated only to store their lookups
+        # The kubelet may report another digest than the spec names, such as that of one platform of a signed index.
+        # `corrected` compares the two, and returns the reports about the images that really run.
         running_digests = RunningDigests(self._digests, Caller(source, pod.namespace, deadline), evaluate)
         return await running_digests.corrected(pod, reports)
 
     def _tags_to_share(self, pod: Pod) -> Sequence[Subject]:
         """Return the pinned images of a Pod without their digests: `app:1` for `app:1@sha256:...`.
 
-        With the setting `mutate`, the webhook adds a digest to the tag that a template names. To admit new Pods during a
-        registry outage, it reads that digest from Secrets that the operator fills with its lookups. So the operator must
-        look up the tag. It cannot store the digest in the Pod, because a user can combine any tag with any digest.
+        With the setting `mutate`, the webhook pins the images of a new Pod: it adds the digest to each tag. During a
+        registry outage, it reads the digest of a tag from Secrets in which the operator shares its lookups. So the operator
+        must look up the tag at the registry. The digest that a running Pod names is no substitute for that lookup, because
+        a user can write any digest after any tag.
         """
         if pod.is_template or not self._settings.mutate or not self._settings.cache.shared_secrets:
             return ()

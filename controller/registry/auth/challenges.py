@@ -79,6 +79,8 @@ class Authenticator:
             try:
                 return await self._answer_expected_challenge(endpoint, repository, credential)
             except Undecided as error:
+                # A request without a header may work, or bring a newer challenge. That does not help if the time is used up,
+                # or after `Busy`: Sigward's own queues held back the token request, and the token service did not fail.
                 if error.reason.code is Code.BUSY or lookup.remaining <= 0:
                     raise
                 return ""
@@ -102,11 +104,12 @@ class Authenticator:
         Raises:
             Undecided: The token service gave no token, or the credential must not be sent to it.
         """
-        if credential and credential.registry_token:  # a fixed token was sent and rejected, and there is no other
+        if credential and credential.registry_token:  # the credential is itself the token, so there is no other to try
             return ""
         challenge = _choose_challenge(refusal, credential)
         if challenge is None:
             return ""
+        # Note the scope that `_answer_challenge` requests for this repository: the challenge's own, if it is usable.
         scope = challenge.parameters.get("scope", "")
         if scope not in _PLACEHOLDER_SCOPES and len(scope) <= _MAX_PARAMETER_LENGTH and scope.isprintable():
             self._scopes[endpoint.name, repository.path] = scope
@@ -149,6 +152,9 @@ class Authenticator:
     ) -> str:
         """Return an `Authorization` with a new token in place of `sent_header`; empty if there is none.
 
+        Call this if a token may have expired, but there is no new challenge to answer. Some registries answer an expired
+        token with 403. The remembered challenge is used.
+
         Raises:
             Undecided: The token service gave no token.
         """
@@ -185,11 +191,12 @@ class Authenticator:
         challenge = self._expected_challenges.get(repository_key) or self._default_challenges.get(registry_key)
         if challenge is None:
             return ""
+        # If this is the registry's default, the repository keeps it as its own, even if the default is dropped later.
         self._expected_challenges[repository_key] = challenge
         try:
             header = await self._answer_challenge(challenge, endpoint, repository, credential)
         except Undecided as error:
-            if error.reason.code is not Code.BUSY:
+            if error.reason.code is not Code.BUSY:  # `Busy` is Sigward's own overload, and no failure of the service
                 self._expected_challenges.pop(repository_key, None)
                 if self._default_challenges.get(registry_key) is challenge:
                     del self._default_challenges[registry_key]

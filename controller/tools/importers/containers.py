@@ -2,7 +2,12 @@
 
 The file maps *scopes* (a registry, a namespace, a repository or an image; empty for the default) to lists of requirements.
 Only the most specific scope applies, with all its requirements, whereas Sigward applies every matching policy. So the draft
-for `example.com` excludes `example.com/shop` if this is a scope, too. `openshift` shares the public functions.
+for `example.com` excludes `example.com/shop` if this is a scope, too.
+The importer for OpenShift, whose policies have the same scopes, also calls the public functions.
+
+A *draft* is a future policy, a `Node` is a field of the file, and `run` is the state of the import. `run.laxer` and
+`run.stricter` tell the user that the translation admits more or fewer images than the original. A check that cannot be
+translated *blocks* its draft: the policy refuses every image that it matches, until a person completes it.
 
 The meaning of the fields is from https://github.com/containers/image/blob/main/docs/containers-policy.json.5.md.
 """
@@ -24,7 +29,7 @@ _COMPARED_BY_REPOSITORY: Final = ("matchRepository", "matchRepoDigestOrExact", "
 def translate(run: Translation, documents: Sequence[Node]) -> None:
     """Translate the transport `docker` of the files."""
     for document in documents:
-        with run.blocking_unread_fields([document]):
+        with run.blocking_unread_fields([document]):  # an unknown field may be a check, so it blocks the file's drafts
             transports = document["transports"]
             others = [name for name in transports.fields() if name != "docker"]
             run.leave_out(transports, others, "Kubernetes pulls images only with the transport docker")
@@ -43,16 +48,20 @@ def _rules_by_scope(run: Translation, document: Node) -> dict[str, Node]:
 
 
 def _add_drafts(run: Translation, rules: Mapping[str, Node]) -> None:
-    """Add a draft per scope, which excludes the more specific scopes."""
+    """Add a draft per scope, which excludes the more specific scopes.
+
+    The translation of a scope may be inexact. To be safe, a draft matches the images that are *possibly* in its scope, and
+    excludes only the images that are *certainly* in a more specific scope.
+    """
     scope_of = {name: read_scope(run, node, name) for name, node in rules.items()}
     for name, node in rules.items():
         images = scopes.possible_images([scope_of[name]])
         excluded = scopes.certain_images(scope for inner_name, scope in scope_of.items() if contains(name, inner_name))
         draft = run.add(Draft(node, f"containers-{name or 'default'}", images, excluded))
         for requirement in node.required():
-            with run.attempt(requirement, draft):
+            with run.attempt(requirement, draft):  # an `UntranslatableError` blocks the draft
                 _add_requirement(run, draft, requirement)
-        if not draft.requirements and not draft.blockers:
+        if not draft.requirements and not draft.blockers:  # every requirement was `insecureAcceptAnything`
             draft.allow("insecureAcceptAnything in policy.json")
 
 
@@ -81,7 +90,7 @@ def read_scope(run: Translation, node: Node, name: str) -> scopes.ImportedScope:
     # The scope has a spelling such as `index.docker.io`. Sigward applies it to `docker.io` too, and the original may not.
     # So its images are checked, but wider scopes do not exclude them.
     run.stricter(node, f"Sigward reads {host} as {registry}, so this scope exempts nothing", f"write {registry}")
-    return scopes.ImportedScope(scope.possible, ())
+    return scopes.ImportedScope(possible=scope.possible, certain=())
 
 
 def contains(outer: str, inner: str) -> bool:
@@ -123,6 +132,8 @@ def signed_name(run: Translation, draft: Draft, node: Node, kind: str, remap: No
     Return the value for Sigward's `signedName`, which compares only the repository; empty if the name is not compared.
     `kind` is the type of the `signedIdentity`, and `remap` has the prefixes of `remapIdentity`.
     """
+    # With `--without signed-name`, the user gives up the comparison, and `block_missing_check` only notes that. Without
+    # this flag, it blocks the draft, because Sigward cannot compare names in the way of this `kind`.
     if "signed-name" in run.without or kind not in _COMPARED_BY_REPOSITORY:
         run.block_missing_check([draft], node.mark_read(), "signed-name")
         return ""
@@ -180,9 +191,10 @@ def _sigstore_authority(run: Translation, draft: Draft, node: Node) -> Json:
     rekor = rekor_keys[0] if rekor_keys else ""  # without a key of Rekor, no log entry is needed
     further_rekor_keys = rekor_keys[1:]
     ca = "\n".join(map(signers.as_text, _read_contents(run, fulcio, "ca")))
-    if further_rekor_keys and not rekor:
+    if further_rekor_keys and not rekor:  # the first of several keys is empty, which would turn off the log check
         raise node.invalid("a public key of Rekor in each file")
-    # policy.json has no address of Rekor, and checks no SCT (the proof that a certificate is in a CT log).
+    # policy.json has no field for the address of Rekor, so `node.absent()` gives an empty one. It also checks no SCT (the
+    # proof that a certificate is in a CT log).
     instance = sigstore.Instance(
         node.absent(), log=bool(rekor), sct=False, rekor=rekor, further_rekor=further_rekor_keys, fulcio=ca
     )
@@ -192,6 +204,6 @@ def _sigstore_authority(run: Translation, draft: Draft, node: Node) -> Json:
         ]
         return signers.key_authority(run, node, keys, instance.log_root(run, draft, node))
     issuer, email = (fulcio[name].required().text() for name in ("oidcIssuer", "subjectEmail"))
-    if not ca or not rekor or ":" in email:
+    if not ca or not rekor or ":" in email:  # a subject with `:` would match a URI, but the original matches only emails
         raise fulcio.invalid("a CA, a public key of Rekor, and an email address")
     return instance.keyless_authority(run, draft, fulcio, [{"issuer": {"exact": issuer}, "subject": {"exact": email}}])

@@ -3,6 +3,9 @@
 It serves both kinds of Kyverno's policies: `verifyImages` rules (`kyverno`) and ImageValidatingPolicy
 (`kyverno_requirements`). `in_toto` or `referrer` translates the type of the attestation into fields, such as
 `{"predicateType": "vuln"}`. `require_quorums` then adds requirements with these fields to the draft of the policy.
+
+`run` is the state of the import, and a `Node` is a field of the original policy. `run.laxer` tells the user that the
+translation may admit images that Kyverno refuses. `run.stricter` tells the opposite.
 """
 
 from collections.abc import Sequence
@@ -33,6 +36,7 @@ def in_toto(run: Translation, node: Node, *, has_short_names: bool) -> Json:
     translated_type = _COSIGN_1_TYPES.get(original_type, original_type)
     accepted_uri = predicate_types.ALIASES.get(translated_type, translated_type)
     advice = f"to prevent this, add the validation statement.predicateType == '{original_type}'"
+    # Kyverno expands only a short name that the original itself has, and not one that `_COSIGN_1_TYPES` has put in.
     kyverno_expands_it_too = has_short_names and translated_type == original_type
     if accepted_uri != original_type and not kyverno_expands_it_too:
         run.laxer(node, f"an attestation of the type {accepted_uri} counts, too", advice)
@@ -61,7 +65,7 @@ def require_quorums(run: Translation, draft: Draft, node: Node, name: str, quoru
     if not quorums or any(quorum.annotations for quorum in quorums):
         raise UntranslatableError(node, "an attestation needs signers, and has no annotations", "correct its attestors")
     for quorum in quorums:
-        names = enough_signers(node, quorum.names, quorum.count)
+        names = enough_signers(node, quorum.names, quorum.count)  # drops duplicates, and raises if too few remain
         if quorum.count == 1:
             require(draft, node, name, names, fields)
             continue

@@ -85,12 +85,15 @@ def _is_unfiltered_size(total: Term, filtered: Term) -> bool:
 
 
 def demands_an_image(term: Term) -> bool:
-    """Whether a term is `size(LIST) > 0` for a whole list of images."""
+    """Whether a term is `size(LIST) > 0` for an unfiltered list of images.
+
+    Such a term is no check of one image. The caller leaves it out, and reports that to the user.
+    """
     match _simplified(term):
         case Term("call", operator, (Term("call", "size", (over,)), Term("literal", number))):
             # The list is made from `images`, without `filter` or another macro.
-            is_whole = not any(part.kind == "macro" for part in walk(over)) and _IMAGES in walk(over)
-            return is_whole and (operator, number) in {("_>_", 0), ("_!=_", 0), ("_>=_", 1)}
+            is_unfiltered = not any(part.kind == "macro" for part in walk(over)) and _IMAGES in walk(over)
+            return is_unfiltered and (operator, number) in {("_>_", 0), ("_!=_", 0), ("_>=_", 1)}
         case _:
             return False
 
@@ -98,8 +101,8 @@ def demands_an_image(term: Term) -> bool:
 def reads_only_labels(term: Term) -> bool:
     """Whether a term is a rule about the workload's labels and nothing else, and so checks no image.
 
-    False for a rule about the namespace, which can limit where the matching images may run. Also false for a rule about
-    annotations, in which Kyverno records the results of verifications.
+    The caller leaves such a rule out. Other rules about the workload must not be left out, because they can restrict images:
+    a rule about the namespace limits where they run, and annotations hold the results of Kyverno's verifications.
     """
     remainder = term
     for access in LABELS:
@@ -119,7 +122,7 @@ def _reads_evidence(term: Term) -> bool:
 
 
 def _negated(term: Term) -> Term:
-    """Return the simplified negation of any term. `_opposite` is its second step, for a term that is simplified already."""
+    """Simplify a term and negate it. Use this in place of `_opposite` unless the term is simplified already."""
     return _simplified(call("!_", term))
 
 
@@ -154,7 +157,7 @@ def _simplified(term: Term) -> Term:  # noqa: PLR0911 - one case for each law of
 
 
 def _opposite(term: Term) -> Term:  # noqa: PLR0911 - one case for each law of logic
-    """Return the negation of a term, with `!` as far inside as possible: `A && B` -> `!A || !B`."""
+    """Return the negation of a simplified term, with `!` as far inside as possible: `A && B` -> `!A || !B`."""
     match term:
         case Term("literal", bool(value)):
             return Term("literal", not value)
@@ -185,7 +188,8 @@ def _read_list(term: Term) -> list[_ImageList]:  # noqa: PLR0911 - one case for 
         # `images.?containers.orValue([])`
         case Term("call", "orValue", (Term("optional", category, (Term("name", "images"),)), Term("list", _, ()))):
             return [_ImageList(category)]
-        # `has(images.containers) ? then : []`, where `then` is made from the same list
+        # `has(images.containers) ? then : []`, where `then` is made from the same list. The `[]` changes nothing if it is
+        # chosen only for an absent or empty list. So `!test` must say "this list is absent or empty".
         case Term("call", "_?_:_", (test, then, Term("list", _, ()))) if _empty_category(_negated(test)):
             tested_category = _empty_category(_negated(test))
             items = _read_list(then)
@@ -278,10 +282,11 @@ def _split(category: str, guards: tuple[Term, ...], condition: Term) -> Iterator
             case [Term("call", "_?_:_", (test, then, otherwise))] if not _reads_evidence(test):
                 yield from _split(category, (*narrower_guards, test), then)
                 yield from _split(category, (*narrower_guards, _negated(test)), otherwise)
-            # `A || (B && C)`, where `A` became a guard: `B && C` can be split again.
+            # `A || (B && C)`, where `A` became a guard: `B && C` can be split again. If the choice is the whole term,
+            # nothing was removed, and the recursion would never end.
             case [remaining_choice] if remaining_choice != term:
                 yield from _split(category, narrower_guards, remaining_choice)
-            case _:
+            case _:  # nothing more to split: the choices with evidence are the condition
                 yield ImageCheck(category, narrower_guards, _joined_by_or(with_evidence))
 
 

@@ -1,9 +1,11 @@
 """Evaluates the requirements of a Signer for a request, with evidence that is fetched anew each time.
 
-A Signer is a resource with a signing key and the requirements for its use. A `signature` requirement asks for approvals:
-signatures of people on the requested image. The entry point is `evaluate`.
+A Signer is a resource with a signing key and the requirements for its use. A request (a SigningRequest) asks it to sign an
+image. A `signature` requirement asks for approvals: signatures of people on that image. The entry point is `evaluate`.
 
-The ordinary policy evaluation counts signers, but a person may have two keys. So `_Approvals` also counts people.
+A *fact* (`Verified`) is a signature that an authority of the Signer has verified. `fact.signer` is the key or identity of
+the approver, and not the Signer resource. The ordinary policy evaluation counts these keys and identities, but a person may
+have two keys. So `_Approvals` also counts people.
 """
 
 import asyncio
@@ -85,14 +87,15 @@ class ApprovalProgress(Struct, frozen=True):
 
 async def evaluate(request: ParsedRequest, signer: ValidSigner, evaluator: RequestEvaluator) -> ApprovalProgress:
     """Evaluate all requirements. For `signature`, only approvals of this request count, and a person counts once."""
-    # 1. Run the ordinary evaluation. Meanwhile `rule` records the signatures in `rule.approvals` and `rule.ignored`.
-    rule = ApprovalRule(request, signer, evaluator.clock)
-    report = await evaluator.report(request, _filtered_snapshot(signer, rule))
+    # 1. Run the ordinary evaluation. The filter hides the signatures that do not approve this request, such as those of the
+    # requester. It records every verified signature in its `approvals` or its `ignored`.
+    approval_filter = ApprovalRule(request, signer, evaluator.clock)
+    report = await evaluator.report(request, _filtered_snapshot(signer, approval_filter))
 
     # 2. Drop the approvals that are revoked or that no requirement asks for.
     usable_facts = []
-    why_ignored = dict(rule.ignored)
-    for fact in rule.approvals:
+    why_ignored = dict(approval_filter.ignored)
+    for fact in approval_filter.approvals:
         if problem := _why_unusable(fact, request, signer):
             why_ignored[fact.authority, fact.signer.name] = problem
         else:
@@ -111,19 +114,20 @@ async def evaluate(request: ParsedRequest, signer: ValidSigner, evaluator: Reque
         all_evaluated
         and report.passed
         and not too_few_texts
-        and report.enforced is Verdict.ALLOW
+        and report.enforced is Verdict.ALLOW  # in mode Enforce, the image would not even get a warning
         and report.digest == request.digest
-        and not report.stale
+        and not report.stale  # a stale report uses earlier evidence, because the registry is unavailable
     )
 
     # 4. Collect the texts for the status.
     signing_times = {(fact.authority, fact.signer.name): fact.signed_at for fact in approvals.facts}
+    # Approvals that may be by one person are listed only to explain why a request does not pass.
     ignored = [] if passed else sorted(set(approvals.possible_duplicates()))
     for (authority_name, signer_name), problem in sorted(why_ignored.items()):
         has_valid_approval_too = (authority_name, signer_name) in signing_times
         if not has_valid_approval_too:
             ignored.append(IgnoredSignature(authority_name, signer_name, problem))
-    ignored += _unverified_signatures(rule.unverified_reasons)
+    ignored += _unverified_signatures(approval_filter.unverified_reasons)
     missing = [] if passed else [*too_few_texts, *_missing_texts(report, approvals), *_first_ignored_texts(ignored)]
     sorted_times = {key: signing_times[key] for key in sorted(signing_times)}
     return ApprovalProgress(passed=passed, approvals=sorted_times, ignored=ignored, missing=missing, report=report)
@@ -193,6 +197,7 @@ class _Approvals:
         for rule in self.rules.values():
             facts_by_candidate = {self._candidate(fact): fact for fact in self.facts if _rule_accepts(rule, fact)}
             for first, second in combinations(facts_by_candidate, 2):
+                # `excludes` is also true for two approvals of the same authority. Those pairs are not reported.
                 if first.authority != second.authority and first.excludes(second):
                     reason = f"it counts once together with {first.authority}, because one person may have made both"
                     yield IgnoredSignature(second.authority, facts_by_candidate[second].signer.name, reason)
@@ -242,10 +247,10 @@ def _describe_failure(result: RequirementResult, approvals: _Approvals) -> Itera
     elif rule and not any(_rule_accepts(rule, fact) for fact in approvals.facts):
         names = [candidate.authority for candidate in approvals.people.candidates(rule)]
         yield f"no approval yet; missing {rule.threshold} of {shorten(names)}"
-        if not result.checks and reason.cause:  # evidence that could not be read
+        if not result.checks and reason.cause:  # no signature was checked; `cause` says why evidence was unreadable
             yield str(reason.cause)
     elif reason.code is Code.NO_EVIDENCE:
-        yield reason.expected
+        yield reason.expected  # names the missing evidence; the reason's message is only "missing"
     else:
         yield str(reason)
 

@@ -73,7 +73,10 @@ class ProvenanceRule(Struct, frozen=True):
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Check the provenance against its context: the signer's certificate, and the way in which it is stored.
 
-        The caller also calls `problem`, which needs only the predicate. The result's `content` is the builder's name.
+        A keyless certificate has claims about the CI run, such as its repository and ref. The provenance must not contradict
+        them. The method `problem` makes the checks that need only the predicate, and the caller must call both methods.
+
+        The result's `content` is the builder's name.
         """
         build = Build.parse(predicate)
         problem = workflow_runs.find_contradiction(build, context.claims)
@@ -97,7 +100,7 @@ class ProvenanceRule(Struct, frozen=True):
         if not self.repository:
             return None
         source = source_of(build)
-        if isinstance(source, str):
+        if isinstance(source, str):  # a text in place of the source says why none was found
             return Reason(Code.WRONG_SOURCE, f"{DOCUMENT_NAME} names no source", self.repository, source[:200])
         if source.repository != normalize_repository(self.repository):
             return Reason(Code.WRONG_SOURCE, "built from another repository", self.repository, source.repository[:200])
