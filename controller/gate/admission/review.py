@@ -302,10 +302,10 @@ def encode(header: ReviewHeader, answer: ReviewAnswer) -> bytes:
 
 def fit_warnings(warnings: Sequence[str]) -> list[str]:
     """Return the warnings that fit into the answer, without duplicates. The last warning counts the omitted warnings."""
-    unique = list(dict.fromkeys(clean(warning, MAX_WARNING) for warning in warnings))
+    unique = list(dict.fromkeys(clean(warning, MAX_WARNING) for warning in warnings if warning))
     fitting: list[str] = []
     characters_left = MAX_WARNINGS - MAX_WARNING  # the rest is reserved for the last warning
-    for warning in filter(None, unique):
+    for warning in unique:
         characters_left -= len(warning)
         if characters_left < 0:
             fitting.append(f"and {len(unique) - len(fitting)} more warnings")
