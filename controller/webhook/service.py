@@ -14,6 +14,7 @@ from typing import Final
 from aiohttp import web
 from aiohttp.web_protocol import RequestHandler
 
+from controller.base.concurrency.lifecycle import CollectionAllowance
 from controller.base.settings import Limits
 from controller.base.telemetry import METRICS_TYPE, Telemetry
 from controller.webhook.handler import AdmissionHandler
@@ -52,6 +53,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         self._first_request_deadlines: dict[RequestHandler, float] = {}  # only connections without any request so far
         self._listener: asyncio.Server | None = None
         self._draining = False
+        self._collection_allowance = CollectionAllowance()
         loop = asyncio.get_running_loop()
         self._now = loop.time
         super().__init__(
@@ -82,12 +84,14 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         now = self._now()
         self._close_at[handler] = now + self._limits.connection_age * random.uniform(1 - _AGE_SPREAD, 1 + _AGE_SPREAD)
         self._first_request_deadlines[handler] = now + _FIRST_REQUEST
+        self._collection_allowance.set_open_connections(len(self._close_at))
 
     def connection_lost(self, handler: RequestHandler, exc: BaseException | None = None) -> None:
         """Forget the connection."""
         super().connection_lost(handler, exc)
         self._close_at.pop(handler, None)
         self._first_request_deadlines.pop(handler, None)
+        self._collection_allowance.set_open_connections(len(self._close_at))
 
     async def _answer(self, request: web.BaseRequest) -> web.Response:
         self._first_request_deadlines.pop(request.protocol, None)

@@ -13,6 +13,10 @@ _GC_THRESHOLD: Final = 20_000
 Parsing an AdmissionReview creates about a thousand objects. With Python's default threshold, every request would start a
 collection, and in vain: reference counting frees these objects anyway.
 """
+_OBJECTS_PER_CONNECTION: Final = 500
+"""The objects that a connection and its request keep alive until the answer."""
+_MAX_ALLOWED_CONNECTIONS: Final = 400
+"""More connections do not raise the threshold further, because a collection takes longer with every object."""
 _TLS_BUFFER: Final = 32 * 1024
 """Bytes of the read buffer of a TLS connection, about two TLS records.
 
@@ -52,3 +56,23 @@ def reduce_garbage_collection() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(_GC_THRESHOLD)
+
+
+class CollectionAllowance:
+    """Raises the threshold of the garbage collector by the objects of a server's open connections.
+
+    These objects are no garbage. Without the allowance, a burst of 200 requests starts several useless collections.
+    Failed handshakes never become open connections, so they are freed as soon as without it.
+    """
+
+    def __init__(self) -> None:
+        self._allowed_objects = 0
+
+    def set_open_connections(self, count: int) -> None:
+        """Adjust the threshold after a connection was opened or closed."""
+        allowed_objects = min(count, _MAX_ALLOWED_CONNECTIONS) * _OBJECTS_PER_CONNECTION
+        threshold_without_allowance = gc.get_threshold()[0] - self._allowed_objects
+        if threshold_without_allowance <= 0:  # `collect_seldom` has set a new threshold since the last call
+            threshold_without_allowance = _GC_THRESHOLD
+        gc.set_threshold(threshold_without_allowance + allowed_objects)
+        self._allowed_objects = allowed_objects

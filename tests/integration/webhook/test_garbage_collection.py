@@ -44,3 +44,14 @@ async def test_failed_handshakes_are_freed(tmp_path: Path) -> None:
             writer.write(b"not a TLS record\r\n")
             writer.close()
         await until(lambda: connections() <= before)
+
+
+async def test_only_open_connections_delay_a_collection(tmp_path: Path) -> None:
+    async with Webhook(tmp_path, {"corp": SIGNED}) as webhook:
+        threshold = gc.get_threshold()[0]
+        _, without_handshake = await asyncio.open_connection("127.0.0.1", webhook.app.port)
+        _, with_handshake = await asyncio.open_connection("127.0.0.1", webhook.app.port, ssl=webhook.client)
+        await until(lambda: gc.get_threshold()[0] == threshold + 500)
+        without_handshake.close()
+        with_handshake.close()
+        await until(lambda: gc.get_threshold()[0] == threshold)
