@@ -5,6 +5,9 @@ another origin does not receive the credentials. `fetch` returns answers with an
 
 `fetch` repeats a request, `_follow_redirects` follows its redirects, and `_exchange` sends a single HTTP request, after
 `_request_slot` has queued it fairly among namespaces.
+
+A *lookup* is the series of requests for an image or its evidence. Its `Lookup` holds their common deadline, the namespaces
+that need the result (`requesters`), and the hosts that a timeout's message will name (`waiting`).
 """
 
 import asyncio
@@ -141,7 +144,10 @@ class RegistryTransport:
         await self._resolver.close()
 
     def with_cloud_login(self, endpoint: Endpoint, logins: Logins, note: str) -> tuple[Logins, str]:
-        """Return `logins` plus the login of a cloud identity, if any, and the `note` that explains them in errors."""
+        """Add the login of a cloud identity, if the registry has any, to `logins`.
+
+        `note` is the text that explains the logins in an error message. It is returned too, updated for the cloud login.
+        """
         if not endpoint.settings.cloud_identity and not _CLOUD_NAME_PATTERN.search(endpoint.name):
             return logins, note
         if self._cloud is None:
@@ -217,6 +223,8 @@ class RegistryTransport:
                         return Answer(response.status, response.headers, body, url, phrase=response.reason or "")
         except (ClientError, OSError, ValueError) as error:  # TimeoutError is an OSError
             log_result(type(error).__name__)
+            # Three causes are raised, in this order: a delay in Sigward's own queues, a failure of the proxy, and an error
+            # that a repetition would not cure. Anything else is a broken connection, which `fetch` may repeat.
             timeout = self.limits.lookup_timeout
             failure = busy_error(call, host, error, lookup.requesters, lookup_timeout=timeout, has_left_queue=has_left_queue)
             if failure is None and route:
@@ -277,6 +285,7 @@ class RegistryTransport:
                 with await self._all_requests.reserve(1, requesters=lookup.requesters):
                     yield
         finally:
+            # Drop an idle budget, because workloads can name any number of hosts. Leave a newer budget of the host alone.
             if not host_requests.is_used and self._requests_by_host.get(host) is host_requests:
                 del self._requests_by_host[host]
 

@@ -1,4 +1,8 @@
-"""A `Budget` that lends idle units to busy namespaces, and takes them back when another namespace needs its share."""
+"""A `Budget` that lends idle units to busy namespaces, and takes them back when another namespace needs its share.
+
+A `Budget` is a semaphore. Its permits are *units*, such as concurrent requests to a registry. A namespace's *share* is the
+number of units that it may hold. `Requesters` lists the namespaces that wait for the same work, and records their delays.
+"""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -19,7 +23,9 @@ class RecalledError(Exception):
 class LendingBudget(Budget):
     """A budget for repeatable work, in which a namespace may use idle units beyond its share (ADR 0031).
 
-    A namespace may borrow only after a piece of its work has finished. So if all its work hangs, it stays within its share.
+    A namespace becomes a *borrower*, and may exceed its share, when a block of `unit` ends without an error. So if all its
+    work hangs, it stays within its share. It stops being a borrower at a recall, or when it has no running or waiting work.
+
     If a namespace waits although it is below its share, lent units are "recalled": the newest work on them is interrupted.
     """
 
@@ -33,7 +39,9 @@ class LendingBudget(Budget):
 
     @asynccontextmanager
     async def unit(self, requesters: Requesters, holder: str = "") -> AsyncIterator[None]:
-        """Hold a unit inside the block. Within a namespace, the waiting work of different holders takes turns.
+        """Hold a unit inside the block.
+
+        `holder` names a kind of work, such as "long answers". Within a namespace, the waiting kinds take turns.
 
         Raises:
             RecalledError: The unit was recalled, and the block interrupted.
@@ -49,8 +57,8 @@ class LendingBudget(Budget):
             except TimeoutError:
                 if not interruption.expired():  # a timeout of the work itself, and no recall
                     raise
-                # Leaving `waiting` records that a delay by Sigward has just ended. So a timeout soon after the recall is not
-                # taken for an outage of the registry.
+                # This block waits for nothing. It only records in `requesters` that Sigward has just delayed the work. So if
+                # the repeated work runs out of time, that is not taken for an outage of the registry.
                 with requesters.waiting(InternalDelay(f"other namespaces needed their share of {self.what}")):
                     raise RecalledError from None
             finally:
@@ -61,9 +69,11 @@ class LendingBudget(Budget):
                         self._borrowers.discard(namespace)
 
     def _namespace_has_room(self, namespace: str, count: int) -> bool:
+        """`Budget` asks this before it grants units. A borrower is not limited by its share."""
         return namespace in self._borrowers or super()._namespace_has_room(namespace, count)
 
     def _serve_queues(self) -> None:
+        """Grant free units to waiting work. Schedule a recall if a namespace still waits below its share."""
         super()._serve_queues()
         if not self._is_recall_scheduled and self._count_owed_units() > 0:
             self._is_recall_scheduled = True
@@ -83,7 +93,7 @@ class LendingBudget(Budget):
         share = self._namespace_share.limit
         lent_blocks = []
         for namespace, running in self._running.items():
-            if namespace != NO_NAMESPACE:
+            if namespace != NO_NAMESPACE:  # no share limits work without a namespace, so it borrows nothing
                 beyond_share = list(running)[share:]  # the oldest blocks are within the share
                 lent_blocks += [(namespace, interruption) for interruption in beyond_share]
         lent_blocks.reverse()  # within a namespace, the newest block comes first

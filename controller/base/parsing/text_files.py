@@ -95,6 +95,8 @@ def _is_at_trailing_comma(before: str, rest: str) -> bool:
 def read_json(raw: bytes, name: str, limit: int, code: Code = Code.INVALID_FILE) -> Any:
     """Read a JSON file as `strict_json.read_json` does, in any encoding of `decode`.
 
+    Names that differ only in letter case count as different (`fold_names=False`). A syntax error is reported with its line.
+
     Raises:
         Invalid: `LimitExceeded`, or `code`.
     """

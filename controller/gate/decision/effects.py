@@ -2,6 +2,7 @@
 
 The *outcome* is Pass, Missing, Failed or Undecided. The *effect* is ignore, audit, warn or deny, in this order from the
 mildest to the strictest. The policy chooses the effect with `onMissing`, `onFailure` and `onUnavailable`.
+The policy's *mode* sets the strictest possible effect (`CEILING`): deny for Enforce, warn for Warn, and audit for Audit.
 """
 
 from typing import Final
@@ -18,8 +19,8 @@ from controller.verify.authorities.unavailable import UnavailableAuthority
 NO_OUTAGE: Final = frozenset({Code.BUSY, Code.INTERNAL, Code.ADDRESS_NOT_ALLOWED, Code.KEY_UNAVAILABLE})
 """Undecided results to which `onUnavailable` does not apply, because no registry and no trusted root was unavailable.
 
-The author of a workload can cause the first three by the choice of the image, and must not get it admitted that way. A
-missing key means that the policy is invalid.
+The author of a workload can cause `BUSY`, `INTERNAL` and `ADDRESS_NOT_ALLOWED` by the choice of the image, and must not get
+it admitted that way. `KEY_UNAVAILABLE` means that the policy is invalid.
 """
 
 
@@ -48,7 +49,8 @@ def outcome_effects(
         requirement: Its `onMissing` and `onFailure` apply to a missing or failed outcome.
         outcome: The outcome.
         reason: Why the outcome is undecided.
-        has_failing_statement: Whether a verified statement about this image fails.
+        has_failing_statement: Whether the outcome is Failed because of a verified statement about this image. It is false
+            if all evidence was rejected, for example because it is about another image.
     """
     if outcome is Outcome.PASS:
         return NO_EFFECTS
@@ -60,8 +62,8 @@ def outcome_effects(
         case Outcome.FAILED:
             if has_failing_statement:
                 return on_failure
-            # No statement about this image was verified, so it is also missing. With `onFailure` alone, an attacker could
-            # avoid a stricter `onMissing` by pushing the statement of another image.
+            # No statement about this image was verified, so the required statement is also missing. With `onFailure` alone,
+            # an attacker could avoid a stricter `onMissing` by pushing the statement of another image.
             return stricter(on_failure, on_missing)
         case Outcome.UNDECIDED:
             # Not knowing must not be worse than failing: the effect is at most that of a missing or failed result.
@@ -69,7 +71,7 @@ def outcome_effects(
 
 
 def undecided_effects(policy: CompiledPolicy, reason: Reason | None) -> Effects:
-    """Return the effects of an undecided result: `onUnavailable` in an outage, and else a denial within the mode."""
+    """Return the effects of an undecided result: `onUnavailable` in an outage, and else the strictest effect of the mode."""
     if reason is not None and _is_outage(policy, reason):
         return Effects(effect=policy.on_unavailable, enforced=policy.enforced_unavailable)
     return Effects(effect=CEILING[policy.mode], enforced=Effect.DENY)
@@ -82,7 +84,7 @@ def _is_outage(policy: CompiledPolicy, reason: Reason) -> bool:
     if reason.code is Code.ROOT_UNAVAILABLE:
         for authority in policy.authorities:
             if isinstance(authority.verifier, UnavailableAuthority) and authority.verifier.root_rejected:
-                return False  # a rejected trusted root makes the policy invalid
+                return False  # the root was fetched, but its content is invalid: an error of the policy, and no outage
     return True
 
 

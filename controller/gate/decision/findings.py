@@ -6,6 +6,7 @@ The pipeline builds `Findings`; the modules of this package only read them. The 
 - An *authority* is a trusted signer in a policy. Every piece is verified under every authority.
 - A *fact* (`Verified`) is the result of a successful verification: this signer has signed this about this digest.
 - A *gap* is a lookup that failed, so that evidence may exist which is not here.
+- A *document* is a plain file, such as an SBOM, that is trusted through the signature of its manifest or index.
 
 `authority_results` is the usual way to read findings. It removes facts about another image and facts by revoked signers.
 """
@@ -32,7 +33,7 @@ VerificationResult = tuple[Verified, ...] | Refused | Undecided
 
 
 def expiry(result: tuple[Verified, ...] | Refused) -> float:
-    """Return when the evidence must be verified again (POSIX seconds)."""
+    """Return when the evidence must be verified again (POSIX seconds): a fact expires, or a refusal may end."""
     return result.until if isinstance(result, Refused) else min(fact.valid_until for fact in result)
 
 
@@ -78,7 +79,7 @@ class Findings(Struct, frozen=True):
         stale: The registry is unavailable, and this is its last known evidence.
         reference: The image's name after remapping. A signature for a name must be for this name. If None, such signatures
             never count.
-        platforms: The platforms of the index, from `Depth.PLATFORM_MANIFESTS` on.
+        platforms: The platforms of the index; empty unless `depth` is at least `PLATFORM_MANIFESTS`.
         aliases: Digests of the same bytes by further algorithms. A revoked alias revokes the image.
         config: The digest of the image's configuration, if its manifest was read.
         further_repositories: The evidence of the further repositories that policies name. It counts only for the policies
@@ -88,7 +89,7 @@ class Findings(Struct, frozen=True):
             configuration to a name such as `linux/arm64`. Digests that this platform has, too, are left out.
         includes_index: Whether `pieces` also has evidence for `index`, which counts for this platform.
         is_index: Whether the digest is known to name an index.
-        depth: How much of the image was read.
+        depth: How much was read: only the digest's evidence, also its manifest, the platforms' manifests, or their evidence.
         manifest_error: Why the manifest could not be read.
         now: The time of the evaluation (POSIX seconds). Without it, no signature is old enough for `minAge`.
         config_results: The results of `config` by the fingerprint of the rules, or why there is none.
@@ -130,7 +131,7 @@ class Findings(Struct, frozen=True):
         further_evidence = [
             self.further_repositories[repository] for repository in repositories if repository in self.further_repositories
         ]
-        pieces: dict[str, VerifiedPiece] = {}
+        pieces: dict[str, VerifiedPiece] = {}  # by ID, so that a piece that is in several repositories counts once
         for piece in self.pieces:
             pieces.setdefault(piece.evidence.id, piece)
         gaps, unreadable, unused_documents = list(self.gaps), list(self.unreadable), list(self.unused_documents)
@@ -292,6 +293,7 @@ def _filter_facts(
 
     accepted = []
     for fact in with_right_name:
+        # `depends_on` has the IDs of the keys and certificates behind the fact: its chain, logs and timestamp authorities.
         if fact.signer.id in revoked or not revoked.isdisjoint(fact.depends_on):
             continue
         # Equal authorities of different policies share cached facts, so a fact may carry the name of another authority.
@@ -312,7 +314,7 @@ def _has_right_name(fact: Verified, findings: Findings) -> bool:
         return True
     if image is None or signed_name.repository != image.repository or signed_name.digest not in {None, findings.digest}:
         return False
-    tag = image.tag or image.wanted_tag
+    tag = image.tag or image.wanted_tag  # the written tag; else None for a digest, and `latest` for a bare name
     return tag is None or signed_name.tag == tag
 
 
@@ -366,7 +368,10 @@ def _rejection_reason(verification: VerificationResult, required_facts: Sequence
 
 
 def _second_opinion(result: VerificationResult) -> Opinion | None:
-    """Return the opinion in the facts, or the opinion because of which the evidence was refused."""
+    """Return the result of sigstore-python, which can verify keyless evidence a second time; None if it was not asked.
+
+    Accepted evidence has this result in its facts. For evidence that was refused because of it, the refusal's code tells it.
+    """
     if isinstance(result, tuple):
         return result[0].second_opinion
     if result.reason.code is Code.OPINION_DISAGREES:

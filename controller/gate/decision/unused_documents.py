@@ -1,7 +1,10 @@
 """Tell in a refusal that a document of the required type exists, and why it does not count (`storedAs`).
 
-A user who sees an SBOM in the registry is puzzled by "SBOM missing". The document may be unsigned, or be stored in a way
-that the requirement's `storedAs` does not accept. This module changes only the text of a reason, and never an outcome.
+A *document* is a plain file in a manifest, such as an SBOM that BuildKit stored. It has no signature of its own. It counts
+only if its *holder* (that manifest, or the index that lists it) is signed, and the requirement's `storedAs` accepts this.
+
+A user who sees an SBOM in the registry is puzzled by "SBOM missing". So the refusal says which of the two conditions fails.
+This module changes only the text of a reason, and never an outcome.
 """
 
 from controller.base.errors import Code, Reason
@@ -28,6 +31,7 @@ def mention_unused_documents(reason: Reason, rule: CompiledAttestation, findings
             # The advice says "if it is yours", because everybody who may push can have stored the document.
             holder = f"{example.repository}@{example.holder}"
             advice = f"if the document is yours, sign {what_to_sign} as a signer that the policy trusts: {holder}"
+            # Reports prefer the `cause` of a reason, which would hide this advice.
             reason = replace(reason, advice=advice, cause=None)
     if in_unaccepted_storage:
         example = in_unaccepted_storage[0]
@@ -41,13 +45,13 @@ def _may_have_required_type(rule: CompiledAttestation, document: UnusedDocument)
     """Whether the unverified type of a document suggests that the requirement asks for it."""
     claimed_type = document.predicate_type
     if not claimed_type:
-        return document.is_unsigned  # without a type it may be anything: mention it only if it lacks a signature
+        return document.is_unsigned  # it may be anything, so mention it only if its holder is known to be unsigned
     if isinstance(rule, CompiledVulnerabilities) and "vuln" not in claimed_type:
         # The requirement also accepts CycloneDX as a scan, but such a document is usually an SBOM. So mention only types
         # that are clearly scans, like `https://cosign.sigstore.dev/attestation/vuln/v1`.
         return False
     if matches_type(claimed_type, OPENVEX):
-        return False
+        return False  # OpenVEX counts only with a signature of its own, so neither `storedAs` nor a signed holder would help
     return any(matches_type(claimed_type, required_type) for required_type in rule.predicate_types)
 
 

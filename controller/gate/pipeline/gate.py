@@ -9,6 +9,9 @@
 
 The webhook, the commands and the re-verification of running images all call `Gate.evaluate`. It does steps 1 to 3, and
 `image.py` does steps 4 to 6 for every image. The comments in both files have the same numbers.
+
+A `Subject` is an image as a workload names it. A `Snapshot` is the set of all policies at one moment. A `Source` reads
+registries with the credentials of the request. To *pin* a Pod is to add the digest to its tags, which `/mutate` does.
 """
 
 import time
@@ -137,10 +140,11 @@ class Gate:
                 reports[position] = verdict.invalid(named_image, error.reason)
                 continue
 
-            # 2. Policies. If no policy needs the digest or evidence, the verdict is already known.
+            # 2. Policies. The subjects of a workload share a selector.
             if selector is None or selector.workload is not workload:
                 selector = PolicySelector(workload, snapshot, self._settings.limits, self._clock())
             policies = selector.select(candidates, subject.image, reference)
+            # If no policy has requirements to evaluate or revokes digests, the verdict needs no registry.
             if not policies.evaluated and not policies.revokes_digests:
                 unmatched = self._settings.unmatched_images
                 reports[position] = verdict.without_evidence(named_image, reference, policies, unmatched)
@@ -190,7 +194,7 @@ class Gate:
         reports = {}
         for position, image in images.items():
             report = await self._images.evaluate(image, resolved, caller)
-            if report.cached_until:
+            if report.cached_until:  # 0 if the report must not be reused
                 self._reports[image.cache_key] = report
             reports[position] = report
         return reports
@@ -199,13 +203,16 @@ class Gate:
         """Step 3. Resolve the tag once, so that all containers that name it are evaluated with the same digest."""
         started = time.perf_counter()
         try:
-            # Usually the images are in a template such as a Deployment. Its Pods are pinned and verified when they are
-            # created, so the last known digest of the tag is good enough here during an outage.
+            # The image with the strictest need decides how current the digest must be:
+            # - A Pod that keeps its tag needs the manifest that the tag names at this moment, because the node pulls by tag.
+            # - A template that keeps its tag, and a Pod under a policy that depends on its digest (`needs_present_digest`),
+            #   accept a cached digest, but not the last known digest in an outage.
+            # - All further images accept that too. Typically they are in a template such as a Deployment, whose Pods are
+            #   pinned and verified later, when they are created.
             is_pinned_later = True
             for image in images:
                 keeps_tag = bool(image.policies.tag_kept_by)  # a policy has `unsafeKeepTag`, so no digest replaces the tag
                 if keeps_tag and image.container_image.in_pod:
-                    # The node pulls by this tag, so the manifest that the tag names at this moment must be read.
                     return await self._digests.resolve_now(caller, reference)
                 if keeps_tag or image.needs_present_digest:
                     is_pinned_later = False

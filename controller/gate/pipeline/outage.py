@@ -174,7 +174,10 @@ class OutageGate(Gate):
     async def _choose_report(
         self, live: Report, stored: Report, pings: Sequence[asyncio.Task[bool]], deadline: float
     ) -> Report:
-        """Return `stored` if it may replace `live` and the outage is certain, by the errors or by failed pings."""
+        """Return `stored` if it may replace `live` and the outage is certain, by the errors or by failed pings.
+
+        Otherwise return `live`. Even then, `stored` can reveal an unread attestation that makes a pass undecided.
+        """
         if self._may_replace(live, stored):
             is_outage_certain = is_outage(live) or await all_fail(pings, deadline)
             if is_outage_certain:
@@ -184,6 +187,7 @@ class OutageGate(Gate):
 
     def _may_replace(self, live: Report, stored: Report) -> bool:
         """Return whether the report from the stored evidence may replace the report from the registry."""
+        # Stored evidence only stands in for missing answers. It never lifts a denial that is decided without them.
         if not is_outage(live, UNANSWERED) or _is_denied_for_certain(live):
             return False
         if stored.digest != live.digest:
@@ -196,6 +200,7 @@ class OutageGate(Gate):
         if live.passed:
             # It passed with old evidence from memory, and the operator may have seen a newer statement that fails.
             return _is_denied_for_certain(stored)
+        # `live` did not pass. The stored report is of use only if it admits the image.
         return _admits(stored)
 
     def _evidence_registries(self, subject: Subject, snapshot: Snapshot) -> set[str]:
@@ -222,12 +227,14 @@ class OutageGate(Gate):
                 stored = await fallback.start()
                 if stored is None:
                     raise
+                # The stored digest is only for an outage. The remaining code is `Busy`, which needs a failed ping as proof.
                 if error.reason.code in UNAVAILABLE or await all_fail([stored.ping], caller.deadline):
                     return stored.resolved
                 raise
             if not live.stale:
                 return live
-            # The registry is unavailable, and `live` is the digest that this process remembers. Prefer the stored digest.
+            # The registry is unavailable, and `live` is the digest that this process remembers. The stored digest may be
+            # newer, so prefer it. `stored_source` withholds an answer that this process has seen replaced.
             stored = await fallback.start()
             return stored.resolved if stored else live
 
@@ -243,7 +250,7 @@ class OutageGate(Gate):
         return None
 
     def _reads_manifests(self) -> bool:
-        """The operator also stores the manifest, which tells replicas whether the digest is an index."""
+        """Read every manifest only in the operator, so that it is stored. It tells replicas whether a digest is an index."""
         return self.writer is not None
 
     async def close(self) -> None:
@@ -312,15 +319,16 @@ def _puts_in_doubt(undecided: RequirementResult, passed: RequirementResult) -> b
     # A result without a platform is about the whole index, which overlaps with every platform.
     if undecided.platform and passed.platform and undecided.platform != passed.platform:
         return False
-    # A further statement can overturn the pass.
+    # Some requirements, such as with `select: All`, can be failed by any further statement.
     if passed.deciding_evidence.needs_all_statements:
         return True
+    # Other requirements can be failed only for an index: the unread statement may be the only one about some platform.
     may_be_index = not undecided.coverage.is_single
     return passed.coverage.needs_all_if_index and may_be_index
 
 
 def _admits(report: Report) -> bool:
-    """Whether the image is admitted, and some requirement really passed."""
+    """Whether the image is admitted with at least one passed requirement, and not merely because no effect is deny."""
     return report.verdict is not Verdict.DENY and any(result.outcome is Outcome.PASS for result in _all_results(report))
 
 

@@ -1,7 +1,8 @@
 """Record all answers of a lookup, and replay them in another process. Replayed answers are checked like a registry's.
 
-A lookup reads registries through a `Source`. `cache.py` gives it a `Recording` in the replica that asks the registry, and a
-`Playback` in the remaining replicas. Both name a request by the same text, such as `referrers REPOSITORY DIGEST`.
+A *lookup* is the series of registry requests for an image or its evidence. It sends them through a `Source`. In the replica
+that asks the registry, this is a `Recording`, and its answers become an entry of the cache that the replicas share. In the
+remaining replicas, it is a `Playback` of that entry. Both name a request by the same text: `referrers REPOSITORY DIGEST`.
 """
 
 from collections.abc import Awaitable, Callable
@@ -26,7 +27,7 @@ _NO_MANIFEST: Final = b""
 
 
 class Transcript(msgspec.Struct, frozen=True, array_like=True):
-    """The content of an entry: when a lookup started and ended (POSIX seconds), and its answers by request."""
+    """An entry of the shared cache: when a lookup started and ended (POSIX seconds), and its answers by request."""
 
     started: float
     ended: float
@@ -69,7 +70,7 @@ class Recording:
         return await self._record(_image_request(reference), self._source.resolve(reference), _encode_manifest_answer)
 
     async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
-        """Return the manifest of a tag, or only its announced digest."""
+        """Return the manifest of a tag, or only the digest that the registry states for it."""
         return await self._record(_image_request(reference), self._source.resolve_tag(reference), _encode_manifest_answer)
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
@@ -133,11 +134,14 @@ class Playback:
         self._limits = limits
 
     async def resolve(self, reference: Reference) -> Manifest:
-        """Return the manifest of an image. The playback fails if only a digest was recorded."""
+        """Return the manifest of an image.
+
+        `resolve_tag` records under the same request, and may have stored only a digest. Then this playback fails.
+        """
         return self._replay(_image_request(reference), lambda raw: self._decode_manifest(raw, reference.digest))
 
     async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
-        """Return the manifest of a tag, or only its announced digest."""
+        """Return the manifest of a tag, or only the digest that the registry stated for it."""
 
         def read(raw: bytes) -> Manifest | Digest:
             answer = msgpack.decode(raw)

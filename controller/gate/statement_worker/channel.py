@@ -1,5 +1,9 @@
 """The messages between a replica and its worker process, and the socket that carries them.
 
+The worker parses long in-toto statements, such as SBOMs, for a replica of the webhook. The parsed predicate stays in the
+worker, which holds one at a time. So the replica sends a `ParseRequest`, then an `ApplyRequest` for every check of the
+predicate, and finally a `DropRequest`.
+
 Messages are pickled. That is safe because both ends are the same program, and the socket has no address.
 """
 

@@ -4,10 +4,10 @@ Otherwise a webhook that cannot be reached, for example behind a firewall, would
 
 The switch is an RBAC grant. The webhooks for Pods have a match condition that skips them while the ServiceAccount
 `<name>-start-open` is allowed the made-up verb `start-open`. `open_if_new` creates a RoleBinding that grants it. `run`
-repeats the check of `check.py`, and deletes the RoleBinding when the check passes.
+repeats *the check*: a dry run that passes if the API server reaches the webhook (`check.py`). Then it deletes the binding.
 
 The RoleBinding is not part of the Helm release, so no upgrade, rollback or sync creates it again. Any further grant of the
-verb has the same effect, and is reported.
+verb has the same effect. Both are reported as drift: a `Difference` between the webhook and what the chart rendered.
 """
 
 import asyncio
@@ -175,7 +175,10 @@ class OpenStart(Struct, frozen=True):
         return (await self.client.get(resources.VALIDATING_WEBHOOKS.path(), by_name)).json().get("items") or []
 
     async def open_if_new(self, writer: Writer, lease: str) -> None:
-        """Open the installation if no operator has run before and nothing is enforced. After any error it stays closed."""
+        """Open the installation if no operator has run before and nothing is enforced. After any error it stays closed.
+
+        `lease` is the name of the Lease for the operator's leader election.
+        """
         try:
             role = (await self.client.get(_ROLES.path(self.namespace, self._grant_name))).json()
             if (await self.client.get(resources.LEASES.path(self.namespace, lease))).status != NOT_FOUND:
@@ -216,11 +219,13 @@ class OpenStart(Struct, frozen=True):
         return failure
 
     async def run(self, grace: float, export: Callable[[tuple[Difference, ...]], None], warn: Callable[[str], None]) -> None:
-        """Check until the first success, and whenever the installation is open. It runs in the leader until cancelled.
+        """Check until the first success, and whenever the RoleBinding exists. It runs in the leader until cancelled.
+
+        Another grant of `start-open` is only reported: a person must delete it.
 
         Args:
             grace: Seconds in which failures are normal, because replicas are starting.
-            export: Receives the result of `drift`.
+            export: Receives, after every round, the difference that says why the installation is open; empty if it is not.
             warn: Receives each new cause of a failure after `grace`.
         """
         progress = _Progress(quiet_until=asyncio.get_running_loop().time() + grace)

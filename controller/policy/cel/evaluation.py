@@ -112,8 +112,8 @@ def _compile_name(name: str) -> Evaluator:
             raise EvaluationError(f"{declared_name} is not known here")
         if type(value) is _FailedTotal:
             raise value.error
-        if value is UNKNOWN:
-            check_known(value)  # raises
+        if value is UNKNOWN:  # the placeholder for a value that was too long to keep
+            check_known(value)  # raises an `EvaluationError`
         return value
 
     return read
@@ -126,7 +126,7 @@ def _compile_select(node: SelectNode) -> Evaluator:
 
     def read(frame: Frame) -> Any:
         value = operand(frame)
-        if type(value) is OptionalValue:
+        if type(value) is OptionalValue:  # as in `a.?b.c`: the field `c` of an optional value is optional, too
             if is_presence_test:
                 return containers.has_field(value, name)
             return containers.index(frame.budget, value, name)
@@ -136,7 +136,7 @@ def _compile_select(node: SelectNode) -> Evaluator:
             return name in value
         if name not in value:
             raise EvaluationError(f"no such key: {name}")
-        return check_known(value[name])
+        return check_known(value[name])  # raises for a value that was too long to keep
 
     return read
 
@@ -282,7 +282,7 @@ def _compile_loop(node: Loop) -> Evaluator:
                     total = evaluate_step(frame)
                 except EvaluationError as error:
                     total = _FailedTotal(error)
-            # The result expression sees the final total, but no item.
+            # The result expression computes the value of the macro from the final total. It reads no loop variable.
             scope.pop(item_name, None)
             scope[total_name] = total
             return evaluate_result(frame)

@@ -2,8 +2,8 @@
 
 `transport.py` sends a `Call` and returns the `Answer`.
 
-An error status never means "the content is absent"; it means that Sigward does not know. There are two exceptions: 404, and
-a 403 for a login that has been proven to work (`Answer.login_proven`).
+Only two answers mean that the content is absent: a 404, and a 403 for a login that has been proven to work, which is how
+Artifactory reports a missing tag (`Answer.login_proven`). After any further error status, it is unknown whether it exists.
 """
 
 import json
@@ -55,7 +55,10 @@ class CloudLogin(Protocol):
     async def repeat_if_expired(
         self, answer: "Answer", what: str, repeat: Callable[[], Awaitable["Answer | None"]]
     ) -> "Answer":
-        """If the answer may mean that the password has expired, renew it and call `repeat`. Return the last answer."""
+        """If the answer may mean that the password has expired, renew it and call `repeat`. Return the last answer.
+
+        `repeat` sends the request again, or returns None if it has no newer header. `what` names the content in errors.
+        """
 
 
 Login = Credential | None
@@ -120,8 +123,8 @@ class Call(Struct, frozen=True):
 class SentAs(Struct, frozen=True):
     """The login of a request and the `Authorization` header made from it; both are empty for a request without a login.
 
-    `host` is the host to which the request and the header were sent. After a redirect it differs from `Answer.host`, which
-    has not received the header.
+    `host` has received the request with the header. If it redirects to a second host, that host is `Answer.host`, and it
+    gets the request without the header.
     """
 
     login: Login = None
@@ -169,7 +172,8 @@ class Answer(Struct, frozen=True):
     def is_final_for_head(self) -> bool:
         """Whether this answer to a HEAD is an error that a GET would only repeat.
 
-        A 401 or 404 from the target of a redirect is not final: only the body of a GET shows what it means.
+        A 401 or 404 is final only if it comes from the registry itself. The target of a redirect may be a storage service or
+        a second registry, and only the body of a GET shows what its error means.
         """
         if self.status in RETRIED_STATUSES:
             return True

@@ -19,6 +19,7 @@ _SIGNATURE_BEGIN: Final = re.compile(
 _SIGNATURE_HEADER: Final = re.compile(rb"^(gpgsig|gpgsig-sha256) (.*\n(?: .*\n)*)", re.MULTILINE)
 """A signature header of a commit: its name, and its value with the indented further lines."""
 _COMMIT_HEADERS: Final = re.compile(rb"tree .*\n(?:parent .*\n)*author .*\ncommitter [^\0]*")
+"""The headers of a commit in git's order. Further headers, such as the signature, can only follow the committer."""
 _TAG_HEADERS: Final = re.compile(rb"object [0-9a-f]+\ntype \w+\ntag (?P<name>.*)\n")
 _CMS_ARMOR: Final = re.compile(rb"-----BEGIN SIGNED MESSAGE-----([A-Za-z0-9+/=\s]+)-----END SIGNED MESSAGE-----\s*")
 
@@ -39,6 +40,7 @@ def commit(raw: bytes, hash_name: str, limits: Limits) -> list[Piece]:
     if not _COMMIT_HEADERS.fullmatch(headers):
         message = "the headers of the commit are damaged or out of order"
         raise Refused(Code.MALFORMED, message, expected="tree, parents, author and committer before the signature")
+    # A commit may have a signature header for each of the two hash algorithms. The payload contains neither.
     payload = _SIGNATURE_HEADER.sub(b"", headers) + commit_message
     signature = signatures[0].replace(b"\n ", b"\n")  # git indents the continuation lines of a header by a space
     return _read_signature(payload, signature, limits)

@@ -4,10 +4,13 @@ The original tools match the whole name, with tag and digest. Sigward's patterns
 may be inexact. An `ImportedScope` therefore has two sets of images, which both err on the safe side.
 For `example.com/web:v1*`:
 
-    possible  the images that may match: also `web:v1@sha256:...`, as pinning may add the digest. They are checked.
+    possible  the images that may match: also `web:v1@sha256:...`, as Sigward may add the digest. They are checked.
     certain   the images that certainly match: a tag `v1*` without a digest. Only they are exempted.
 
 In the globs of this module, `**` is any text, `*` any text without `/`, and `?` one character.
+
+An `ImageSet` is a list of Sigward's patterns with an optional CEL condition. `run` collects the result of the import: a
+`Draft` for every future policy, and notes for the user. `node` is the value in the original file that a note points to.
 """
 
 import json
@@ -150,10 +153,11 @@ def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) ->
         raise node.invalid("an image pattern", ascii(node.text()[:80]))
 
     # Remove "any tag" (`:*`) from the end. Without a slash, `:*` may instead be the port of a registry.
+    # The exception is `**:**`, which means every image with any tag.
     may_end_in_tag = "/" in glob or glob == "**:**"
     repository = re.sub(r":\*+$", "", glob) if may_end_in_tag else glob
     ends_in_any_tag = repository != glob
-    patterns = _repository_patterns(repository, naming)
+    patterns = _repository_patterns(repository, naming)  # empty if Sigward's patterns cannot express the glob
     if patterns and repository.endswith("*"):  # the wildcard also matches every tag and digest
         return ImportedScope.exactly(*patterns)
 
@@ -181,7 +185,9 @@ def _repository_patterns(glob: str, naming: Naming) -> tuple[str, ...]:
     # In the last segment, text after a wildcard may match the end of a tag: `web*-prod` matches `web:1-prod`.
     if re.search(r"\*[^*]|[:@]", glob.rpartition("/")[2]) or host.count("**") > 1:
         return ()
-    if naming.long_hub and not literal_registry(glob):  # a wildcard may match only one of the two names of Docker Hub
+    if naming.long_hub and not literal_registry(glob):
+        # The tool compares `index.docker.io`, and Sigward `docker.io`. A wildcard might match only one of the two names.
+        # So go on only if the first segment is clearly a host (a dot, no `**`, a path after it), and matches neither name.
         may_be_hub = any(re2.fullmatch(glob_regex(host), name) for name in (HUB, "docker.io"))
         if may_be_hub or "**" in host or "." not in host or "/" not in glob:
             return ()
@@ -213,8 +219,8 @@ def _patterns_by_prefix(glob: str) -> tuple[str, ...]:
 def _conditions(glob: str, naming: Naming) -> tuple[str, str]:
     """Return CEL for the images that may match, and for the images that certainly match.
 
-    The two differ for `web:v1@sha256:...` and the glob `web:v1`. Pinning may have added the digest, so the image must still
-    be checked. But a user can also write any digest after an exempt tag, so the image must not be exempted.
+    The two differ for `web:v1@sha256:...` and the glob `web:v1`. Sigward's mutating webhook may have added the digest, so
+    the image must still be checked. But a user can write any digest after an exempt tag, so the image must not be exempted.
     """
     # These are CEL expressions. `names` rebuilds the names that the other tool compares with the glob.
     repository = "image.repository"

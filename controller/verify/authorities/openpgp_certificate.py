@@ -113,7 +113,7 @@ def read(packets: Iterable[tuple[str, bytes]]) -> list[OpenPgpCertificate]:
     before a key was retired.
 
     Raises:
-        Refused: `LimitExceeded` above the limit of work.
+        Refused: `LimitExceeded` if verifying the self-signatures takes more work than the caller allows (`limit_work`).
         ValueError: It is unknown which key a revocation is about.
     """
     groups = _group_packets(packets)
@@ -190,6 +190,7 @@ def _find_revoked_keys(revocation: _Revocation, groups: list[_PacketGroup]) -> l
     signature = SignaturePacket.parse(revocation.body)
     if signature is None:
         # Steps 1 and 2 need the parsed packet. The issuer can still be recognized by its key ID in the raw bytes.
+        # If the revocation stands outside its issuer's certificate, step 3 could leave the real target valid. So refuse.
         for group in groups:
             is_issuer = key_id(group.key.fingerprint) in revocation.body.hex()
             if is_issuer and not preceding_key.startswith(group.key.framed):
@@ -215,8 +216,9 @@ def _find_signed_key(revocation: SignaturePacket, preceding_key: bytes, groups: 
             continue
         follows_other_certificate = not preceding_key.startswith(group.key.framed)
         if follows_other_certificate and not _has_supported_hash(revocation):
+            # Without the hash the target cannot be searched, and the preceding key is probably not the target.
             raise _unknown_target(issuer=group.key)
-        # Not a tuple: the framed form of every subkey contains a copy of the primary key.
+        # `chain` builds the candidates one at a time. That saves memory: every framed subkey has a copy of the primary key.
         for key in chain((preceding_key,), _framed_keys(group)):
             if revocation.digest_start_matches(key) and _is_made_by(group.key, revocation, key):
                 return key
@@ -320,7 +322,8 @@ def _newest_first(signature: SignaturePacket) -> tuple[float, ...]:
 def _is_made_by(key: KeyPacket, signature: SignaturePacket, signed: bytes) -> bool:
     """Return whether `key` made the self-signature `signature` over `signed`.
 
-    SHA-1 is accepted, because old keys of vendors have it. To use a collision, an attacker would have to change the policy.
+    SHA-1 is accepted, because old keys of vendors have it. The key ring is a part of the policy, so an attacker who has
+    a collision would still have to change the policy.
     """
     if not _may_be_issuer(key, signature):
         return False

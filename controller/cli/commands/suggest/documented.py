@@ -20,8 +20,8 @@ _UNKNOWN_SIGNER: Final = "unknown: the evidence does not verify with the documen
 def undocumented_facts(image: ObservedImage) -> list[Fact]:
     """Return the facts about a known image that neither its publisher's signers nor the user's own keys have made.
 
-    If a documented signer has signed or attested the image, attestations by other signers are left out: publishers let a
-    build service attest their provenance under its own identity.
+    If a documented signer has signed or attested the image, attestations by other signers are left out. They are
+    normal: a build service attests the provenance under the identity of the service, and not of the publisher.
     """
     if image.publisher is None:
         return []
@@ -59,7 +59,10 @@ def _describe_with_ref(fact: Fact) -> str:
 
 
 def publisher_names_by_signer(images: Sequence[ObservedImage]) -> dict[str, str]:
-    """Return the publishers' names by the IDs of their signers. A signer with an undocumented fact is left out."""
+    """Return the publishers' names by the IDs of their signers, so that the output can call these signers documented.
+
+    A signer is left out if it also has an undocumented fact, such as a signature of the same workflow on a wrong branch.
+    """
     publishers = {}
     for image in images:
         for fact in image.facts:

@@ -30,10 +30,10 @@ class _VersionPart(NamedTuple):
 
 
 def order(kind: str, first_version: str, second_version: str) -> int | None:
-    """Return -1, 0 or 1 for the order of two versions of a purl type; None if they cannot be compared.
+    """Return -1, 0 or 1 for the order of two versions (-1: the first is older); None if they cannot be compared.
 
-    They cannot be compared if a text is not a version of that ecosystem, or if the ecosystem has no rule for these
-    versions.
+    `kind` is the type of a package URL (purl), such as `npm` or `deb`. Versions cannot be compared if a text is not a
+    version of that ecosystem, or if the ecosystem has no rule for these versions.
     """
     first, second = _key(kind, first_version), _key(kind, second_version)
     if first is None or second is None:
@@ -192,10 +192,14 @@ def _debian_key(text: str) -> Key | None:
 
 
 def _debian_part(text: str) -> Key:
-    """Read letters and numbers in turn. Order: `~`, the end, letters, the remaining signs."""
+    """Read an upstream version or a revision as alternating runs of non-digits and digits.
+
+    Non-digits compare in the order `~`, the end of the run, letters, the remaining signs. `findall` ends with an empty
+    match, so every key ends with an empty run. That puts `1.0` after `1.0~rc1`, and before `1.0a`.
+    """
     parts: list[Any] = []
-    for letters, digits in re.findall(r"([^\d]*)(\d*)", text):
-        weights = (*map(_debian_weight, letters), 0)  # the weight 0 marks the end of the letters
+    for non_digits, digits in re.findall(r"([^\d]*)(\d*)", text):
+        weights = (*map(_debian_weight, non_digits), 0)  # the weight 0 marks the end of the run
         parts += [weights, int(digits or 0)]
     return tuple(parts)
 
