@@ -159,11 +159,13 @@ class ClusterClient:
             await session.close()
 
     def attempt_deadlines(self, deadline: float) -> Iterator[float]:
-        """Yield a deadline for each attempt to read an object during an admission request, until the caller succeeds.
+        """Yield a deadline for each attempt to read a Namespace or a pull secret during an admission request.
 
-        The first attempt gets `object_timeout` seconds. If it times out while the API server asks for a pause
-        (`Retry-After`), another attempt gets until `object_timeout` after the end of that pause. Such a retry ends at least
-        `object_timeout` before the request's `deadline`, to leave time for the registry. All times are event loop times.
+        The caller makes one attempt per deadline, and leaves its loop on success. All times are event loop times.
+
+        The first attempt gets `object_timeout` seconds. A busy API server may ask for a longer pause (`Retry-After`), whose
+        end `_send_with_retries` stores in `_retry_at`. Another attempt then lasts until `object_timeout` after that pause.
+        It ends at least `object_timeout` before the admission request's `deadline`, to leave time for the registry.
         """
         clock, timeout = asyncio.get_running_loop().time, self._limits.object_timeout
         attempt_deadline = min(deadline, clock() + timeout)
@@ -172,6 +174,8 @@ class ClusterClient:
             retry_deadline = min(self._retry_at + timeout, deadline - timeout)
             now = clock()
             has_timed_out = attempt_deadline <= now
+            # An attempt that failed before its deadline did not lack time, so more time would not help.
+            # `retry_deadline` is in the past if no pause was asked for recently, or if the admission request is nearly over.
             if not has_timed_out or retry_deadline <= now:
                 return
             attempt_deadline = retry_deadline
@@ -281,7 +285,7 @@ class ClusterClient:
         if request.method != "GET":
             return response
         for attempt in range(_READ_RETRIES):
-            pause = retry_after(response, is_first=attempt == 0)
+            pause = retry_after(response, is_first=attempt == 0)  # a 429 without `Retry-After` is repeated only once
             if pause is None:
                 break
             seconds_left = deadline - now() - pause
@@ -331,8 +335,8 @@ class ClusterClient:
 
         `identity_read_at` is the value of `_renewed_at` before that request was sent.
 
-        Watches continue, because their connections do not depend on a token. After a change of the CA or of a client
-        certificate, all connections are closed, and watches resume where they were.
+        A new token needs no new connection, so watches continue. A CA or a client certificate applies only to new
+        connections. So all connections are closed if `new_ca` is set, or if the identity has a client certificate.
         """
         async with self._renewing:
             now = asyncio.get_running_loop().time()

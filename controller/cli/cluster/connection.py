@@ -1,4 +1,7 @@
-"""Connect to the cluster of a kubeconfig, and read the settings and policies of its Sigward installation."""
+"""Connect to the cluster of a kubeconfig, and read the settings and policies of its Sigward installation.
+
+The Kubernetes client is an optional dependency (the extra `cluster`), so modules that need it are imported inside functions.
+"""
 
 import argparse
 import os
@@ -107,7 +110,7 @@ class LiveCluster(Struct, frozen=True):
             self.note_unread(part, reason)
         documents = [*cluster_objects.documents, *new_namespaces(added, cluster_objects.documents)]
         roots = CommandRoots(self.settings)
-        with_kms_keys = roots.kms_keys.add_to(documents)
+        with_kms_keys = roots.kms_keys.add_to(documents)  # fetches the public KMS keys that the policies name
         return compile_policies(with_kms_keys, _SNAPSHOT_NUMBER, self.settings.limits, roots.built_in, roots.mirrored)
 
     def note_unread(self, part: str, reason: Reason) -> None:
@@ -164,7 +167,7 @@ async def _installed_settings(client: "ClusterClient") -> Settings | None:
             return _for_this_machine(settings_file.read(text.encode(), "the installation's settings"))
         reason = "no installation was found"
     except SigwardError as error:
-        if error.reason.code is Code.UNREACHABLE:
+        if error.reason.code is Code.UNREACHABLE:  # default settings are no help if the cluster does not answer at all
             raise
         reason = str(error.reason)
     note(f"the settings of the installation are not known ({reason}); default settings apply. To use others, add --config")

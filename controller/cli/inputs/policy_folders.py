@@ -29,7 +29,7 @@ _ANY_KIND: Final = ()
 
 
 def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
-    """Return the objects of all `paths` as the first set, and a further set per folder below them.
+    """Return a first set with the objects directly in `paths`, if there are any, and a further set per subfolder.
 
     Folders stay apart, because they may be for different clusters.
 
@@ -42,7 +42,8 @@ def read_sets(paths: Sequence[Path], limits: Limits) -> list[list[Document]]:
     subfolder_sets = [documents for documents in subfolder_contents if documents]
     if not subfolder_sets:
         return [read_policies(paths, limits, kinds=_ANY_KIND)] if paths else []
-    # A named folder may be empty itself if there are policies below it. `read_policies` would report that as an error.
+    # There are policies in subfolders, so a folder in `paths` need not have any objects itself. `read_policies` would report
+    # such a folder as an error. So keep only files, standard input, and folders with objects.
     top_paths = [path for path in paths if path not in folders or read_directory(path, limits).documents]
     if not top_paths:
         return subfolder_sets
@@ -90,7 +91,7 @@ class SharedObjects:
     """Supplies the objects that a set may refer to, but that are in a different set. TrustExceptions are never supplied."""
 
     def __init__(self, sets: Sequence[Sequence[Document]]) -> None:
-        # If several sets have the same object, the first set wins.
+        # If several sets have the same object, the first set wins: in reverse order, it overwrites the others.
         by_identity = {_identity(document): document for documents in reversed(sets) for document in documents}
         self._shared_objects = [document for document in by_identity.values() if document.kind != TRUST_EXCEPTION]
         self._roots_and_keys = [
@@ -100,7 +101,8 @@ class SharedObjects:
     def missing_from(self, documents: Sequence[Document]) -> list[Document]:
         """Return the trusted roots and keys that the set `documents` lacks.
 
-        A set without policies, such as a folder of TrustExceptions, also gets the policies and Namespaces.
+        A set without policies, such as a folder of TrustExceptions, also gets the policies and Namespaces, because its
+        exceptions refer to them.
         """
         has_policies = any(document.kind in POLICY_KINDS for document in documents)
         identities = set(map(_identity, documents))

@@ -1,7 +1,10 @@
 """Reports as trees for a terminal: image, policy, requirement, authority and check.
 
 The functions build a `Branch` per level, and `tree.py` draws them. An authority is a signer that the policy trusts. A check
-is the result of an authority for a single signature or attestation. The last branch of an image is the next step.
+is the result of an authority for a single signature or attestation. If an image has a problem, its last branch is the
+*next step*: advice on how to fix the problem, often with a command.
+
+A `Mark` is the sign before a line: `GOOD` is ✓, `BAD` ✗, `WARN` !, `NOTE` a dot, and `OPEN` a ? for an undecided result.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -51,7 +54,7 @@ def group(title: str, reports: Sequence[Report], *, brief: bool = False) -> Bran
     """Return the trees of an object's images under its title."""
     worst_first = (Mark.BAD, Mark.OPEN, Mark.WARN, Mark.GOOD)
     marks = {_image_mark(report) for report in reports}
-    worst = next((mark for mark in worst_first if mark in marks), Mark.BAD)
+    worst = next((mark for mark in worst_first if mark in marks), Mark.BAD)  # the default applies only without reports
     return Branch(title, worst, children=tuple(branch(report, brief=brief) for report in reports))
 
 
@@ -115,7 +118,7 @@ def next_branch(report: Report, cause: Finding) -> Branch:
     command = step.command_for("\\\n  " + image).replace(" && cosign ", " \\\n  && cosign ")
     lines = command.split("\n") if command else []
     fields = [Field(label="", text=line, no_wrap=True) for line in lines]
-    if step.more:
+    if step.more:  # a further sentence of advice
         fields.append(Field(label="", text=step.more))
     return Branch(step.text, Mark.NEXT, tuple(fields))
 
@@ -203,7 +206,10 @@ def _requirement_branch(result: RequirementResult, repository_prefix: str, *, br
 
 
 def _uncovered_platform_branches(result: RequirementResult) -> Iterator[Branch]:
-    """Yield a note per platform of a multi-platform image that no document describes, if the policy allows that."""
+    """Yield a note per platform of a multi-platform image that no document, such as an SBOM, describes.
+
+    This is only a note, because `platforms: Index` does not demand a document for every platform.
+    """
     for platform in result.coverage.uncovered:
         yield Branch(f"{result.name} ({result.kind}) on {platform}: not covered (platforms: Index)", Mark.NOTE)
 
@@ -215,7 +221,8 @@ def _authority_branches(checks: Iterable[Check], repository_prefix: str, *, requ
     passed with different evidence. A `failing` check is a verified attestation that violates the requirement, such as a
     scan with a critical finding. That check and its authority are always marked as bad.
 
-    If the requirement passed, signatures by foreign keys are left out, because they would appear under every authority.
+    If the requirement passed, an authority does not list the signatures by keys other than its own. Otherwise every
+    signature would appear under every authority.
     """
     by_authority: dict[tuple[str, str], list[Check]] = {}
     for check in checks:

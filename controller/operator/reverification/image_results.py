@@ -1,4 +1,8 @@
-"""Reduces the report about an image to a stored result, to entries of a PolicyReport, and to a failure. No I/O."""
+"""Condenses the reports of re-verification, in which the operator checks running images again. No I/O.
+
+`summarize_report` returns the result that the operator keeps per image, with its entries for a PolicyReport.
+`failing_images` returns the entries of the list that `sigward status --failing` shows.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -79,6 +83,7 @@ def _report_entry(result: PolicyResult, workload: Regarding, image: str) -> Repo
     if result.outcome is Outcome.UNDECIDED:
         report_result = "error"
     elif result.outcome is Outcome.PASS:
+        # A policy that passes may still have a requirement to report, such as one that notes a new signer.
         report_result = "warn" if requirement else "pass"
     else:
         report_result = "fail" if result.effect is Effect.DENY else "warn"
@@ -104,7 +109,12 @@ def _requirement_to_report(result: PolicyResult) -> RequirementResult | None:
 
 
 def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, owner: str) -> Iterator[FailingImage]:
-    """Yield the images that `Enforce` would refuse, and the undecided images."""
+    """Yield the images that `Enforce` would refuse, and the undecided images.
+
+    `pod` may also be the Pod template of a workload. Then `pod.waiting` says that the workload lacks Pods or is a CronJob.
+    `pod.refusal` is Sigward's last denial of such a Pod, as the workload's status quotes it. `owner` is the value of the
+    label that says who is responsible for the workload; it is not an owner reference.
+    """
 
     def failure(image: str, state: WorkloadState, code: str, reason: str) -> FailingImage:
         note = _STATIC_POD_NOTE if pod.is_mirror else ""
@@ -123,13 +133,13 @@ def failing_images(pod: Pod, reports: Sequence[Report], workload: Regarding, own
         if finding is not None:
             # "Definite" means that another attempt would have the same result, unlike with an unreachable registry.
             state: WorkloadState = "WouldBeRefused" if finding.is_definite else "Undecided"
-            # The present mode denies the image already. `pod.refusal` is a denial that the owner's status has recorded.
+            # If the present mode denies the image already, the state is worse. A denial for an unknown result may be
+            # temporary, so it counts only if a Pod has really been denied.
             if report.verdict is Verdict.DENY and (has_definite_refusal(report) or pod.refusal):
                 state = "CannotStart" if pod.waiting else "CannotRestart"
             yield failure(report.container_image.image, state, finding.reason.code, describe(finding))
         elif unknown := report.undecided_reason:
             yield failure(report.container_image.image, "Undecided", unknown.code, str(unknown))
-    # The owner's status shows that Sigward denied its Pod, but no image here explains it. So the entry has no image and no
-    # code.
+    # The workload's status shows that Sigward denied its Pod, but no report explains it. So the entry has no image or code.
     if pod.refusal and not any(report.verdict is Verdict.DENY for report in reports):
         yield failure(image="", state="CannotStart", code="", reason=pod.refusal)

@@ -55,9 +55,9 @@ string ends.
 """
 _MAX_DOUBLING_MACROS: Final = 4
 _MAX_ERRORS: Final = 3
-"""Errors of an expression in the message."""
+"""The maximum number of the library's errors that a `CheckError` quotes."""
 _MAX_ERROR_LENGTH: Final = 200
-"""Characters of each of these errors."""
+"""The maximum length of a quoted error, in characters."""
 _LOCK: Final = threading.Lock()
 """Policies are compiled in several threads, and the library does not document that it allows this."""
 
@@ -75,13 +75,13 @@ def check(text: str, variable_types: Mapping[str, str]) -> Node:
 
     Args:
         text: The expression.
-        variable_types: The available variables and their types, from `variables`.
+        variable_types: The available variables and their types (see `variables.py`).
 
     Raises:
         CheckError: It is not valid CEL with these variables, or its result cannot be true or false.
         Unsupported: The tree contains a part of CEL that is not supported.
     """
-    if _NAMESPACE_SUBSTITUTE in text:
+    if _NAMESPACE_SUBSTITUTE in text:  # the author's `namespac_` could not be told from a replaced `namespace`
         raise CheckError(f"the word {_NAMESPACE_SUBSTITUTE}, which is reserved")
     # `has` can test only a field. `image.tag` looks like a field, but is declared as one variable with a dot in its
     # name. So `has(image.tag)` is refused.

@@ -62,6 +62,7 @@ def _signatures() -> Iterator[tuple[str, str, str]]:
         yield name, f"{name}({left},{right})", "bool"
     for type_name in (*_NUMBERS, *_OTHER_SCALARS, *ADDRESS_TYPES):
         yield "string", f"string({type_name})", "string"
+    # These are not in `OVERLOADS`, because `patterns.py` builds an implementation for each regular expression.
     yield "find", "string.find(string)", "string"
     yield "findAll", "string.findAll(string)", "list<string>"
     yield "findAll", "string.findAll(string,int)", "list<string>"

@@ -3,6 +3,10 @@
 An *authority* names trusted signers, and a *requirement* names the evidence that an image needs from them. The class of
 a requirement's `Rule` is its kind. A rule refers to authorities by their indexes in
 `CompiledPolicy.authorities`. `compile/rules.py` builds these values, and `gate/decision` evaluates them.
+
+An *effect* is what an unmet requirement does to the admission request: ignore, audit, warn or deny. A *validation* is a CEL
+expression that an attestation or an image configuration must satisfy. It may also read variables of the admission request.
+A docstring that begins with a word such as `signature` names the field of the policy from which the class is compiled.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -28,7 +32,7 @@ class CompiledAuthority(Struct, frozen=True):
         verifier: Verifies evidence.
         role: The group that it belongs to, which `perRole` of a signature requirement refers to. Empty if it has none.
         uses: The kinds of evidence that it can verify.
-        may_warn: Whether a signature that it accepts may still cause a warning.
+        may_warn: Whether a signature that it accepts may still cause a warning, as with `insecureAnySubject`.
         signers_are_keys: Whether its signers are identified only by their public keys, and not by certificates.
     """
 
@@ -92,12 +96,12 @@ class CompiledAttestation(Struct, frozen=True):
 
     @property
     def content_authorities(self) -> tuple[CompiledAuthority, ...]:
-        """The same as `wrapped_authorities`. `CompiledVulnerabilities` adds the authorities for OpenVEX."""
+        """All authorities that check the content of statements. `CompiledVulnerabilities` adds its OpenVEX authorities."""
         return self.wrapped_authorities
 
     @property
     def authority_indexes(self) -> tuple[int, ...]:
-        """The same as `of`. `CompiledVulnerabilities` adds the authorities for OpenVEX."""
+        """Indexes of all authorities that the rule uses. `CompiledVulnerabilities` adds its OpenVEX authorities."""
         return self.of
 
 
@@ -185,9 +189,11 @@ class CompiledRequirement(Struct, frozen=True):
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledRequirement":
         """Return a copy in which CEL validations see the variables of an admission request.
 
+        Only `config` rules and rules about attestations have validations. Any other requirement is returned unchanged.
+
         Args:
             values: The variables of the request, such as `namespace` and `object`.
-            hashes: Computes hashes of parts of `values`.
+            hashes: Hashes the parts of `values` that the validations read, for the key under which results are cached.
         """
         rule = self.rule
         if isinstance(rule, CompiledConfig):

@@ -33,10 +33,11 @@ def unwrapped(predicate: Any) -> Any:
 
 
 def read_document(predicate: Any, label: str, members: Sequence[str] = ()) -> Mapping[str, Any]:
-    """Return the JSON object in a predicate, which may be wrapped or a text. `label` is its name in error messages.
+    """Return the JSON object in a predicate, such as an SBOM. `label` is its name in error messages.
 
-    `members` are typical names in the document, such as `bomFormat`. If they occur only in a nested object, the refusal says
-    where the document is.
+    The object may be inside cosign's wrapper, or encoded as a JSON text. Any other nesting is the signer's mistake, and
+    `members` serve to detect it. They are typical names in the document, such as `bomFormat`. If they occur only in a nested
+    object, the predicate is refused, and the message says where the document is.
 
     Raises:
         Refused: `Malformed`, `Ambiguous` or `LimitExceeded`.

@@ -38,7 +38,7 @@ def usable_token(token: Element, limits: Limits) -> bytes:
     certificates = fields.take_optional(der.explicit(0))
     fields.take_optional(der.explicit(1))  # CRLs
     signer_infos = fields.take(der.SET)
-    only_signer_info = der.read(signer_infos.content, token.what)
+    only_signer_info = der.read(signer_infos.content, token.what)  # raises unless the set has exactly one signer
     signer, digest_algorithm = _normalize_signer_info(only_signer_info)
 
     signed_data = der.encode(

@@ -1,6 +1,6 @@
 """The process of the signing service. Every replica serves its webhook, and the holder of the Lease signs.
 
-`sigward serve-signing` calls `run`. This module only connects the parts; `workflow` describes the way of a request.
+`sigward serve-signing` calls `run`. This module only connects the parts; `workflow` lists the steps of a SigningRequest.
 """
 
 import asyncio
@@ -147,8 +147,8 @@ class _Service:
         issuer = CertificateIssuer(
             self._client, self._writer, self._object_names, self._settings, self._telemetry, _log_expiry_warning
         )
-        # `Observer` runs kopf. It gets the handlers of `triggers` instead of its handlers for policies, so nothing calls
-        # `changed`.
+        # `Observer` runs kopf, the operator framework. By default it watches policies and calls `changed`. `register`
+        # replaces those handlers with the handlers for SigningRequests, so `changed` is never called.
         observer = Observer(self._client, changed=lambda: None, limits=limits, register=triggers.register)
         tasks = {
             "certificates": issuer.run,
@@ -167,7 +167,10 @@ class _Service:
             await triggers.close()
 
     def _announce(self, value: Object, reason: str, text: str) -> None:
-        """Write an audit line and an Event, and send a notification."""
+        """Report a change of the SigningRequest `value` in an audit line, an Event and a notification.
+
+        `reason` is one word, such as `Signed`. `text` is the message for people.
+        """
         namespace, name, uid = (value["metadata"][field] for field in ("namespace", "name", "uid"))
         fields = {
             "namespace": namespace,

@@ -1,8 +1,14 @@
 """Decides when `Workflow.advance` runs for a SigningRequest.
 
-It runs when kopf (the operator framework) reports a new or changed request. It also runs at intervals, because an approval
-is pushed to a registry, and registries report no changes. kopf has a thread and an event loop of its own, so its handlers
-pass all work to the main loop.
+A SigningRequest asks the service to sign an image. It is *waiting* until it has a final phase or is being deleted.
+`Workflow.advance` takes it as far towards the signature as is possible at present. One such call is an *attempt*.
+
+An attempt starts when kopf (the operator framework) reports a new or changed request. Attempts also start at intervals,
+because approvals are pushed to a registry, and registries report no changes. kopf has a thread and an event loop of its own,
+so its handlers pass all work to the main loop.
+
+Every request that a watch or a listing shows is also passed to `Deletions`. When a request is deleted, `Deletions` calls
+`announce`, which writes an audit line and an Event.
 """
 
 import asyncio
@@ -32,7 +38,7 @@ _LOG: Final = logging.getLogger("sigward.signing")
 
 
 class Triggers:
-    """Advances requests in the leader, at least every `interval` seconds. Attempts for a request never overlap."""
+    """Starts attempts on changes and every `interval` seconds, in the leading replica. A request has one at a time."""
 
     def __init__(self, workflow: Workflow, cluster: ApiCluster, announce: Announce, interval: float, limits: Limits) -> None:
         self._workflow, self._cluster, self._interval = workflow, cluster, interval

@@ -49,7 +49,7 @@ class OpenPgpAuthority:
         """Return the usable primary keys and subkeys that can be written as SubjectPublicKeyInfo."""
         trusted = []
         for certificate in self._ring.certificates:
-            for state in certificate.keys.values():
+            for state in certificate.keys.values():  # a primary key or subkey, with its expiry and revocation
                 if state.revoked or state.problem or not state.key.spki_sha256:
                     continue
                 expires = None if math.isinf(state.expires) else state.expires
@@ -70,8 +70,7 @@ class OpenPgpAuthority:
     def verify(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
         """Verify a signature about the image `digest` at `now` (POSIX seconds).
 
-            1. Signature  verify the message with the key ring              keyring.py
-            2. Claim      read which digest and image name were signed
+        The message is verified with the key ring first. Only then is its claim read and compared with `digest`.
 
         Returns:
             Exactly one fact. It counts only for images of the signed name.
@@ -117,7 +116,7 @@ class OpenPgpAuthority:
             digest=digest,
             authority=self.name,
             signer=signer,
-            claim=Claim.SIGNATURE,
+            claim=Claim.SIGNATURE,  # the kind of fact; this enum is not the JSON claim
             evidence=evidence.id,
             origin=evidence.origin,
             format=evidence.format,
@@ -132,7 +131,7 @@ def _key_hashes(certificate: OpenPgpCertificate) -> frozenset[str]:
 
 
 def _read_claim(content: bytes, digest: Digest, limits: Limits) -> tuple[Reference, Mapping[str, str]]:
-    """Read a claim about the image `digest`; return the signed image name and the optional texts.
+    """Read a claim about the image `digest`; return the signed image name and the string members of `optional`.
 
     Unknown members under `critical` are refused, because a later version may define a member that limits the claim
     (containers-signature(5), "JSON processing and forward compatibility").

@@ -79,6 +79,7 @@ def parse(raw: bytes, limits: Limits) -> Statement:
     Raises:
         Refused: `Malformed`, `Ambiguous` or `LimitExceeded`.
     """
+    # `fold_names` would compare names without case at every depth. So check only the top level here, and the subjects below.
     document = read_object(raw, _WHAT, limit=limits.attestation_bytes, fold_names=False)
     check_unique_ignoring_case(document, _WHAT)
     kind = string_member(document, "_type", _WHAT)
@@ -119,11 +120,12 @@ def parsing_signed_with(parser: StatementParser) -> Iterator[None]:
 def claimed_predicate_type(payload: bytes) -> str:
     """Return the predicate type of an unverified statement, or an empty string if it is not near either end.
 
-    The result proves nothing. Only the first and last 4 KiB are searched, because an unverified payload is not parsed.
+    The result is a hint at the kind of evidence, and proves nothing. Only the first and last 4 KiB are searched, because an
+    unverified payload is not parsed. That is usually enough: `predicateType` comes before or after the long predicate.
     """
     near_start: list[bytes] = _PREDICATE_TYPE.findall(payload[:_SEARCHED_BYTES])
     near_end: list[bytes] = _PREDICATE_TYPE.findall(payload[-_SEARCHED_BYTES:])
-    # Take the outermost match: a member of the same name inside the predicate is further away from the ends.
+    # The predicate may have a member of the same name. So guess: take the match nearest to the start, or else to the end.
     if near_start:
         return near_start[0].decode()
     return near_end[-1].decode() if near_end else ""

@@ -81,6 +81,7 @@ def run(arguments: argparse.Namespace) -> int:
         print_result(workloads, status_workloads.table(workloads), arguments)
         return workloads.exit_code
 
+    # Until the operator has evaluated all workloads, the counts may be too low, so they are left out.
     workload_counts = workloads.counts if workloads and workloads.complete else None
     document = build_status(overview, _kubectl_prefix(arguments), workload_counts)
     may_be_installed = overview.is_installed is not False  # None means that it is not known
@@ -100,6 +101,7 @@ async def _read_overview(arguments: argparse.Namespace, limits: Limits) -> "Over
 def _missing_list_error(overview: "Overview") -> Undecided:
     """Return the error for `--failing` if the operator's list of failing workloads is missing or unreadable."""
     unreadable = dict(overview.unreadable)
+    # Sigward's namespace is found through its Deployments. So a failure to read them also explains a missing list.
     reason = unreadable.get("workloads") or unreadable.get("deployments")
     if reason:
         found = str(reason)

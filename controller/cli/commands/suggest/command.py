@@ -105,6 +105,7 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
     keys = [key for path in arguments.key for key in flag_policy.read_keys(path)]
     paths = [*arguments.file, *arguments.filename]
     cluster_policies = None
+    # The report names the setting `unmatchedImages` only if it comes from `--config` or the cluster, and not from defaults.
     has_settings = bool(arguments.config)
     if paths:
         if len(arguments.namespace) > 1:
@@ -131,7 +132,8 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
     async with session.open_session(settings, arguments.timeout, named_registries=frozenset()) as gate_session:
         survey = Survey(gate_session, signer_finder, settings, list(read_publishers().values()))
         images = await survey.images(input_workloads.items, arguments.parallel)
-        # This grouping only chooses the signers for the search of stored documents. The report groups the images again.
+        # A source is a group of repositories with their chosen signers. Here it only tells step 3 whose documents to look
+        # for. `report.suggestion` groups the images again, with the documents that were found.
         sources, _ = find_sources(images, arguments.signer)
         images = await StoredDocumentFinder(gate_session, command_roots, arguments.parallel).add_documents(images, sources)
     enforcement = None if cluster_policies is None else enforcement_of(images, cluster_policies, time.time())

@@ -1,7 +1,8 @@
-"""The maturity of artifact signing, in the usual five levels. No I/O.
+"""Rate the maturity of artifact signing: 1 Ad hoc, 2 Repeatable, 3 Defined, 4 Managed, 5 Optimising. No I/O.
 
 The levels describe an organisation, and Sigward sees only images and policies. So a level lists the observations, and the
-criteria that cannot be observed. An image that was not read, or that needs an unknown key, does not affect a level.
+criteria that cannot be observed. An image that was not read, or that needs an unknown key, counts neither as signed nor as
+unsigned. `ClusterEnforcement` counts the images for which the cluster's policies demand a signature or several signers.
 
 A level is `Reached` or `NotReached` only if the observations prove it, and else `Unknown`. For example, one unsigned image
 proves that level 3 (all images signed) is not reached. If all are signed but no cluster was read, it is unknown.
@@ -49,7 +50,8 @@ class _SignedImages:
     Attributes:
         signers_by_image: A set of signers per signed image.
         unknown: The number of images without a verified signature that were not read fully, or have unverified evidence.
-        is_complete: Whether all workloads were read, there are images, and all are known to be signed or unsigned.
+        is_complete: Whether the counts allow a statement about all images. The argument `is_complete` says only that all
+            workloads were read. The attribute also needs at least one image, and no unknown image.
     """
 
     def __init__(self, images: Sequence[ObservedImage], *, is_complete: bool) -> None:
@@ -109,6 +111,7 @@ def _managed(counts: _SignedImages, enforcement: ClusterEnforcement | None) -> M
     """Assess level 4. It is reached if there are several signers, and signatures are enforced for all images.
 
     The level also asks for metrics and the detection of changed signers. Sigward provides both wherever it enforces.
+    So the number of images for which a new signer causes a warning or a denial is only shown, and does not affect the state.
     """
     signer_count = len({signer for signers in counts.signers_by_image for signer in signers})
     all_enforced = enforcement is not None and enforcement.needing_signature == counts.total

@@ -31,12 +31,16 @@ _MAX_IDENTITIES: Final = 32
 
 
 def policy_name_of(source: ImageSource) -> str:
-    """Return a name that stays the same when images are added, and differs between the sources in a folder."""
+    """Return the name of a source's policy. It stays the same when images are added.
+
+    The name begins with the source's `folder`: `ghcr.io/acme` for the repository `ghcr.io/acme/app`. A hash follows, because
+    several sources can share a folder.
+    """
     parts = (
         source.folder,
         [signer.id for signer in source.signers],
         source.required,
-        source.first_repository_position,
+        source.first_repository_position,  # differs between the parts of a group that was too large for one policy
         *source.signature_repositories,
     )
     readable_prefix = policy_name([source.folder])[-50:].strip("-")
@@ -59,11 +63,11 @@ def check_compiles(source: ImageSource, limits: Limits) -> None:
 def trial_policy(
     source: ImageSource, signer: CandidateSigner, documents: Mapping[str, tuple[str, StoredAs]]
 ) -> list[Document]:
-    """Return a policy that requires documents by one signer, after its TrustRoot.
+    """Return the source's TrustRoots, followed by a policy that probes for SBOMs and provenance by `signer`.
 
-    `documents` maps the name of a requirement to its predicate type and its value of `storedAs`.
-
-    This policy is never printed. `stored_documents.py` evaluates it to learn which documents an image has.
+    This policy is never printed. `stored_documents.py` evaluates it: each requirement that passes shows that the image has
+    such a document. `documents` maps the name of a requirement to its predicate type and its value of `storedAs`.
+    The class `Document` in the result is unrelated: it holds a Kubernetes resource.
     """
     authorities = [{"name": f"signer-{number}", **fields} for number, fields in enumerate(_authorities(signer, source))]
     authority_names = [authority["name"] for authority in authorities]
@@ -150,6 +154,7 @@ def _requirement(evidence_type: str, authority_names: list[str], source: ImageSo
     """Return the requirement for a signature or a predicate type, with the fields that the source's images need."""
     requirement: dict[str, Any] = {"name": SIGNED if evidence_type == SIGNATURE else _SHORT_NAMES[evidence_type]}
     # `platform_facts` has the evidence that is on every platform but not on the index. The requirement must look there, too.
+    # `platform_facts` may include signers that were not chosen for the source. `& image.facts` leaves them out.
     if any(fact.has_type(evidence_type) for image in source.images for fact in image.platform_facts & image.facts):
         requirement["platforms"] = Platforms.INDEX_OR_EACH.value
     if evidence_type == SIGNATURE:
@@ -208,6 +213,7 @@ def _identities(signer: CandidateSigner, source: ImageSource) -> list[dict[str, 
 
 def _identity(signer: CandidateSigner, subject_pattern: dict[str, str], ref_claim: Claims) -> dict[str, Any]:
     identity = {"issuer": {"exact": signer.issuer}, "subject": subject_pattern}
+    # Both hold pairs of claim name and value. `signer.repository` is the claim that names the Git repository of a CI run.
     claims = dict(signer.repository) | dict(ref_claim)
     if claims:
         identity["claims"] = claims

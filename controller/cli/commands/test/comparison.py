@@ -1,4 +1,9 @@
-"""Compare the reports of a policy test with the verdict and the reasons that the test expects."""
+"""Compare the reports of a policy test with the verdict and the reasons that the test expects.
+
+`sigward test` evaluates a test's images offline. Their evidence comes from a *record*: a folder in which `sigward record`
+has stored the results of registry lookups. Each image gets a `Report`. A `Finding` is one reason in a report, and its
+*effect* is what it does to the admission request: audit, warn or deny.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
@@ -35,6 +40,7 @@ def compare(path: Path, case: Case, reports: tuple[Report, ...], time: datetime,
     expect = case.expect
     missing_reasons = [because for because in expect.because if not any(_matches(because, reason) for reason in reasons)]
     if verdict != expect.verdict:
+        # An unexpected `Undecided` does not show that the policy is wrong: the record may only be incomplete.
         status = "Undecided" if verdict == "Undecided" else "Failed"
         problems = (f"expected {expect}", f"found {actual}", *_describe_missing_lookups(reports, record_folder))
     elif missing_reasons:
@@ -91,7 +97,10 @@ def _matches(because: Because, finding: Finding) -> bool:
 
 
 def _describe_missing_lookups(reports: Sequence[Report], folder: Path) -> Iterator[str]:
-    """Yield a line for the first lookup of every image that the record lacks. Its first word, `missing`, is its label."""
+    """Yield a line per image for which the record lacks a lookup. The line names only the first such lookup.
+
+    The terminal output shows the first word of a line as a label: `missing`, followed by the text `not in FOLDER: …`.
+    """
     for report in reports:
         missing = [finding.reason for finding in refusals(report) if finding.reason.code is Code.NOT_RECORDED]
         if missing:

@@ -3,6 +3,9 @@
 The modules of this package build their tables with `function` and `method`. For example,
 `method("string.charAt(int) -> string", run)` has the name `charAt` and the parameter types `("string", "int")`.
 CEL's `'abc'.charAt(1)` calls `run(budget, "abc", 1)`.
+
+The *budget* limits the work of an evaluation, counted in *steps*; spending too many raises `OverLimitError`. The *library*
+is the third-party CEL library. It only parses expressions and checks their types, and Sigward evaluates them.
 """
 
 from collections.abc import Callable
@@ -79,7 +82,10 @@ def _outer_type(type_name: str) -> str:
 
 
 def succeeds(parse: Callable[..., Any]) -> Callable[..., bool]:
-    """Return a function that tests whether `parse` accepts its arguments. An exceeded limit stays an error."""
+    """Return a function that tests whether `parse` accepts its arguments, such as `isSemver` for `semver`.
+
+    An `OverLimitError` is not caught, because it says nothing about the arguments.
+    """
 
     def test(*arguments: Any) -> bool:
         try:
@@ -96,7 +102,7 @@ def comparisons(type_name: str) -> tuple[Overload, ...]:
 
     def compare(budget: StepBudget, left: Any, right: Any) -> int:
         """Return -1, 0 or 1 if `left` is less than, equal to or greater than `right`."""
-        budget.spend(left.steps)
+        budget.spend(left.steps)  # each value knows the cost of comparing it
         if left < right:
             return -1
         return 1 if left > right else 0

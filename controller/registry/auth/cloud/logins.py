@@ -40,7 +40,7 @@ class CloudLogins:
     def identity(self, endpoint: Endpoint) -> CloudIdentity | None:
         """Return the identity in the cloud that the settings name for the host, or else in the cloud that owns the host."""
         if configured_cloud := endpoint.settings.cloud_identity:
-            cloud = _CLOUDS.get(configured_cloud)
+            cloud = _CLOUDS.get(configured_cloud)  # None for the value "none", which turns the cloud login off
             return cloud(self._context, endpoint) if cloud else None
         for cloud in _CLOUDS.values():
             if cloud.hosts.fullmatch(endpoint.name):
@@ -48,9 +48,13 @@ class CloudLogins:
         return None
 
     def add(self, endpoint: Endpoint, logins: Logins, note: str) -> tuple[Logins, str]:
-        """Insert the cloud login before the request without a login, and extend the note for error messages."""
+        """Insert the cloud login before the request without a login, and return the logins and the extended `note`.
+
+        `note` is added to the error if the registry refuses access. It gains the permissions that the cloud identity needs,
+        or advice on setting up that identity if the process has none.
+        """
         identity = self.identity(endpoint)
-        # No login after an unreadable pull secret is tried, so none is added.
+        # If a pull secret could not be read, the list ends before that secret. A cloud login must not take its place.
         if identity is None or logins.read_failure:
             return logins, note
         if setup_advice := identity.missing():
@@ -83,7 +87,8 @@ class _Login:
     async def authorize(self, realm: str, header: Callable[[Credential], Awaitable[str]]) -> str:
         """Call `header` with the current password, and return the `Authorization` header that it makes.
 
-        If the token service `realm` rejects the password, try once more with a new password.
+        `header` builds a Basic header, or exchanges the password for a bearer token at the token service `realm`.
+        If the token service rejects the password, try once more with a new password.
         """
         self._check_realm(realm)
         credential = await self._current_credential()
@@ -94,7 +99,7 @@ class _Login:
                 raise
             await self._renew_password()
             renewed = await self._current_credential()
-            if renewed == credential:
+            if renewed == credential:  # renewals are rate-limited, so there may be no new password to try
                 raise
         return await header(renewed)
 
@@ -104,7 +109,7 @@ class _Login:
         if answer.status not in self.identity.expiry_statuses or was_redirected:
             return answer
         await self._renew_password()
-        answer = await repeat() or answer
+        answer = await repeat() or answer  # `repeat` returns None if it has no newer `Authorization` header
         if answer.status == HTTPStatus.BAD_REQUEST and any(word in answer.body for word in (b"DENIED", b"expired")):
             # ECR rejects a login with 400. If we returned that answer, the reader of referrers would take the 400 for "this
             # registry has no referrers API", and would miss the evidence.

@@ -1,4 +1,7 @@
-"""Signs with a key pair, wherever its private half is, and records the signatures in Rekor if the Signer names a log."""
+"""Signs with a key pair, wherever its private half is, and records the signatures in Rekor if the Signer names a log.
+
+A Signer is the custom resource that configures a key of the signing service.
+"""
 
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence
@@ -30,7 +33,15 @@ class KeyHandle(Struct, frozen=True):
 
 
 class LongLivedKey:
-    """A `ServiceKey` from a key pair. It must be on the curve P-256, for which all verifiers use the same hash."""
+    """A key pair with which the service signs (the protocol `ServiceKey`).
+
+    The key must be on the curve P-256, for which all verifiers use the same hash. `access` sends the requests to Rekor.
+
+    Attributes:
+        name: Identifies the key in the audit trail.
+        authority: An entry for `spec.authorities` of a policy that trusts this key.
+        roots: The TrustRoots that `authority` refers to. A key pair needs none.
+    """
 
     authority: Object
     roots: Sequence[Document] = ()
