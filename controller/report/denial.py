@@ -6,7 +6,8 @@ The first two images have a paragraph each. Further images are listed with their
 command that can be pasted. Only the parts before the help are ever shortened.
 
 The message has at most `MAX_MESSAGE` characters. In this module, `room` is the number of characters that a part may use.
-A "phrase" is the text of one finding: "policy, requirement: reason".
+A "finding" is one cause of a denial, and a "phrase" is its text: "policy, requirement: reason". The reason has the parts
+`expected` (what the policy requires) and `found` (what the image has).
 """
 
 import re
@@ -79,13 +80,15 @@ def help_texts(denied: Sequence[Report], general: Help = NO_HELP) -> list[str]:
 
 
 def _details(reports: Sequence[Report]) -> str:
-    """Return the command that evaluates the images as the webhook did; empty if there is none.
+    """Return the end of the message: "; details: " and a command that repeats the evaluation. Empty if no image needs it.
 
     The command names the namespace with `-n`. Otherwise the namespace of the user's kubeconfig would select the policies.
 
-    An image that is denied because its name lacks a digest is left out, because the command does not check that.
-    If the labels are too long, or a denying policy reads the object, the command may give another result, and a remark
-    says so.
+    Two kinds of image are left out: an image without a valid reference, and an image that is denied because its name lacks
+    a digest. The command does not check for a digest in the name.
+
+    The command gets the Pod's labels as flags, but not the Kubernetes object. Its result can differ if the labels are too
+    long to be listed, or if a denying policy reads the object. A remark then advises to pass the manifest with `-f`.
     """
     explainable = []
     for report in reports:
@@ -127,6 +130,7 @@ def _paragraph(report: Report, room: int, *, previous: Report | None = None) -> 
 
 
 def _next_step(report: Report) -> Step:
+    """Return the advice of the finding that the user should resolve first."""
     finding = leading_finding(report) or refusals(report)[0]
     return finding.next_step
 
@@ -136,7 +140,8 @@ def _image_name(report: Report) -> str:
     name = clip_middle(short_digests(clean(report.container_image.image)), _IMAGE_LENGTHS[0])
     if report.digest is None or "@" in name:
         return name
-    if report.reason and report.reason.code is Code.NOT_PINNED:  # the reader copies this name into the manifest
+    # An image that was denied for lack of a digest gets the complete name and digest, to be copied into the manifest.
+    if report.reason and report.reason.code is Code.NOT_PINNED:
         return f"{clean(report.container_image.image)}@{report.digest}"
     return f"{name}@{report.digest.short}…"
 

@@ -102,6 +102,7 @@ def _why_never_matches(registry: str, path: str) -> str:
         canonical = Reference.parse(f"{registry}/x/x").repository.registry
         if canonical != registry:
             return f"would never match; write {canonical}"
+    # A canonical name on Docker Hub has at least two path segments: `docker.io/nginx` is `docker.io/library/nginx`.
     if registry == DEFAULT_REGISTRY and "/" not in path and "**" not in path:
         return f"would never match; write {DEFAULT_REGISTRY}/library/{path}"
     for segment in path.split("/"):

@@ -86,7 +86,11 @@ def _case_branch(pattern: str, *, offered: list[str]) -> str:
 
 
 def _fish_lines() -> Iterator[str]:
-    """Yield a `complete` line per command and argument. In fish, `-l` is a long flag, `-s` a short one, `-a` values."""
+    """Yield a `complete` line per command and argument.
+
+    The options of fish's `complete`: `-n` is a condition, `-l` a long flag, `-s` a short flag, `-a` the offered words and
+    `-d` a description. `-f` offers no file names; `-x` does the same, and also requires a value.
+    """
     for command, summary in COMMANDS.items():
         yield f"complete -c sigward -n __fish_use_subcommand -f -a {command} -d {shlex.quote(summary)}"
         for flags, values in _arguments_of(command):

@@ -1,7 +1,8 @@
 """Read the workloads of a cluster once. Sigward need not be installed there. This module needs the extra `cluster`.
 
 Pods are grouped by the workload that owns them, such as a Deployment. A "waiting" workload has Pods still to create, so its
-Pod template is read too. A "gap" is a message about a part of the cluster that could not be read.
+Pod template is read too, and treated as a Pod. The `subjects` of a Pod are its images. A "gap" is a message about a part of
+the cluster that could not be read.
 """
 
 from collections import defaultdict
@@ -39,7 +40,7 @@ async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = defaultdict(list)  # by namespace, kind and name
     for pod in pods:
         if pod.subjects:
-            owner = await owners.of(pod.owner)
+            owner = await owners.of(pod.owner)  # follows the owners upwards, such as from a ReplicaSet to its Deployment
             pods_by_owner[pod.namespace, owner.kind, owner.name].append(pod)
     if not pods_by_owner and not gaps:
         scope = f"namespace {', '.join(namespaces)}" if namespaces else f"the cluster at {cluster.client.server}"
@@ -49,14 +50,14 @@ async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded
     for name in sorted({pod.namespace for pod in pods}):
         try:
             namespace_objects.append(await read_namespace(cluster.client, name))
-        except Undecided as error:  # a policy that needs the labels gives an unknown result
+        except Undecided as error:  # go on: only a policy that needs the labels gives an unknown result
             note(f"the labels of namespace {name} are unknown: {error.reason}")
     labels = labels_of(namespace_objects)
     items = []
     for namespace, kind, name in sorted(pods_by_owner):
         workload_pods = tuple(pods_by_owner[namespace, kind, name])
         subjects = tuple(subject for pod in workload_pods for subject in pod.subjects)
-        team = owner_of(subjects[0], labels, settings)
+        team = owner_of(subjects[0], labels, settings)  # the responsible team, from a label of the Pod or the namespace
         items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods))
     return Workloads(items, namespace_objects, gaps)
 

@@ -51,8 +51,9 @@ _NAMESPACE_KIND: Final = ("", "Namespace")
 class ManifestWorkload:
     """An object that names images. `file` is its file and line (`deploy.yaml:12`).
 
-    `placeholders` are the JSON pointers of the images that another program sets later. `origins` has file and line
-    of every image by its pointer. `template` is the source that `helm template` names for the object.
+    `subjects` are the images to verify. `placeholders` are the JSON pointers of further images, which are not verified
+    because another program sets them later. `origins` has file and line of every subject, by its JSON pointer. `template` is
+    the chart's file from which `helm template` rendered the object.
     """
 
     file: str
@@ -71,8 +72,9 @@ class Manifests(Struct, frozen=True):
     Attributes:
         workloads: The objects that name images.
         namespaces: The Namespaces.
-        skipped: Number of objects by unknown kind. They may run images.
-        notes: Messages about objects that a mistake in `imagePaths` probably hides. `skipped` leaves these objects out.
+        skipped: Number of objects by kind, for kinds that might run images, but whose image fields are unknown.
+        notes: Messages about probable mistakes in the setting `imagePaths`, which names the image fields of custom
+            resources. A kind with such a message is not in `skipped`.
     """
 
     workloads: tuple[ManifestWorkload, ...]
@@ -95,7 +97,8 @@ def read(
 
     Raises:
         Invalid: `InvalidFile` or `InvalidManifest` with file and line. Manifests without a workload are an error too:
-            nothing was checked, and that must not look like a pass. So is a Kustomization that may deploy other images.
+            nothing was checked, and that must not look like a pass. A Kustomization is not rendered, so it is an error if
+            it could deploy other images than the files name.
     """
     workloads: list[ManifestWorkload] = []
     namespaces: list[Document] = []
@@ -111,7 +114,7 @@ def read(
         object_namespace = document.namespace or namespace or _DEFAULT_NAMESPACE
         try:
             fields = table.image_fields(group_kind, document.value, object_namespace)
-        except Refused as error:
+        except Refused as error:  # `UnknownKind`: the table has no image fields for this kind
             if error.reason.code is not Code.UNKNOWN_KIND:
                 raise
             unknown_kinds[group_kind] += 1

@@ -29,7 +29,11 @@ class _EvidenceOpinion(Struct, frozen=True):
 
 
 class RunningOpinions:
-    """Keeps the opinions by Pod. A disagreement is reported once per workload, and again by a new leader."""
+    """Keeps the opinions by Pod, and reports a disagreement once per workload.
+
+    `_reported` holds the disagreements of the last `publish`. So a disagreement that ends and returns is reported again.
+    The set is only in memory: a replica that takes over the leader lease reports all disagreements again.
+    """
 
     def __init__(self, telemetry: Telemetry, warn: WarnOfDisagreement) -> None:
         self._telemetry = telemetry
@@ -49,7 +53,7 @@ class RunningOpinions:
         self._by_pod[pod] = tuple(dict.fromkeys(opinions))  # without duplicates
 
     def publish(self, pods: Collection[PodKey]) -> None:
-        """Forget all but these Pods, export the counts, and report the new disagreements."""
+        """Forget the Pods that are not in `pods`, export the counts, and report the new disagreements."""
         self._by_pod = {pod: opinions for pod, opinions in self._by_pod.items() if opinions and pod in pods}
         all_opinions = {entry for opinions in self._by_pod.values() for entry in opinions}
         # Evidence that several workloads share is counted once.

@@ -29,7 +29,9 @@ _EVIDENCE_KINDS: Final = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.ATTEST
 def compile_x509(
     authority: Authority, x509: X509, field: str, context: AuthorityContext, root: TrustedRoot | None
 ) -> CompiledAuthority | None:
-    """Compile an authority with certificates. `field` is the path of `x509`.
+    """Compile an authority with certificates. `field` is the path of `x509` in the policy.
+
+    `root` is the authority's optional trusted root, which supplies transparency logs and timestamp authorities.
 
     If a trust store in a Secret or ConfigMap cannot be read, the authority is undecided. Return None if the policy is wrong.
     `context.problems` then contains the reason.
@@ -54,7 +56,8 @@ def _create_verifier(
     authority: Authority, x509: X509, field: str, context: AuthorityContext, root: TrustedRoot | None
 ) -> X509Authority | UnavailableAuthority:
     identities = certificate_subject.parse_all(x509.identities, f"{field}.identities") if x509.identities else None
-    # All stores are read before any is checked, so that an unavailable Secret does not hide a mistake in the policy.
+    # Read all three stores before returning for an unavailable Secret. Reading raises `Invalid` for bad certificates in the
+    # policy itself, and an early return would hide that mistake.
     ca = _read_store(authority, x509.stores.ca, f"{field}.stores.ca", context)
     signing_authority = _read_store(authority, x509.stores.signing_authority, f"{field}.stores.signingAuthority", context)
     tsa = _read_store(authority, x509.stores.tsa, f"{field}.stores.tsa", context)

@@ -3,8 +3,8 @@
 An image must pass every policy that matches it. So two policies for the same images are contradictory in two cases: their
 lists of `digests` have nothing in common, or the first has `unsafeAllowUnsigned` while the second requires a signature.
 
-`sigward lint` calls `check` for all policies at once, and `ClusterLint` calls `check_policy` for a single policy.
-`finding.RULES` explains the rule names.
+`sigward lint` calls `check` for all policies at once. The webhook and the operator lint one policy of a cluster at a time,
+with `check_policy`. `finding.RULES` explains the rule names, such as `still-demanded`.
 """
 
 import difflib
@@ -23,7 +23,10 @@ _EVERY_IMAGE = "*/**"
 
 
 def check(policies: Sequence[LintedPolicy], neighbours: Neighbours, documents: Sequence[Document]) -> Iterator[LintFinding]:
-    """Report contradictions between policies, and TrustRoots to which no policy refers."""
+    """Report contradictions between policies, and the TrustRoots among `documents` to which no policy refers.
+
+    `neighbours` is an index of `policies`. It finds the policies with similar image patterns, to avoid comparing all pairs.
+    """
     # A pair has the lower index first, so that two policies are compared only once.
     index_pairs: set[tuple[int, int]] = set()
     for index, policy in enumerate(policies):
@@ -42,7 +45,10 @@ def check(policies: Sequence[LintedPolicy], neighbours: Neighbours, documents: S
 
 
 def check_policy(policy: LintedPolicy, other_policies: Sequence[LintedPolicy]) -> Iterator[LintFinding]:
-    """Report the contradictions with `other_policies` as findings of `policy`."""
+    """Report the contradictions with `other_policies` as findings of `policy`.
+
+    An `unsafeAllowUnsigned` in another policy is not reported here, because that finding belongs to the other policy.
+    """
     if not _may_contradict(policy):
         return
     for other in other_policies:
@@ -104,7 +110,10 @@ def _check_exception_names(
 
 
 def has_effect(compiled: TrustException, policies: Iterable[CompiledPolicy]) -> bool:
-    """Whether any of the policies and requirements that an exception names exists. None in `compiled` stands for all."""
+    """Whether an exception names an existing policy and an existing requirement of that policy.
+
+    In `compiled`, None for the policies or requirements stands for `*`. With `*` for both, it always counts as effective.
+    """
     if compiled.policies is None and compiled.requirements is None:
         return True
     for policy in policies:
@@ -132,8 +141,10 @@ def _can_match_same_image(first: LintedPolicy, second: LintedPolicy) -> bool:
 
 def _check_disjoint_digests(compared: LintedPolicy, reported: LintedPolicy) -> Iterator[LintFinding]:
     """Report lists of `digests` in `reported` that have no digest in common with a list in `compared`."""
+    # `required_digests` maps the index of a requirement in `spec.require` to its digests.
     compared_lists, reported_lists = required_digests(compared), required_digests(reported)
-    spend((len(compared_lists) + len(reported_lists)) ** 2)  # steps of lint's limit, for the comparisons below
+    # The work of linting can be limited. `spend` counts the comparisons below, and raises `Undecided` above the limit.
+    spend((len(compared_lists) + len(reported_lists)) ** 2)
     for compared_digests in compared_lists.values():
         for index, digests in reported_lists.items():
             if compared_digests.isdisjoint(digests) and not _either_excludes_the_other(compared, reported):

@@ -2,7 +2,8 @@
 
 An *authority* is a trusted signer of a policy. It verifies an in-toto statement, and returns the results as *facts*
 (`Verified`). `ContentAuthority` wraps an authority: it verifies the statement with the authority, and then checks its
-predicate.
+predicate. A *rule* only passes or fails a predicate. A *reader* also extracts values that the admission decision needs
+later, such as the findings of a scan.
 
 The caller caches the facts of every authority, by the evidence and the authority's `fingerprint`. The fingerprint of a
 `ContentAuthority` covers its rules, so the result of the rules is cached, too, and a long predicate is read only once.
@@ -102,18 +103,22 @@ class ContentAuthority:
         """Verify a statement as `EvidenceVerifier.verify`. A result whose content violates a rule has `problem` set.
 
         Raises:
-            Refused: As the authority; also `WrongFormat` if the evidence is not a statement.
-            NeedsStatus: As the authority.
+            Refused: `inner` refuses the evidence; or `WrongFormat` if the evidence is not a statement.
+            NeedsStatus: `inner` needs the revocation status of a certificate. The caller fetches it, and then resumes.
         """
         if not isinstance(evidence.content, Envelope):
             raise Refused(Code.WRONG_FORMAT, "not a statement", found=evidence.format)
-        # `map_facts` returns `check(verify())`. It also calls `check` if `verify` must first wait for a revocation status.
+        # `map_facts` returns `check(verify())`. After `NeedsStatus`, it applies `check` to the resumed verification.
         verify = partial(self.inner.verify, evidence, subject, now)
         check = partial(self.check, now=now)
         return map_facts(verify, check)
 
     def check(self, facts: tuple[Verified, ...], now: float) -> tuple[Verified, ...]:
-        """Check the content of facts that `inner` has verified. Their predicate is not changed: other checks share it."""
+        """Check the content of facts that `inner` has verified.
+
+        Several `ContentAuthority` objects can wrap the same `inner`. The caller then verifies a statement only once, and
+        passes the same facts to `check` of each object. So this method must not modify the predicate.
+        """
         # A statement with several signatures has several facts with the same predicate object, which is read only once.
         results_by_predicate: dict[int, ReadResult] = {}
         checked_facts = []
@@ -144,7 +149,8 @@ class ContentAuthority:
             predicate_type=predicate_type,
             now=now,
             claims=dict(fact.signer.claims),
-            is_unsigned_document=fact.holder is not None,  # `holder` is the signed index or manifest that contains it
+            # A document without a signature of its own is verified through its `holder`: a signed index or manifest.
+            is_unsigned_document=fact.holder is not None,
         )
         if isinstance(fact.predicate, RemotePredicate):
             # A long predicate stays in a worker process. `apply` pickles the function, and calls it there.
@@ -159,6 +165,8 @@ class ContentAuthority:
             created_at = min(created_at, result.created)
         age_problem, too_old_at = self._check_age(created_at, now)
 
+        # A document can name its image by digest. `platform_hashes` tell which platform of an index it describes, and
+        # `subject_hashes` are the digests that the reader found for the image.
         fact = replace(fact, platform_hashes=result.platform_digests)
         if self._reader:
             fact = replace(
@@ -175,7 +183,10 @@ class ContentAuthority:
         return replace(fact, valid_until=min(fact.valid_until, too_old_at, result.until))
 
     def _check_age(self, created_at: float | None, now: float) -> tuple[Reason | None, float]:
-        """Return why a statement is not known to be young enough, and when it will be too old (POSIX seconds)."""
+        """Return the problem with a statement's age, or None, and the time at which it becomes too old (POSIX seconds).
+
+        The time is infinite if there is no `max_age`, or if the statement fails already.
+        """
         if self._max_age is None:
             return None, math.inf
         expected = f"at most {_format_hours(self._max_age)} old"
@@ -201,7 +212,8 @@ def _read(reader: ContentReader | None, rules: Sequence[ContentRule], context: R
         raise
     except BaseException as error:  # noqa: BLE001 - a statement that cannot be read fails (CVE-2026-44310)
         result = ReadResult(problem=Reason(Code.INTERNAL, "the content could not be evaluated", found=type(error).__name__))
-    # Also note the digests that tell which platform of an index the document describes, even if it violates a rule.
+    # Find the digests by which the document names its image, even after a violation. They tell which platform of an index
+    # the result belongs to. `known` skips the digests that the reader has found already.
     further_digests = described_image.find_digests(context.predicate_type, predicate, known=result.subject_digests)
     return replace(result, platform_digests=result.platform_digests | further_digests)
 

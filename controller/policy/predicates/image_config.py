@@ -56,6 +56,7 @@ class ImageConfig(Struct, frozen=True):
             Refused: `DigestMismatch`, `Malformed`, `Ambiguous`, `LimitExceeded`.
         """
         digest.check(content, _DOCUMENT_NAME)
+        # `fold_names=False` allows names that differ only in letter case, because `Team` and `team` are distinct labels.
         raw_document = read_object(content, _DOCUMENT_NAME, limit=limits.manifest_bytes, fold_names=False)
         document = _members_ignoring_case(raw_document, "config", "created")
         run_settings = _members_ignoring_case(object_member(document, "config", _DOCUMENT_NAME), "Labels", "User")
@@ -76,7 +77,7 @@ class ImageConfig(Struct, frozen=True):
 
     @property
     def weight(self) -> int:
-        """The approximate memory in bytes."""
+        """The approximate memory in bytes, for the size limit of a cache."""
         return len(self.user) + sum(len(name) + len(value) + _LABEL_BYTES for name, value in self.labels.items())
 
     @property
@@ -123,10 +124,13 @@ class ConfigResult(Struct, frozen=True):
 class ConfigRules(Struct, frozen=True):
     """The validations of a requirement `config`.
 
+    Besides the configuration, a rule can read variables of the admission request, such as `namespace.labels`. `of` creates
+    the rules when the policy is compiled. `for_request` adds the variables of a request, and `evaluate` runs the rules.
+
     Attributes:
         validations: The rules. All of them must be true.
         fingerprint: Identifies the rules, and the values that they read from the request.
-        is_namespaced: Whether the policy belongs to a namespace.
+        is_namespaced: Whether the policy is a tenant's TrustPolicy. Its rules do not run in the thread of cluster policies.
         request: The variables of the request. Before `for_request` there are none, and a rule that reads one fails.
     """
 
@@ -143,13 +147,14 @@ class ConfigRules(Struct, frozen=True):
 
     @property
     def paths(self) -> tuple[Path, ...]:
-        """Everything that the rules read from the request."""
+        """The paths of the values that the rules read from the request, such as `namespace.labels`."""
         return request_paths(self.validations)
 
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> Self:
         """Return the rules for a request with the variables `values`.
 
         Results are cached by fingerprint, so the new fingerprint includes every value that the rules read from the request.
+        `hashes` computes the hash of such a value, once per request.
         """
         value_hashes = [(path, hashes.of(path, values)) for path in self.paths]
         if not value_hashes:

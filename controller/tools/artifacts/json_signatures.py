@@ -22,7 +22,7 @@ _CERTIFICATE: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+
 
 
 def read(content: bytes, raw: bytes, limits: Limits) -> Piece:
-    """Read a JSON document with a signature over `content`, or with an attestation."""
+    """Read `raw`, a JSON document with a signature or an attestation. `content` is the signed file."""
     document = read_object(raw, "the signature", limit=limits.attestation_bytes)
     if "mediaType" in document:
         return _to_piece(content, parse_bundle(raw, limits), limits)
@@ -92,7 +92,8 @@ def _to_piece(content: bytes, evidence: Evidence, limits: Limits) -> Piece:
     A statement may name the file by SHA-256 or SHA-512. If it names neither, SHA-256 is used, and the verification fails.
     """
     sha256, sha512 = digests_of(content)
-    # A plain signature is over the file itself, so the verifier needs its bytes.
+    # A plain signature is over the file itself, so the verifier needs its bytes. The verifier was made for images,
+    # where the signed bytes are the manifest. So the file is passed in the place of an image manifest.
     if not isinstance(evidence.content, Envelope):
         return Piece(with_image_manifest(evidence, content), sha256)
     subjects = statement.parse(evidence.content.payload, limits).subjects

@@ -1,4 +1,7 @@
-"""The entries of the list of publishers."""
+"""Read `publishers.yaml`: well-known projects, their images, and the signers that the projects document.
+
+Sigward writes a policy from an entry. The entry itself trusts no signer until a person applies that policy.
+"""
 
 from collections.abc import Iterable, Mapping
 from datetime import date
@@ -88,7 +91,7 @@ class Publisher(Struct, frozen=True, forbid_unknown_fields=True, rename="camel")
 
     @property
     def checked_images(self) -> tuple[str, ...]:
-        """The images that `make check-publishers` verifies: the samples, and the repositories that have no sample."""
+        """The images that `make check-publishers` verifies: the samples, and exact `images` that have no sample."""
         sampled_repositories = {sample.rpartition(":")[0] for sample in self.samples}
         repositories = [pattern for pattern in self.images if "*" not in pattern]
         return (*self.samples, *(repository for repository in repositories if repository not in sampled_repositories))

@@ -42,10 +42,12 @@ def _descriptor(media_type: str, content: bytes) -> dict[str, Any]:
 
 
 async def registry_secrets(spec: SignerSpec, read_secret: Callable[[str, str], Awaitable[bytes]]) -> list[PullSecret]:
-    """Return the Secret with which a Signer pushes, if any. `read_secret` takes the names of a Secret and its key.
+    """Return the registry login of a `Signer` resource: its Secret `registrySecretName`, or an empty list without one.
+
+    `read_secret(name, key)` returns a value of a Secret.
 
     Raises:
-        Undecided: The Secret cannot be used. An administrator can repair it while a request waits.
+        Undecided: The Secret cannot be used. This is not a final refusal, because an administrator can repair the Secret.
     """
     if not (name := spec.registry_secret_name):
         return []
@@ -59,6 +61,7 @@ class Pusher:
     """Attaches content to the images of a repository. Its methods raise `Undecided` or `Refused` if a request fails."""
 
     def __init__(self, transport: RegistryTransport, credentials: Credentials, repository: Repository) -> None:
+        # The client that reads from the registry. Callers use it, too, to read the image with the same credentials.
         self.source = RegistryClient(transport, credentials)
         self._transport, self._credentials, self._repository = transport, credentials, repository
         # The last endpoint is the registry itself; mirrors come before it.
@@ -135,7 +138,7 @@ class Pusher:
         """Send a request, answer the registry's challenges (HTTP 401), and return the successful answer."""
         transport, endpoint, repository = self._transport, self._endpoint, self._repository
         secret_logins = await logins_of(self._credentials, repository)
-        logins, _note = transport.with_cloud_login(endpoint, secret_logins, "")
+        logins, _note_for_errors = transport.with_cloud_login(endpoint, secret_logins, "")  # adds a cloud identity, if any
         login = logins.candidates[0]  # pushing tries only the first login; None means anonymous
         limit = transport.limits.manifest_bytes
         upload = Upload(method, media_type, body)

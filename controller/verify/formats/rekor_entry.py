@@ -68,7 +68,7 @@ class RekorEntry(Struct, frozen=True):
     Attributes:
         kind: The kind of entry.
         version: The version of the kind.
-        signatures: The signatures.
+        signatures: The signatures; at most one, because the comparison with the evidence accepts only a single signature.
         artifact: The hash of the signed bytes. For a DSSE envelope, that is its pre-authentication encoding.
         payload: The hash of an envelope's payload.
         envelope: The hash of an envelope as it is stored.

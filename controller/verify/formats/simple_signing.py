@@ -1,7 +1,8 @@
 """Parse OpenPGP simple signing: a signed OpenPGP message that contains a claim (containers-signature(5)).
 
 Only the packets of the message are parsed (RFC 9580, sections 4.2 and 10.3), after decompression: gpg compresses by default.
-The claim is parsed after its signature was verified, as containers-signature demands.
+The claim is a JSON document that names the image. It is not parsed here: containers-signature demands that its signature is
+verified first.
 """
 
 import bz2
@@ -72,7 +73,7 @@ def read(attachment: Attachment, limits: Limits) -> Evidence:
 def attach(signatures: bytes, content: bytes) -> list[bytes]:
     """Return a signed message (section 10.3) with `content` for each of the detached signatures.
 
-    Files are signed with detached signatures. In this form, they can be verified by the same code as images.
+    Files have detached signatures, but images have signed messages. After this conversion, the same code verifies both.
 
     Raises:
         Refused: `Malformed` unless all packets are signatures of version 4 or 6.

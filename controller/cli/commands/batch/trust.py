@@ -62,7 +62,7 @@ class TrustFiles:
         Raises:
             Invalid: A file with trusted signers cannot be used.
         """
-        # The cache key is the entry without the fields that name the artifact.
+        # Entries with the same signers share their policies. So the fields that name the artifact are cleared in the key.
         trust_fields = replace(entry, position=0, path="", signature=(), checksums="", package="", tag="", commit="")
         if trust_fields not in self._compiled:
             self._compiled[trust_fields] = self._compile(trust_fields)
@@ -105,6 +105,7 @@ class TrustFiles:
         else:
             trusted_roots = [self._roots.require(entry.root or PUBLIC_GOOD)]
         identity = TrustedIdentity(IdentityPattern("exact", entry.issuer), IdentityPattern("exact", entry.identity))
+        # A log entry is required, unless the trusted root has no transparency log that could supply it.
         return [
             KeylessAuthority("identity", root, [identity], log_required=bool(root.logs), limits=limits)
             for root in trusted_roots
@@ -122,6 +123,7 @@ class TrustFiles:
         # An SSH signature is made for a namespace, and the file may allow a key for some namespaces only.
         ssh_namespace = "git" if entry.type == "git" else "file"
         allowed_keys = ssh.allowed_signers(text, ssh_namespace)
+        # The name of a key becomes the name of its authority, so the key itself needs none.
         return [KeyedAuthority(key.name, [replace(key, name="")], limits=self._limits) for key in allowed_keys]
 
     def _x509_authority(self, entry: File) -> X509Authority:

@@ -33,7 +33,8 @@ def is_satisfied(
         text: The expression.
         is_accepted: Whether a licence is accepted.
         is_denied: Whether a licence is denied. It is called for `A WITH B`, which fails if `A` or `A WITH B` is denied.
-        references: Words (in lower case) that are identifiers, whatever their form.
+        references: Names (in lower case) that stand for licences which the caller knows, such as `licenseref-acme` or
+            `licence#1`. They count as identifiers whatever their form, and are passed to the callbacks as written.
 
     Raises:
         NoExpressionError: The text is not an expression.
@@ -53,6 +54,7 @@ def licences_in_expression(text: str) -> list[str]:
         licences.append(licence)
         return True
 
+    # The parser evaluates every operand, even if the result is already known. So the callback sees all licences.
     is_satisfied(text, is_accepted=record_and_accept, is_denied=lambda _: False)
     return licences
 

@@ -4,7 +4,7 @@ The source is the repository in the build command, unless the command replaces a
 (https://github.com/moby/buildkit/blob/master/docs/attestations/slsa-definitions.md) shows such a replacement:
 
 - `locals`: local files, such as another Dockerfile;
-- the arguments `context:NAME`: another context replaces a stage or a base image
+- the arguments `context`, `context:NAME` and `input:NAME`: another context replaces the files, a stage or a base image
   (https://docs.docker.com/reference/cli/docker/buildx/build/#build-context);
 - the argument `source`: another frontend reads the Dockerfile (`BUILDKIT_SYNTAX`);
 - no `frontend`, or an incomplete list of dependencies: build steps (LLB) replace the Dockerfile.
@@ -32,7 +32,10 @@ _CONTEXT_PREFIXES: Final = ("context:", "input:")
 
 
 def source(build: Build) -> BuildSource | str:
-    """Return the repository in the build command if the Dockerfile and all copied files come from it; else the reason."""
+    """Return the repository in the build command if the Dockerfile and all copied files come from it.
+
+    Otherwise return a text for the refusal, which says what the provenance shows instead.
+    """
     request = member(build.parameters, "request") if build.is_v1 else build.parameters
     if request.get("locals"):
         return "local files of the person who started the build"

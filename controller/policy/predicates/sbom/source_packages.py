@@ -4,6 +4,9 @@ Security trackers name the source package. Syft writes the source package into t
 `upstream=NAME@VERSION`, or the file name of a source RPM (github.com/anchore/syft, syft/pkg/cataloger/*/package.go). Trivy
 writes it outside of the package URL: in CycloneDX as properties (github.com/aquasecurity/trivy, pkg/sbom/io/encode.go), in
 SPDX as `sourceInfo` (pkg/sbom/spdx/marshal.go).
+
+`source_of` finds the source of a single package. For a large SBOM, `find_candidates` first selects the packages that are
+worth this work. It reads *columns*: lists with one value per package, in the order of the SBOM.
 """
 
 import re
@@ -74,7 +77,7 @@ def source_of(package: PackageUrl, component_source: str = "") -> PackageUrl | N
     if package.kind not in KINDS:
         return None
     sources_in_url = [detail.partition("=")[2] for detail in package.details if detail.startswith(_SOURCE_QUALIFIERS)]
-    # `details` is a set. If it has several sources, `min` makes sure that the same source is chosen every time.
+    # `details` is the set of the URL's qualifiers. If it has several sources, `min` chooses the same source every time.
     source_text = min(sources_in_url) if sources_in_url else component_source
     source_rpm = _SOURCE_RPM.fullmatch(source_text)
     if source_rpm:
@@ -84,23 +87,27 @@ def source_of(package: PackageUrl, component_source: str = "") -> PackageUrl | N
     if not name or not name.isascii():
         return None
 
-    # Debian builds the package `1.2-3+b1` from the source `1.2-3`. Both are treated as the version of the package.
+    # Debian rebuilds the unchanged source `1.2-3` as the package `1.2-3+b1`. If only this suffix differs, the source gets
+    # the package's version, `1.2-3+b1`. So does a source without a version.
     version_suffix = package.version_with_epoch.removeprefix(version)
     if not version or _REBUILD_SUFFIX.fullmatch(version_suffix):
         version = package.version
 
-    # The epoch is a qualifier: `xz-libs@5.6.1-1?epoch=1&upstream=xz-5.6.1-1.src.rpm` must become `xz@5.6.1-1?epoch=1`.
-    # A file name never has an epoch, whereas a source version that is stated separately is already complete.
+    # An RPM's epoch is a qualifier, not a part of `version`. The source inherits the qualifiers if its version lacks the
+    # epoch: if the version is the package's, or comes from the file name of a source RPM. For example, the source of
+    # `xz-libs@5.6.1-1?epoch=1&upstream=xz-5.6.1-1.src.rpm` is `xz@5.6.1-1` with `epoch=1`. Other versions are complete.
     needs_epoch_of_package = source_rpm is not None or version == package.version
     details = package.details if needs_epoch_of_package else frozenset[str]()
 
-    vendor, slash, _ = package.name.rpartition("/")
+    vendor, slash, _ = package.name.rpartition("/")  # the source keeps the vendor: `debian` in `debian/liblzma5`
     source = replace(package, name=f"{vendor}{slash}{name.lower()}", version=version, original_name=name, details=details)
     return None if source == package else source
 
 
 def source_names_in_properties(properties_column: Iterable[Any]) -> list[str]:
     """Return the name of the source package for the `properties` of every CycloneDX component; "" for none.
+
+    The result is only searched by `find_candidates`. So several names of one component are simply joined with spaces.
 
     Raises:
         LookupError, TypeError: A property does not have the form of the specification.
@@ -115,10 +122,10 @@ def source_names_in_properties(properties_column: Iterable[Any]) -> list[str]:
 def find_candidates(denied: Collection[tuple[str, str]], purls: Sequence[str], component_sources: Sequence[str]) -> set[int]:
     """Return the positions of all packages that may be built from a denied source package.
 
-    For speed, a column is encoded as a single text with a line per package, and searched as a whole.
+    For speed, `purls` and `component_sources` are each encoded as one text with a line per package, and searched as a whole.
 
     Args:
-        denied: Types and names, without their vendor; `*` stands for any part.
+        denied: Pairs of a type and a name without vendor, such as `("deb", "xz-*")`. `*` stands for any part of a name.
         purls: The package URLs, "" for none.
         component_sources: For every package, a text with the source package that is stated outside of the package URL.
     """
@@ -151,9 +158,10 @@ def _search_lines(lines: bytes, search_bytes: bytes, purls: Sequence[str], kind:
 
 
 def _search_bytes(pattern: str, prefix: str = "") -> bytes:
-    """Return bytes that occur in every text in which a name that matches `pattern` follows `prefix`.
+    """Return a literal substring to search for. A line without it cannot have `prefix` and a name that matches `pattern`.
 
-    For `xz-*` and `upstream=` they are `upstream=xz-`. A `+` is treated as a wildcard, because the text may escape it.
+    With the prefix `upstream=`, the pattern `xz-*` gives `upstream=xz-`. The pattern `*-utils` gives only `-utils`, because
+    unknown text follows the prefix. A `+` is treated as a wildcard, because a package URL can write it as `%2b`.
     """
     first_part, *later_parts = pattern.replace("+", "*").split("*")
     if not first_part and any(later_parts):  # the pattern begins with a wildcard: take its longest literal part
