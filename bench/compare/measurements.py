@@ -1,5 +1,6 @@
 """The measurements. In every round all sides get the same new images, and they take turns to go first."""
 
+import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import AsyncExitStack
@@ -14,6 +15,8 @@ from bench.compare.workloads import Workload
 from controller.tools.demo.images import Image
 
 GROUPS = ("cold", "burst", "warm", "cpu", "sbom", "index", "memory", "start", "verify")
+_SECONDS_TO_SETTLE = 2
+"""The pause before memory is read. Sigward returns free memory to the system a second after a burst."""
 _SBOMS = (Workload.SBOM_IN_TAGS, Workload.SBOM_IN_BUNDLES)
 _ONE_BY_ONE = 15
 _DISTANCE = 20
@@ -68,6 +71,7 @@ class Comparison:
                 if group in groups:
                     await measure(sides)
             if "memory" in groups:
+                await asyncio.sleep(_SECONDS_TO_SETTLE)
                 self._add("resident memory after the rows above, MiB", [{side.name: side for side in sides}], _memory)
 
     async def _cold(self, sides: Sequence[Running]) -> None:
