@@ -72,7 +72,7 @@ class CollectionAllowance:
         """Adjust the threshold after a connection was opened or closed."""
         allowed_objects = min(count, _MAX_ALLOWED_CONNECTIONS) * _OBJECTS_PER_CONNECTION
         threshold_without_allowance = gc.get_threshold()[0] - self._allowed_objects
-        if threshold_without_allowance <= 0:  # `collect_seldom` has set a new threshold since the last call
+        if threshold_without_allowance <= 0:  # `reduce_garbage_collection` has set a new threshold since the last call
             threshold_without_allowance = _GC_THRESHOLD
         gc.set_threshold(threshold_without_allowance + allowed_objects)
         self._allowed_objects = allowed_objects

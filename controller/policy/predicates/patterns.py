@@ -60,6 +60,6 @@ def describe_patterns(patterns: Iterable[UriPattern]) -> str:
 
 def _to_regex(text: str) -> str:
     """Translate a pattern into a regular expression: `**` becomes `.*`, `*` becomes `[^/]*`, and the rest is escaped."""
-    parts = text.replace("**", "\0").split("*")  # the null character keeps the place of `**`
-    escaped = [".*".join(map(re2.escape, part.split("\0"))) for part in parts]
-    return "[^/]*".join(escaped)
+    # A stretch is the text between two `**`.
+    stretches = ["[^/]*".join(map(re2.escape, stretch.split("*"))) for stretch in text.split("**")]
+    return ".*".join(stretches)

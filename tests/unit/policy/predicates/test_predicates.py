@@ -258,3 +258,7 @@ def test_the_reason_names_the_denied_package() -> None:
     assert found == Reason(
         Code.PACKAGE_DENIED, "a denied package is in the image", "none of pkg:npm/express@<5", "pkg:npm/express@4.21.2"
     )
+
+
+def test_a_null_character_in_a_pattern_is_no_wildcard() -> None:
+    assert not UriPattern("https://example.com/\0/*").matches("https://example.com/any/path/main")
