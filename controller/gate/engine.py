@@ -51,7 +51,10 @@ class CurrentPolicies(Protocol):
 
 
 class _RecompilationInput(Struct, frozen=True):
-    """The documents to compile again when a trusted root or KMS key changes, and the version of the roots that they have."""
+    """The documents to compile again when a trusted root or KMS key changes.
+
+    `roots_version` is the result of `Engine._roots_version` before the documents were last compiled.
+    """
 
     documents: Sequence[Document]
     roots_version: object
@@ -64,14 +67,15 @@ class Engine:
         settings: Registries, trusted roots and limits.
         telemetry: Counts lookups and shows the policies in force.
         clock: Returns POSIX seconds.
-        in_cluster: Whether the process can share evidence through a cluster.
+        in_cluster: Whether the process has access to a cluster, whose Secrets can store evidence for registry outages.
         is_replica: True in a replica of the webhook, False in the operator. A replica favours speed: it uses `sharedCache`,
             ignores `secondOpinion: Report`, and may skip signatures that cannot change a verdict. The operator does none of
             this, because it needs the complete and current answers of registries.
 
     Attributes:
         gate: Evaluates images.
-        outage_gate: The same object as `gate` if evidence is stored in the cluster for registry outages; otherwise None.
+        outage_gate: `gate` if evidence is stored in Secrets for registry outages; otherwise None. If it is set, the owner of
+            the engine must connect it to these Secrets.
         credentials: Sigward's own registry credentials.
         source: The registries, accessed with these credentials.
     """
@@ -124,8 +128,9 @@ class Engine:
             hosts=silent_hosts,
             is_replica=is_replica,
         )
-        shares_evidence = in_cluster and settings.cache.shared_secrets and settings.cache.max_stale
-        self.outage_gate = self.gate if shares_evidence else None
+        # An empty name prefix for the Secrets, or a maximum age of 0, turns the stored evidence off.
+        stores_evidence = in_cluster and settings.cache.shared_secrets and settings.cache.max_stale
+        self.outage_gate = self.gate if stores_evidence else None
 
     def _may_have_private_address(self, host: str) -> bool:
         return host in self._configured_hosts or host in self._policy_hosts
@@ -180,7 +185,7 @@ class Engine:
         )
 
     def mirrored(self, name: str, source: Tuf) -> TrustedRoot | Reason:
-        """Return the current trusted root of a TUF repository, or the reason why there is none."""
+        """Return the trusted root last fetched from the TUF repository of the TrustRoot `name`, or why none was."""
         return self._roots.find_mirrored(name, source.url, source.root)
 
     def missing_roots(self) -> frozenset[str]:
@@ -208,7 +213,11 @@ class Engine:
             self.use(snapshot)
 
     def use(self, snapshot: Snapshot) -> None:
-        """Allow the registries and refresh the trusted roots and keys that a new snapshot names, and log its errors."""
+        """Announce that a snapshot is in force.
+
+        Its registries may then have private addresses, and its trusted roots and KMS keys are refreshed in the background.
+        Its errors are logged.
+        """
         self._policy_registries = snapshot.named_registries
         self._policy_hosts = frozenset(map(api_host, snapshot.named_registries))
         _log_errors(snapshot)

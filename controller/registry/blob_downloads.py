@@ -1,4 +1,7 @@
-"""Download the blobs of a round of the search for evidence (`discovery.py`), within the memory budget of all lookups.
+"""Download the blobs that hold signatures and attestations, within a memory budget that all lookups share.
+
+A *lookup* searches a registry for the evidence of an image. It works in *rounds*, each of which fetches a limited number of
+blobs.
 
 Small blobs are downloaded at once, without waiting for the budget. The bytes of all remaining blobs are reserved in a single
 step: two lookups that both waited for a second reservation could deadlock.
@@ -30,7 +33,8 @@ _UNRESERVED_BYTES: Final = 128 * KIB
 class BlobKey(Struct, frozen=True, gc=False):
     """Identifies a download.
 
-    The size is a part of the key: a layer with a false size must not spoil the blob for the layer with the true size.
+    Two layers may name the same digest with different sizes. The download with the false size fails. The size is a part of
+    the key, so that the layer with the true size gets a separate download.
     """
 
     repository: Repository
@@ -99,7 +103,9 @@ class BlobDownloads:
     def _start_download(self, key: BlobKey, blob: Descriptor) -> None:
         limit = max(self._limits.attestation_bytes, self._limits.signature_bytes)
         if blob.media_type == media_types.SIMPLE_SIGNING:
-            # The payload of a cosign signature can usually be computed. If `data` has it, `Source.blob` sends no request.
+            # The payload of a cosign signature can usually be computed from the image's repository and digest. If `data`
+            # has it, `Source.blob` sends no request. The lookup in progress names the image's repository if the signatures
+            # are stored in another one. The timeout has no effect here: `current_lookup` only needs it to start a lookup.
             with current_lookup(self._limits.lookup_timeout) as lookup:
                 image_repository = lookup.image_repository or key.repository
                 blob = replace(blob, data=predicted_payload(blob, image_repository, self._image))

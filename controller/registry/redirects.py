@@ -30,7 +30,7 @@ async def after_redirect(transport: RegistryTransport, call: Call, answer: Answe
             repeated = await transport.fetch(replace(call, url=answer.url, authorization=header))
             if repeated.status == HTTPStatus.UNAUTHORIZED:
                 transport.authenticator.drop_token(header)
-            # Keep the login of the original request: callers ask which login was used at the first host.
+            # `sent_as` must keep naming the first host and its credentials. Callers compare it with the host that answered.
             answer = replace(repeated, sent_as=answer.sent_as)
     # A 404 that does not prove absence is an error. A HEAD is exempt: its answer has no body to judge by, so the caller
     # repeats the request with GET, and that answer is checked here.
@@ -52,9 +52,10 @@ def _forwarded_repository(call: Call, answer: Answer) -> str:
 
 
 def _proves_absence(call: Call, answer: Answer) -> bool:
-    """Whether a 404 comes from a registry to which the request was forwarded, and is not about a blob.
+    """Whether a 404 after a redirect proves that the content does not exist.
 
-    A blob is only requested if a manifest lists it, so its 404 is a fault of the other host.
+    It does only if the other host is a registry, and was asked for the same content. For a blob it never does: a blob is
+    only requested if a manifest lists it, so its 404 is a fault of the other host.
     """
     if call.url.parent.name == "blobs" or not _forwarded_repository(call, answer):
         return False

@@ -34,8 +34,9 @@ _RULES_WITHOUT_WARNING: Final = frozenset({*COMPILATION_RULES, "unused-trust-roo
 applied before its policies.
 """
 _RULES_ABOUT_MISSING_OBJECTS: Final = frozenset({"exception-names-nothing", "trust-unavailable"})
+"""Rules that report a reference to an object that may not exist yet, such as a policy or a TrustRoot."""
 _WATCH_DELAY: Final = 0.8
-"""Seconds until an object that the same `kubectl apply` created is in force."""
+"""Seconds to wait until the watch of the cluster has reported an object that the same `kubectl apply` created."""
 _LOG: Final = logging.getLogger("sigward.admission")
 
 
@@ -65,13 +66,14 @@ class LintWarnings:
 
     async def __call__(self, document: Document, now: float, deadline: float) -> tuple[str, ...]:
         """Return the warnings that are known at `deadline` (loop time). `now` is in POSIX seconds."""
+        # A cluster-scoped object has the namespace "". It is never skipped, even while "" is in the set.
         if document.namespace and document.namespace in self._busy_namespaces:
             return ()
         self._busy_namespaces.add(document.namespace)
         result = None
         started = asyncio.get_running_loop().time()
         try:
-            # Half of the time is a reserve: a late answer would deny a valid object.
+            # Use at most half of the remaining time. If the webhook misses its deadline, the API server rejects the object.
             async with asyncio.timeout(min((deadline - started) / 2, self._limits.lint_timeout)):
                 result = await self._lint(document, now)
                 # The object that seems to be missing may have been created by the same `kubectl apply`, a moment ago. Wait
@@ -97,7 +99,10 @@ class LintWarnings:
             worker.thread.shutdown(wait=False, cancel_futures=True)
 
     async def _lint(self, document: Document, now: float) -> "cluster.LintResult | None":
-        """Read the Secrets and ConfigMaps that an object names, and lint it together with the objects in force."""
+        """Lint an object together with the objects in force, and with the Secrets and ConfigMaps that it names.
+
+        Return None if no policies are loaded yet.
+        """
         worker = self._tenant_worker if document.namespace else self._cluster_worker
         referenced: Sequence[Document] = ()
         if references := references_of(document, self._limits):

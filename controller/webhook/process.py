@@ -120,6 +120,8 @@ class Replica:
         self.telemetry = Telemetry()
         self._engine = Engine(settings, self.telemetry, clock, in_cluster=options.cluster is not None, is_replica=True)
         self._table = ImageTable(settings.image_paths, settings.limits)
+        # Keeps the replica unready until the trusted roots of its first policies are fetched, or `roots.startWait` is over.
+        # `_use_policies` starts the wait, and `_apply_new_roots` ends it.
         self._root_wait = StartWait(settings.roots.start_wait)
         self._cluster: ReplicaCluster | None = None
         self._certificate_watch: Watched[ServingCertificate] | None = None
@@ -159,7 +161,8 @@ class Replica:
         if options.cluster is not None:
             self._cluster = await self._connect_cluster(options.cluster)
             self.policies = self._cluster.policies
-            # If evidence is shared through Secrets, let the gate read them when a registry is unavailable.
+            # `outage_gate` is set if the operator stores evidence in Secrets. The gate calls `read` to get that evidence
+            # when a registry is unavailable.
             if self._engine.outage_gate is not None:
                 self._engine.outage_gate.read = self._cluster.shared_evidence(settings.cache.shared_secrets)
         if options.certificate is not None:
@@ -260,7 +263,7 @@ class Replica:
         await self._health.stop()
 
     def _on_verdict(self, review: Review, reports: Sequence[Report], line: Mapping[str, Any]) -> None:
-        """Send notifications and write Events. An error here must not change the answer."""
+        """Send notifications and write Events for an answered review. `line` holds the fields of its audit log line."""
         try:
             if self._notifier is not None and not line["allowed"]:
                 self._notifier.notify("Refused", line)
@@ -285,7 +288,11 @@ class Replica:
             self._cluster.warn_namespace(namespace, reason, text)
 
     async def _check_files(self) -> None:
-        """Once per second: load changed files and trusted roots, and close connections that never sent a request."""
+        """Do the periodic work, once per second.
+
+        Log when the replica first becomes ready, load changed files and trusted roots, and close connections that never sent
+        a request.
+        """
         while True:
             if not self._has_logged_ready and not self.not_ready():
                 self._has_logged_ready = True
@@ -298,7 +305,7 @@ class Replica:
             self._admission.close_unused_connections()
 
     async def _apply_new_roots(self) -> None:
-        """Compile the policies again if trusted roots have changed. A new replica is not ready while roots are missing."""
+        """Compile the policies again if trusted roots have changed, and stop waiting for the roots that have arrived."""
         has_policies = self.policies.current is not None
         # Read this before the compilation. A root that arrives during the compilation is not yet in the compiled policies,
         # so it must count as missing until the next call.

@@ -1,8 +1,12 @@
 """Make glibc's allocator keep freed memory while long payloads arrive, and return it to the system afterwards.
 
-By default, glibc returns the buffers of every SBOM at once, and the next SBOM needs 650 page faults to get them back. After
-a burst it returns too little, because small objects remain between the freed buffers. With another C library, this module
-does nothing.
+A long payload is a large attestation, such as an SBOM. glibc's defaults cause two problems with a burst of them:
+
+- During the burst, glibc returns the buffers of each payload as soon as they are freed. The next payload needs about 650
+  page faults to get them back. `keep_freed_memory` prevents this.
+- After the burst, glibc keeps the free memory that lies between small live objects. `HeapTrimmer` returns it.
+
+With another C library, this module does nothing.
 """
 
 import asyncio

@@ -116,6 +116,7 @@ def run(arguments: argparse.Namespace) -> int:
 
     with waiting_notice("the registries"):
         recorder, reports = asyncio.run(_record(images, arguments, settings, policies))
+    # A record with an unanswered request would be incomplete. A definite answer, such as "not found", is recorded.
     if recorder.unanswered:
         source = f"{len(recorder.unanswered)} lookups"
         raise Undecided(Code.REGISTRY_ERROR, f"nothing was recorded: {recorder.unanswered[0]}", source=source)
@@ -176,7 +177,8 @@ async def record_evidence(recorder: Recorder, reference: Reference, settings: Se
     nested = await nested_indexes(recorder, reference.repository, image, settings.limits)
     entries = [entry for index in (image, *nested) for entry in index.manifests]
     platform_digests = [digest for _, digest in buildkit.platforms(entries)][: settings.limits.platforms_per_index]
-    # Errors are suppressed below, because the recorder stores them like any answer.
+    # Errors are suppressed below, because the recorder has already seen them. It records a `Refused` as an answer. It adds
+    # an `Undecided` to `recorder.unanswered`, and `run` then writes no record.
     for digest in platform_digests:
         with suppress(Refused, Undecided):
             manifest = await recorder.resolve(Reference(reference.repository, tag=None, digest=digest))

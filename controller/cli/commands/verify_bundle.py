@@ -94,7 +94,7 @@ def run(arguments: argparse.Namespace) -> int:
     """
     limits = Limits()
     settings = options.with_verification_flags(Settings(), arguments)
-    # The same trusted signer, once per trusted root.
+    # An authority verifies the trusted signer under one trusted root. The file of `--trusted-root` may hold several roots.
     authorities = [_build_authority(arguments, root, limits) for root in _read_trusted_roots(arguments, settings)]
 
     # A file whose name looks like a digest can be written as ./sha256:….
@@ -106,11 +106,13 @@ def run(arguments: argparse.Namespace) -> int:
     raw = _read_limited(arguments.bundle, "--bundle", limits.attestation_bytes)
 
     refusals_by_line: dict[int, Reason] = {}
-    for line, text in split_bundles(text_files.as_utf8(raw)).items():
+    for line, text in split_bundles(text_files.as_utf8(raw)).items():  # a file with a single bundle gives line 0
         try:
             attachment = Attachment(_PLACEHOLDER_ORIGIN, media_type="", artifact_type="", annotations={}, payload=text)
             evidence = bundle.parse(attachment, limits)
-            if content is not None:  # some keys, such as Ed25519, sign the content itself and not its digest
+            # Some keys, such as Ed25519, sign the content itself and not its digest. For an image that content is its
+            # manifest, so the file is passed in place of a manifest.
+            if content is not None:
                 evidence = with_image_manifest(evidence, content)
             verified = _verify_under_any_root(authorities, evidence, digests)
             if arguments.second_opinion:
@@ -190,7 +192,7 @@ def _verify_under_any_root(authorities: list[EvidenceVerifier], evidence: Eviden
 
 
 def _verify_for_any_digest(authority: EvidenceVerifier, evidence: Evidence, digests: list[Digest]) -> Verified:
-    """Verify the evidence for the first digest that it names: a statement may use SHA-256 or SHA-512."""
+    """Verify the evidence for the first of the artifact's digests that it names: it may use SHA-256 or SHA-512."""
     first_refusal: Refused | None = None
     for digest in digests:
         try:
@@ -199,7 +201,7 @@ def _verify_for_any_digest(authority: EvidenceVerifier, evidence: Evidence, dige
             if first_refusal is None:
                 first_refusal = error
             if error.reason.code is not Code.WRONG_DIGEST:
-                break
+                break  # the digest is not the problem, so another digest would not help
         else:
             return verified
     raise first_refusal or Refused(Code.WRONG_DIGEST, "there is no digest to verify")

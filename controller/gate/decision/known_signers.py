@@ -37,7 +37,7 @@ def lasting_name(signer: Signer) -> tuple[str, str]:
 
 
 def is_known(policy: CompiledPolicy, signer: Signer, image: Reference | None) -> bool:
-    """Return whether the policy confirms the signer for this image."""
+    """Return whether `spec.knownSigners` lists the signer for this image. An item without `images` covers every image."""
     name, issuer = lasting_name(signer)
     # A keyless signer (it has an issuer) may be listed with the `*` for all Git tags, or with its exact identity.
     names = {name, signer.identity} if issuer else {name}
@@ -52,9 +52,10 @@ def is_known(policy: CompiledPolicy, signer: Signer, image: Reference | None) ->
 
 
 def refuse_new_signers(policy: CompiledPolicy, findings: Findings) -> Findings:
-    """Return the findings in which the evidence of signers outside `spec.knownSigners` is refused."""
+    """Return a copy of the verified evidence in which the signatures and attestations of new signers are refused."""
     pieces = []
     for piece in findings.pieces:
+        # A piece is a signature or an attestation. It has a result per authority, keyed by the authority's fingerprint.
         results = {
             fingerprint: _keep_known_signers(policy, result, findings.reference)
             for fingerprint, result in piece.results.items()
@@ -65,7 +66,7 @@ def refuse_new_signers(policy: CompiledPolicy, findings: Findings) -> Findings:
 
 def _keep_known_signers(policy: CompiledPolicy, result: VerificationResult, image: Reference | None) -> VerificationResult:
     """Return the verified facts by known signers, or a refusal if all signers are new. An error stays as it is."""
-    if not isinstance(result, tuple) or not result:
+    if not isinstance(result, tuple) or not result:  # a result is a tuple of verified facts, or else an error
         return result
     known_facts = tuple(fact for fact in result if is_known(policy, fact.signer, image))
     if known_facts:

@@ -36,7 +36,8 @@ def evaluate_policy(
         policy: The policy.
         findings: The verified evidence of the image.
         revoked_signers: The signers that this policy or a cluster policy revokes.
-        revoked_by_namespace: The signers that the enforcing policies of the namespace revoke.
+        revoked_by_namespace: The signers that the enforcing policies of the namespace revoke. They are kept apart because
+            they may only make a result stricter: a namespace must not hide a failing statement by revoking its signer.
     """
     if policy.revoked.digests:
         revoked_result = check_revoked(policy, (findings.digest, *findings.aliases), findings.child_digests)
@@ -80,12 +81,15 @@ def _unreadable_platform_results(
     """
     if not policy.revoked.digests:
         return []
+    # A requirement with `platforms: Index` uses only the evidence of the index. Its result may name a platform that an SBOM
+    # in the index describes, but that platform was not evaluated itself.
     evaluated_platforms = {
         result.platform for result in requirement_results if result.coverage.platforms is not Platforms.INDEX
     }
     results = []
     for platform in findings.platforms:
         is_evaluated = policy.each_platform or platform.name in evaluated_platforms
+        # If the manifest of a platform could not be read, `platform.findings` is the error.
         if is_evaluated and not isinstance(platform.findings, Findings):
             results.append(evaluate_without_digest(policy, error=platform.findings))
     return results
@@ -115,9 +119,10 @@ def evaluate_without_digest(policy: CompiledPolicy, error: Refused | Undecided) 
             effects = stricter(effects, outcome_effects(policy, requirement, error_outcome, error.reason))
     if policy.revoked.digests:
         needs_digest = True
+        # The unknown digest might be a revoked one. The image is treated as revoked, unless the registry has an outage.
         if is_treated_as_revoked(policy, error):
             effects = stricter(effects, Effects(effect=revocation_effect(policy), enforced=Effect.DENY))
-        else:  # the registry is unavailable
+        else:  # an outage: the policy's `onUnavailable` decides
             effects = stricter(effects, undecided_effects(policy, error.reason))
     return PolicyResult(
         policy.id,
@@ -136,9 +141,10 @@ def fail_policy(policy: CompiledPolicy, reason: Reason, manifest_error: Refused 
     It denies within its mode; `onUnavailable` never applies. `manifest_error` says why the image's digest or manifest could
     not be read, if that is so.
     """
-    effect = CEILING[policy.mode]
+    effect = CEILING[policy.mode]  # the strictest effect that the mode allows
     outcome = Outcome.UNDECIDED if reason.code is Code.NAMESPACE_UNKNOWN else Outcome.FAILED
-    # An invalid cluster policy in mode Warn only warns, but it still denies an image that might have a revoked digest.
+    # A cluster policy denies a revoked digest in every mode, even if the policy is invalid. An image with an unreadable
+    # manifest might have such a digest. So it is denied too, unless the cause is an outage of the registry.
     revokes_beyond_mode = bool(policy.revoked.digests) and revocation_effect(policy) > effect
     if revokes_beyond_mode and manifest_error is not None and is_treated_as_revoked(policy, manifest_error):
         effect = revocation_effect(policy)

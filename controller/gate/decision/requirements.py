@@ -5,6 +5,9 @@ undecided.
 
 The *outcome* is Pass, Missing, Failed or Undecided. The policy turns the outcome into an *effect*: ignore, audit, warn or
 deny. A result has two effects: `effect` is the real effect, and `enforced` is the effect if all modes were Enforce.
+
+A *fact* is a verified signature or statement. A *check* is the line of the report that says why a piece of evidence was
+accepted or rejected.
 """
 
 import math
@@ -44,9 +47,9 @@ def evaluate_requirement(
 ) -> RequirementResult:
     """Evaluate a requirement, ignoring the evidence of `revoked` signers.
 
-    If the policy's `newSigners` warns or denies, the requirement is evaluated again with `spec.knownSigners` alone, and the
-    stricter result applies. So the failing statement of a new signer still fails the image, and its passing statement or VEX
-    statement does not save it.
+    A signer is *new* if an authority trusts it, but the policy's `spec.knownSigners` does not list it. If the policy's
+    `newSigners` warns or denies, the requirement is evaluated a second time, without the evidence of new signers. The
+    stricter result applies. So the evidence of a new signer can fail an image, but cannot give it a clean pass.
     """
     result = _evaluate_rule(policy, requirement, findings, revoked)
     if policy.new_signers < Effect.WARN:
@@ -65,15 +68,22 @@ def _apply_new_signers(
     result: RequirementResult,
     known_signers_result: RequirementResult,
 ) -> RequirementResult:
-    """Add the effect of `newSigners` to the `result` for all signers, given that the known signers alone do not pass."""
+    """Return the result of a requirement that does not pass with the known signers alone.
+
+    `result` is the evaluation with all trusted signers, and `known_signers_result` the one without the new signers.
+    `policy.new_signers` is Warn or Deny here.
+    """
     # `ceiling` is the strictest effect that the mode allows.
     new_signer_effects = Effects(effect=min(policy.new_signers, requirement.ceiling), enforced=policy.new_signers)
     if result.outcome is not Outcome.PASS:
-        # It does not pass with all signers either. Keep that result, and be no stricter than a plain failure would be.
+        # Neither evaluation passes, so report `result`. Without the new signers, the outcome may differ and have a
+        # stricter effect. That effect applies too, but only up to the effect of `newSigners`.
         return _raise_effects(result, milder(new_signer_effects, effects_of(known_signers_result)))
 
+    # From here on, the requirement passes only because of a new signer.
     if policy.new_signers is not Effect.WARN and known_signers_result.outcome is Outcome.UNDECIDED:
-        # The unread evidence may be by a known signer, so the denial is not certain.
+        # Some evidence could not be read, and it may be by a known signer. So the denial is not certain: the result is
+        # undecided, and gets the policy's effect for an undecided result.
         undecided_result = replace(
             known_signers_result, effect=result.effect, enforced=result.enforced, signed=result.signed
         )
@@ -83,7 +93,8 @@ def _apply_new_signers(
     signers = [signed_by.signer for signed_by in result.signed]
     reason = new_signer_reason(policy, findings, signers, known_signers_result.checks)
     if policy.new_signers is Effect.WARN:
-        # Leave the outcome at Pass: in an outage, only images that have passed can start again.
+        # Only warn, and leave the outcome at Pass. During a registry outage, cached evidence admits an image only if its
+        # outcome was Pass, and a warning must not prevent that.
         return _raise_effects(replace(result, reason=reason), new_signer_effects)
     failed_result = replace(result, outcome=Outcome.FAILED, reason=reason, checks=known_signers_result.checks)
     return _raise_effects(failed_result, new_signer_effects)
@@ -113,11 +124,13 @@ def _evaluate_rule(
             assert_never(requirement.rule)
 
     outcome, reason = evaluation.outcome, evaluation.reason
+    # The facts of a failure are trusted statements whose content breaks the rule. Without facts, no evidence was accepted.
     has_failing_statement = outcome is Outcome.FAILED and bool(evaluation.facts)
     effects = outcome_effects(policy, requirement, outcome, reason, has_failing_statement=has_failing_statement)
     if outcome is Outcome.PASS and (warning := _summarize_warnings(evaluation.facts)):
         reason = warning
         effects = Effects(effect=min(Effect.WARN, requirement.ceiling), enforced=Effect.WARN)
+    # With `select: All`, every statement must pass. Adding a passing one does not help: the failing one must be removed.
     selects_all = isinstance(requirement.rule, CompiledAttestation) and requirement.rule.select is Select.ALL
     return RequirementResult(
         requirement.name,
@@ -183,7 +196,8 @@ def _passing_signers(evaluation: Evaluation) -> tuple[SignedBy, ...]:
     """
     if evaluation.outcome is not Outcome.PASS:
         return ()
-    facts = evaluation.signatures or evaluation.facts  # only the requirement `signature` sets `signatures`
+    # A `signature` requirement sets `signatures`: all that count, even beyond its threshold. Other kinds set only `facts`.
+    facts = evaluation.signatures or evaluation.facts
     earliest: dict[tuple[str, str], SignedBy] = {}
     for fact in sorted(facts, key=lambda fact: fact.signed_at or math.inf):
         # For provenance, the first value of `content` is the ID of the builder.

@@ -1,6 +1,7 @@
-"""Run the checks of `verification.py` in threads, so that namespaces take turns and no exception escapes.
+"""Run signature verifications in threads, so that namespaces take turns and an error becomes a result.
 
-A *check* verifies a piece of evidence under an authority, or continues such a verification.
+A *check* is a function that verifies a piece of evidence under an authority. It does no I/O. If it needs the revocation
+status of a certificate, it raises `NeedsStatus`. The caller then fetches the status, and runs the rest as a further check.
 """
 
 import asyncio
@@ -44,7 +45,8 @@ class CheckThreads:
     """Threads for a kind of check.
 
     Attributes:
-        checks: Limits how many checks are in progress, whether they run or wait. Requests that need the same check share it.
+        checks: The checks in progress, running or waiting. Callers wrap their call of `run` in `checks.join`, which limits
+            the number of checks, and lets requests that need the same check share it.
         queue: Decides the order. The executor serves first come, first served, so a namespace may hand it only as many
             checks at a time as there are threads. Thus the namespaces take turns.
         threads: The threads.
@@ -73,7 +75,7 @@ class CheckThreads:
         """Run a check in a thread. Checks of huge payloads never run in parallel, because they need much memory."""
 
         def run_with_work_limit() -> VerificationResult | NeedsStatus:
-            with limit_work(self._max_verifications):
+            with limit_work(self._max_verifications):  # bounds the cryptographic work that one piece of evidence can cause
                 return run_check(check, authority.name, key)
 
         with await self.queue.reserve(1, requesters=current_requesters()):

@@ -1,7 +1,8 @@
 """Parse the attachments that a registry has sent into pieces of evidence: signatures and attestations, not yet verified.
 
 A `Discovery` holds the raw attachments of a lookup. A short attachment is parsed on the event loop, and a long attachment in
-a thread, so that it does not delay further requests.
+a thread, so that it does not delay further requests. A `Gap` records evidence that could not be fetched or read. It is
+*final* if another attempt would fail in the same way.
 """
 
 import asyncio
@@ -49,7 +50,10 @@ class EvidenceParser:
         return parsed
 
     async def _parse_documents(self, discovery: Discovery) -> FetchedEvidence:
-        """Pair unsigned documents (`storedAs`) with the signatures of the manifest or index that holds them."""
+        """Parse documents, such as SBOMs, that have no signature of their own (`storedAs`).
+
+        The manifest or index that holds them is signed instead. Each pair of a document and such a signature is one piece.
+        """
         pieces_by_id: dict[str, Evidence] = {}
         gaps = list(discovery.gaps)
         unused_documents = list(discovery.unused_documents)
@@ -84,7 +88,7 @@ class EvidenceParser:
                 if len(attachment.payload) <= limits.large_payload_bytes:
                     pieces, defect = _parse_attachment(attachment, limits)
                 else:
-                    self._heap.note_long_payload()
+                    self._heap.note_long_payload()  # lets the allocator keep the freed buffers for the next long payload
                     pieces, defect = await self._run_in_thread(partial(_parse_attachment, attachment, limits))
                 for piece in pieces:
                     pieces_by_id.setdefault(piece.id, piece)
@@ -108,6 +112,7 @@ class EvidenceParser:
     async def _run_in_thread(self, parse: Callable[[], T]) -> T:
         """Wait for the thread, in which the namespaces take turns, and run `parse` there."""
         namespaces = current_requesters()
+        # `waiting` records the cause of the delay, so that a timeout names it instead of blaming the registry.
         with (
             await self._thread_queue.reserve(1, requesters=namespaces),
             namespaces.waiting(InternalDelay("a long payload is being read")),
@@ -121,7 +126,11 @@ class EvidenceParser:
 
 
 def _parse_attachment(attachment: Attachment, limits: Limits) -> tuple[tuple[Evidence, ...], Reason | None]:
-    """Return the pieces in an attachment, and its defect if it does not have the form of its media type."""
+    """Return the pieces in an attachment, and its defect if it does not have the form of its media type.
+
+    An attachment with a defect is parsed again, leniently. Its pieces never admit an image. They only let a malformed
+    attestation of a trusted signer be reported as failed, and not as missing.
+    """
     try:
         return read(attachment, limits), None
     except Refused as error:

@@ -98,7 +98,10 @@ def find_locations(policies: Sequence[CompiledPolicy], image_repository: Reposit
 def document_locations(
     policies: Sequence[CompiledPolicy], image_repository: Repository, digest: Digest, *, in_index: bool
 ) -> list[Location]:
-    """Return where `storedAs` accepts documents for a digest: inside it if `in_index`, or else among its referrers."""
+    """Return the locations of the documents that the policies accept for a digest (`storedAs`).
+
+    With `in_index`, these are the places inside the index that has this digest. Without it, they are the digest's referrers.
+    """
     evidence_kinds: dict[tuple[Repository, DocumentPlace], frozenset[EvidenceKind]] = {}
     for policy in policies:
         for place, kinds in policy.document_places.items():
@@ -118,17 +121,18 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         gaps: Failed lookups.
         unreadable: Attachments that are not in a known format.
         ids_without_payload: The IDs of the pieces that lost their payload after verification, to save memory.
-        listed: The digests of the listed entries that may hold attestations, except the digests in `listed_unfetched`.
-        listed_unfetched: The digests of such entries that were not fetched: the registry failed to send them, or only a
-            later lookup has listed them. In an outage they show that the cached evidence is incomplete.
+        listed: The digests of the entries that may hold attestations. A digest is here or in `listed_unfetched`, not both.
+        listed_unfetched: The digests of such entries whose content is missing here. Either the registry failed to send the
+            entry, or a later lookup saw a new entry and the cache added its digest. In an outage they show that the cached
+            evidence is incomplete.
         shared_at: When the registry was asked, if the answers are from the shared cache.
         entries: The entries that the pieces came from.
         signature_entries: For documents, the entries that hold a signature of the document's holder.
         removed_entries: The entries that a later lookup did not find in their listing any more. If that lookup fails, this
             evidence stays cached, and must be used without them.
         unused_documents: Documents that were seen, but not used as evidence.
-        is_partial: Whether only the `.sig` tag or only the referrers were asked for signatures. Such evidence can admit an
-            image, but never deny it.
+        is_partial: Whether signatures were searched in only one of their two places, the `.sig` tag and the referrers. Such
+            evidence can admit an image. It cannot deny one, because the missing signature may be in the other place.
     """
 
     pieces: tuple[Evidence, ...] = ()
@@ -151,7 +155,10 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
 
     @property
     def is_outage(self) -> bool:
-        """Whether every gap that is not final is an outage, and not a rejected credential or a limit of Sigward."""
+        """Whether all gaps that are not final come from an unavailable registry. This is also true without such gaps.
+
+        A rejected credential and an overload of Sigward itself are not outages.
+        """
         return all(gap.is_final or gap.reason.code in UNAVAILABLE for gap in self.gaps)
 
     @property
@@ -218,7 +225,10 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         return replace(self, pieces=pieces, ids_without_payload=self.ids_without_payload | long_ids)
 
     def with_earlier(self, earlier: "FetchedEvidence") -> "FetchedEvidence":
-        """Add the pieces and gaps of an earlier lookup, so that a failed request hides no statement."""
+        """Return this evidence, from a lookup that has failed, plus the pieces and gaps of an earlier lookup.
+
+        An earlier piece may be a statement that fails the image. A failed request must not make it disappear.
+        """
         current_ids = {piece.id for piece in self.pieces}
         earlier_pieces = [piece for piece in earlier.pieces if piece.id not in current_ids]
         earlier_gaps = [gap for gap in earlier.gaps if gap not in self.gaps]

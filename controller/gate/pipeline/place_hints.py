@@ -21,7 +21,11 @@ from controller.registry.first_place import SignaturePlace
 
 
 class PlaceHints:
-    """The place of the last passing signatures per repository and per registry. None stands for both places."""
+    """Remembers where the last passing signatures of each repository and registry were found.
+
+    The stored value is None if they were found in both places. A repository without a stored value uses that of its
+    registry.
+    """
 
     def __init__(self, entries: int) -> None:
         self._by_repository: LRUCache[Hashable, SignaturePlace | None] = LRUCache(entries)
@@ -64,7 +68,7 @@ def _passing_origins(report: Report) -> set[str]:
 def is_pass_final(policies: Iterable[CompiledPolicy]) -> bool:
     """Whether an image that passes these policies gets the same verdict with any further evidence."""
     for policy in policies:
-        # Such a policy reacts to a signer that it has not seen before, and a further signature may be by such a signer.
+        # This policy warns about or denies signers outside its `knownSigners`, and a further signature may be by one.
         if policy.new_signers >= Effect.WARN:
             return False
         for requirement in policy.requirements:
@@ -82,6 +86,7 @@ def is_pass_final(policies: Iterable[CompiledPolicy]) -> bool:
 def _is_signature_final(policy: CompiledPolicy, rule: CompiledSignature) -> bool:
     """Whether a passed requirement for signatures stays a pass, without a warning, with any further signatures."""
     authorities = [policy.authorities[index] for index in rule.of]
+    # Such an authority may accept a signature with a warning. A further signature could then turn the pass into a warning.
     if any(authority.may_warn for authority in authorities):
         return False
     # If several signers are needed, a further signature can lower their count: its certificate may show that two signers

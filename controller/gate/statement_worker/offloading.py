@@ -41,11 +41,14 @@ class StatementOffloading:
     def __init__(self) -> None:
         self._worker: WorkerConnection | None = None
         self._worker_lock = threading.Lock()  # held by the thread whose statement is in the worker
-        self._next_start = 0.0 if _usable_cores() > 1 else float("inf")  # the earliest time for a start (monotonic)
+        # The earliest time at which a worker may start (monotonic). With a single core it would gain nothing, so never.
+        self._next_start = 0.0 if _usable_cores() > 1 else float("inf")
         self._arrivals: deque[float] = deque(maxlen=_BURST_STATEMENTS)  # when the latest statements came (monotonic)
 
     def run(self, check: Callable[[], T]) -> T:
         """Run a check in this thread. It parses its signed statement in the worker, if that is ready."""
+        # A check parses its statement with `statement.parse_signed`. `parsing_signed_with` redirects that call to `_parse`
+        # until the check ends. `_parse` adds its own cleanup to `after_check`.
         with ExitStack() as after_check:
             after_check.enter_context(statement.parsing_signed_with(partial(self._parse, after_check)))
             return check()
@@ -59,8 +62,11 @@ class StatementOffloading:
 
     def _parse(self, after_check: ExitStack, payload: bytes, limits: Limits) -> statement.Statement:
         """Parse the statement of a check. If the worker does it, the worker stays reserved until `after_check` closes."""
-        # A second statement of this check is parsed in this process: the worker holds the first one.
+        # Undo the redirection for the rest of this check. The worker holds one statement at a time, so a second statement
+        # of the same check is parsed in this process.
         after_check.enter_context(statement.parsing_signed_with(statement.parse))
+        # `reservation` releases the lock at the end of this block, unless the worker has parsed the statement. In that case
+        # `pop_all` hands the release over to the placeholder, whose `leave_worker` runs when the check ends.
         with ExitStack() as reservation:
             worker = None
             if self._worker_lock.acquire(timeout=_WAIT_SECONDS):
@@ -71,7 +77,8 @@ class StatementOffloading:
                 predicate = _PredicateInWorker(worker, payload, limits, reservation.pop_all())
                 after_check.callback(predicate.leave_worker)
                 return replace(parsed, predicate=predicate)
-        # The worker is missing, busy or has failed, or the statement is invalid. This call then raises the exact error.
+        # Parse in this process: the worker is missing, busy or has failed, or it found the statement invalid. The worker
+        # sends no error, so for an invalid statement this call raises it.
         return statement.parse(payload, limits)
 
     def _ready_worker(self) -> WorkerConnection | None:
@@ -105,9 +112,9 @@ class _PredicateInWorker(RemotePredicate):
         self._reservation = reservation  # closing it lets another statement use the worker
 
     def apply(self, function: Callable[[Any], T]) -> T:
-        """Return the result of `function` for the predicate."""
+        """Return the result of `function` for the predicate: from the worker if it answers, or else computed here."""
         result: T | None = self._worker.ask(ApplyRequest(function)) if self._worker else None
-        if result is not None:
+        if result is not None:  # None stands for "no answer"
             return result
         self.leave_worker()
         return function(self._parsed_here)

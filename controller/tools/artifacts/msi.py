@@ -21,9 +21,9 @@ MAGIC: Final = bytes.fromhex("d0cf11e0a1b11ae1")
 _SIGNATURE_STREAM: Final = "\x05DigitalSignature"
 _METADATA_HASH_STREAM: Final = "\x05MsiDigitalSignatureEx"  # if it exists, names, sizes and times are signed, too
 _STREAM_TYPE: Final = 2  # the type of a directory entry
-# The least part of a file that one DIFAT sector describes: 127 FAT sectors, each for 128 sectors of 512 bytes.
+# A DIFAT sector lists 127 FAT sectors, and each of them describes 128 sectors. This is for the smallest sectors, 512 bytes.
 _BYTES_PER_DIFAT_SECTOR: Final = 127 * 128 * 512
-_ZIP_END: Final = b"PK\x05\x06"
+_ZIP_END: Final = b"PK\x05\x06"  # starts the record that ends every ZIP archive
 
 
 def read(content: bytes) -> tuple[bytes, Callable[[str], bytes]]:
@@ -62,7 +62,10 @@ def read(content: bytes) -> tuple[bytes, Callable[[str], bytes]]:
 
 
 def _check_layout(file: Any, content: bytes) -> None:
-    """Refuse an installer with appended data, or with overlapping streams."""
+    """Refuse an installer with an appended ZIP archive or a partial last sector, or whose streams exceed its size.
+
+    Other unused whole sectors at the end of the file are accepted.
+    """
     import olefile  # noqa: PLC0415 - an extra
 
     # The hash does not cover data after the last used sector. A ZIP archive there would run as a signed JAR (CVE-2020-1464).

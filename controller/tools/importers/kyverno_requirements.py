@@ -1,7 +1,8 @@
 """Turns the checks of Kyverno's ImageValidatingPolicy into the requirements of Sigward's policies.
 
 A check (`kyverno_checks.ImageCheck`) is a CEL condition on an image, with *guards* that select the images it applies to.
-Guards become match conditions, which apply to a whole policy. So every set of guards gets a separate draft.
+A *draft* is a Sigward policy under construction. Guards become match conditions, which apply to a whole policy. So every
+set of guards gets a separate draft. Kyverno's *attestors*, the trusted signers, become Sigward's authorities.
 
     condition                                                  requirement
     verifyImageSignatures(IMAGE, [a, b]) > 0                   signature by a or b
@@ -70,7 +71,9 @@ class Requirements:
     """Collects the requirements of an ImageValidatingPolicy.
 
     Args:
-        run: The import.
+        run: The import in progress. Its methods `stricter` and `laxer` tell the user that the translation refuses more
+            images than the original, or may admit more. `attempt` catches and reports an untranslatable part. A draft that
+            was passed to `attempt` then refuses every image.
         base: The policy for all matching images, without requirements.
         spec: The `spec` of the original.
         definitions: The expressions of its `variables`, by name.
@@ -107,7 +110,7 @@ class Requirements:
         # text.
         unnumbered = re.sub(r"#[0-9]+", "", repr(condition))
         self.categories.setdefault((guards, unnumbered), set()).add(check.category)
-        if condition == NEVER:
+        if condition == NEVER:  # the constant `false`: every image that the guards select is refused
             draft = self._draft(guards)
             if "rejected" not in draft.requirements:
                 draft.reject(_message(validation) or "The imported policy refuses this image.")
@@ -152,7 +155,7 @@ class Requirements:
             with self._run.attempt(rule.node, draft):
                 type_fields = self._type_fields(rule.attestation)
                 members = self._trust_attestors(draft, self._attestors_of_type(type_fields))
-                authority_names = [quorum.names[0] for (quorum,) in members]
+                authority_names = [quorum.names[0] for (quorum,) in members]  # one quorum with one name per attestor
                 requirement = kyverno_attestations.require(draft, rule.node, rule.attestation, authority_names, type_fields)
                 _add_validation(requirement, rule.validation)
                 requirement["select"] = "All"
@@ -196,14 +199,17 @@ class Requirements:
         else:
             for quorum in quorums:
                 draft.require_signature(node, quorum.names, quorum.count, annotations=quorum.annotations)
+            # A GitHub workflow often attaches only provenance. Kyverno counts that as a signature, and Sigward does not.
             if any(kyverno_cel_attestors.is_github(self._find_by_name("attestors", name)) for name in count.attestors):
                 kyverno_attestations.report_bundles(self._run, node)
         self._demands.append(demand)
 
     def _trust_attestors(self, draft: Draft, attestors: tuple[str, ...]) -> list[list[Quorum]]:
-        """Add the attestors to the draft as authorities, and return a single-signer quorum per attestor.
+        """Add the attestors to the draft as authorities, and return a list with a single quorum for each attestor.
 
-        An attestor without a translation is left out, so it cannot help an image.
+        A quorum says "`count` of these authorities must sign". Here it has one authority and the count 1. The inner lists
+        are the form that `combine_members` takes: it combines them into the quorums for "N of these attestors".
+        An attestor without a translation is left out, so its signature does not count.
         """
         members = []
         for name in attestors:
@@ -343,9 +349,10 @@ def _member_of(variable: str, term: Term) -> str:
 
 
 def _config_value(term: Term) -> Term | None:
-    """Translate members of `image.GetMetadata(IMAGE).config`, the image's configuration without empty members.
+    """Translate a term that reads the user, labels or creation time of an image; otherwise return None.
 
-    It is a `ConfigFile` of go-containerregistry (Kyverno's package imagedataloader, `ImageData.ConfigData`).
+    Kyverno reads them from `image.GetMetadata(IMAGE).config`, which is a `ConfigFile` of go-containerregistry (Kyverno's
+    package imagedataloader, `ImageData.ConfigData`). An empty user or empty labels are absent there.
     """
     if term.kind not in {"field", "optional", "has"} or IMAGE not in walk(term):
         return None

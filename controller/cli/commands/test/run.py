@@ -85,7 +85,7 @@ class _Runner:
 
     Attributes:
         unreadable: Policy files that cannot be read. With an unreadable file, no test can run.
-        invalid: Policies and trusted roots that are invalid in a test (a dictionary to keep their order).
+        invalid: Policies and trusted roots that failed to compile for any test so far. The dictionary is an ordered set.
     """
 
     def __init__(self, file: TestFile) -> None:
@@ -214,7 +214,11 @@ class _Runner:
         return snapshot
 
     def _documents_with_roots(self, root_texts: Mapping[str, str]) -> list[Document]:
-        """Return the documents, with a TrustRoot for every name in `root_texts`, so that policies can refer to it."""
+        """Return the documents, adjusted so that policies can refer to every trusted root in `root_texts`.
+
+        A TrustRoot that the test file replaces is dropped. Then an inline TrustRoot is added for every name that is neither
+        built in nor defined by a remaining document.
+        """
         documents = []
         for document in self._documents:
             is_replaced = document.kind == TRUST_ROOT and document.name in self._replacement_roots
