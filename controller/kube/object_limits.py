@@ -34,7 +34,7 @@ class ReferencedObject:
         needs_data: Whether to read its data next time, and not only its metadata.
         is_being_read: Whether it is being read.
         version: The version of the stored data.
-        length: Length of the stored data.
+        length: The length of its data when it was last read, also if the data was then dropped.
         texts: The stored data, or the reason why a key is not stored.
         is_over_limit: Whether the data exceeds the limits and is not stored.
         confirmed_at: When the API server last returned it, or its absence (monotonic seconds); None before.
@@ -77,7 +77,7 @@ class ReferencedObject:
 
 
 def apply_size_limits(objects: Iterable[ReferencedObject], limits: Limits) -> None:
-    """Drop the data of objects that exceed the limits. Read dropped data again if they fit now.
+    """Drop the data of objects that exceed the limits. If a dropped object fits again, schedule a new read.
 
     The cluster's objects may use `referenced_bytes`. All namespaces together may use the same amount, in equal shares.
     """

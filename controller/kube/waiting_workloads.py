@@ -33,9 +33,10 @@ RESOURCES: Final = tuple(
     ApiResource(group, "v1", f"{kind.lower()}s", kind, namespaced=True) for group, kinds in _KINDS.items() for kind in kinds
 )
 _JOB_ENDED: Final = frozenset({"Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"})
+# Re-verification skips a reported change if its generation equals that of the stored `Pod`. A template is stored with the
+# generation 0, and its changes are reported with the generation None, so that no change of a template is skipped.
 _TEMPLATE_GENERATION: Final = 0
 _REPORTED_GENERATION: Final = None
-"""The receiver of `changed` verifies a Pod again if its generation has changed. These two differ, so that it always does."""
 _WEBHOOK: Final = 'webhook "validate.sigward.dev"'
 _LOG: Final = logging.getLogger("sigward.reverification")
 
@@ -43,7 +44,8 @@ _LOG: Final = logging.getLogger("sigward.reverification")
 class PodsAndTemplates:
     """Lists and watches the templates of workloads. Each is a `Pod` named `resource/name`, such as `cronjobs/backup`.
 
-    `table` finds the images of an object. `changed` is called for every change, and `missed` if a new list is necessary.
+    `table` finds the images of an object. `changed` is called for every change, and `missed` if a watch has lost events,
+    so that the caller must list again.
     """
 
     def __init__(
@@ -114,7 +116,9 @@ class _WorkloadWatch(PodWatch):
 
     _query: Mapping[str, str] = {}
     _accept = "application/json"
-    _active_generations: dict[PodKey, int | None]  # of all active workloads; None for a waiting workload
+    # The last seen `metadata.generation` of every active workload, to notice a change of its spec. It is None for a waiting
+    # workload, so that the end of its waiting counts as a change, too.
+    _active_generations: dict[PodKey, int | None]
     # While `list_active` runs, `_active_generations` is incomplete, and a page may be older than an event. So every event
     # is reported then.
     _is_listing: bool

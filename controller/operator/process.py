@@ -115,18 +115,20 @@ class OperatorProcess:
 
     async def _run(self) -> None:
         """Take part in the election, and watch for an uninstall."""
-        places, limits = self._places, self._settings.limits
-        # A first installation checks no image until the API server reaches the webhook. It is recognized by the missing
-        # Lease, so this must come before the election, which creates the Lease.
+        names, limits = self._places, self._settings.limits
+        # In a first installation, `open_if_new` turns the image checks off until the API server reaches the webhook. An
+        # unreachable webhook would otherwise block all new Pods. A first installation is recognized by the missing Lease,
+        # so this must come before the election, which creates the Lease.
         if self._options.starts_open:
-            open_start = OpenStart(self._client, places.namespace, places.webhooks)
+            open_start = OpenStart(self._client, names.namespace, names.webhooks)
             await open_start.open_if_new(Writer(self._client, self.telemetry), self._options.lease)
         async with asyncio.TaskGroup() as group:
             if self._options.removes_webhooks:
-                removal = WebhookRemoval(self._client, places.namespace, places.webhooks, limits, self.telemetry)
+                removal = WebhookRemoval(self._client, names.namespace, names.webhooks, limits, self.telemetry)
                 group.create_task(run_with_restarts("webhook removal", removal.run), name="webhook removal")
             if self._options.deployment:
-                # `Uninstall` runs the election, and stops it before it cleans up.
+                # `Uninstall` runs the election until the operator's own Deployment or namespace is deleted. Then it stops
+                # the election, and cleans up the statuses and reports that the operator wrote.
                 await run_with_restarts("uninstall", partial(self._uninstall.run, self._run_election))
             else:
                 await self._run_election()

@@ -1,4 +1,8 @@
-"""Lists the failing workloads in a ConfigMap. Warns of admitted workloads that mode Enforce would refuse."""
+"""Lists the failing workloads in a ConfigMap. Warns of admitted workloads that mode Enforce would refuse.
+
+The results come from re-verification, which checks the images of all running Pods again. One such check is a *round*. Its
+results carry the *fingerprint* of the policies with which it began.
+"""
 
 import asyncio
 import logging
@@ -70,7 +74,7 @@ class WorkloadPublisher:
             if running is not None:
                 self._warn_of_new(running)
             try:
-                # Before the first round, this writes an empty list. It has no fingerprint, so it is marked as incomplete.
+                # Until the first round has finished, this writes an empty list, which `_write` marks as incomplete.
                 await self._write(running or RunningCounts())
             except SigwardError as error:
                 _LOG.warning("the list of failing workloads could not be written: %s", error.reason)
@@ -83,6 +87,7 @@ class WorkloadPublisher:
 
     def _warn_of_new(self, running: RunningCounts) -> None:
         """Warn of the images that Enforce would newly refuse, and remember the present failures for the next call."""
+        # A new leader cannot tell which failures the previous leader has warned of. So its first results cause no warning.
         is_first_round = self._known_failures is None
         known_before = self._known_failures or set()
         known_now = set()
@@ -90,7 +95,8 @@ class WorkloadPublisher:
             if not is_first_round and key not in known_before and image.state == "WouldBeRefused":
                 workload, _ = key
                 self._warn(workload, image)
-            # An undecided image keeps its last known result, so that an outage repeats no Event.
+            # "Undecided" means that the image could not be checked, for example during a registry outage. A known failure
+            # then stays known, so that its warning is not repeated. A new image is not added, so that it can still warn.
             if image.state != "Undecided" or key in known_before:
                 known_now.add(key)
         self._known_failures = known_now

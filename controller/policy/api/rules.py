@@ -195,7 +195,9 @@ def _check_requirement(spec: Spec, requirement: Requirement, index: int) -> Iter
 def _check_of_lists(spec: Spec, requirement: Requirement, field: str) -> Iterator[Problem]:
     """Check every `of` in a requirement. `of` lists the names of the authorities that the requirement accepts.
 
-    An OpenPGP key can sign an image, an index or a manifest, but not an attestation.
+    An OpenPGP key can sign an index or a manifest, but not an attestation. So a rule about a document such as an SBOM may
+    name an OpenPGP authority only if its `storedAs` allows `SignedIndex` or `SignedManifest`. In these forms, the
+    document is covered by the signature of the index or manifest that holds it.
     """
     if requirement.signature:
         yield from _check_of(spec, requirement.signature.of, f"{field}.signature.of", allows_openpgp=True)

@@ -5,7 +5,11 @@ are written out, or are a CEL `expression`, which takes precedence over a writte
 (pkg/image/verification/variables/attestors.go). Sigward can translate an expression that is a constant, or that reads an
 entry of a ConfigMap or Secret.
 
-The meaning is from https://github.com/kyverno/kyverno/blob/main/pkg/image/verifiers/ivpol/cosign/opts.go.
+A `Node` is a field of Kyverno's policy; it is false if the field is absent. `draft` is the Sigward policy being built. `run`
+is the state of the whole import, and collects notes for the user: `run.laxer` says that Sigward accepts more than Kyverno,
+and `run.stricter` that it accepts less.
+
+The meaning of the fields is from https://github.com/kyverno/kyverno/blob/main/pkg/image/verifiers/ivpol/cosign/opts.go.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,8 @@
-"""The way of a SigningRequest from its creation to the signature. A Signer names the key and the approvals it needs.
+"""Takes a SigningRequest from its creation to the signature.
+
+A user creates a SigningRequest to have an image signed. The request names a Signer: a resource with the signing key and the
+approvals that an image needs. The *result* is pushed to the registry in four *parts*: a signature and a summary of the
+approvals, each in the formats of cosign 2 and cosign 3.
 
     1. Record    at the creation: the requester, the digest and the version of the Signer
     2. Evaluate  the approvals and further requirements                                        approvals.py
@@ -73,9 +77,9 @@ class Workflow:
         # A request from just after the installation would be refused later, because it may have bypassed the webhook. So ask
         # the user to try again. The clock is rounded down as `creationTimestamp` will be.
         now = int(self._clock())
-        since = await self._webhook_effective_at()
-        if now <= since:
-            raise Undecided(Code.BUSY, f"the signing service was just installed; try again at {format_time(since + 1)}")
+        safe_at = await self._webhook_effective_at()
+        if now <= safe_at:
+            raise Undecided(Code.BUSY, f"the signing service was just installed; try again at {format_time(safe_at + 1)}")
         async with self._connect_registry(signer, reference.repository) as pusher:
             manifest = await pusher.source.resolve(reference)
         return {"requester": user, "digest": str(manifest.digest), "policyVersion": signer.version}
@@ -156,14 +160,16 @@ class Workflow:
         status.set(claimedAt=format_time(self._clock(), "milliseconds"), key=key.name)
         await status.save()
 
-        # 5. Evaluate again.
+        # 5. Evaluate again. A Signer is read together with the revocations of the cluster's policies, which may change at
+        # any time. So it is read before and after the evaluation.
         signer = await self._read_signer(request)
         if not await self._check_requirements(request, signer, evaluator, status):
             return
         signer_after_evaluation = await self._read_signer(request)
         if signer_after_evaluation.revocations.fingerprint != signer.revocations.fingerprint:
             return  # the revocations changed during the evaluation; the next attempt applies them
-        await status.save(always=True)  # fails if the request was deleted, or the Lease is lost
+        # A last check before the key is used: this write fails if the request was deleted, or this process lost the Lease.
+        await status.save(always=True)
 
         # 6. Sign and push.
         await self._publish(request, key, pusher, published, status)

@@ -219,8 +219,8 @@ class KeylessAuthority:
     ) -> _TrustedChain:
         """Return the first chain that passes all checks.
 
-        A trusted root may list the same issuing certificate in several authorities, or together with its renewal. So several
-        chains may be possible.
+        `root.authorities` are the CAs of the trusted root, and not the authorities of a policy. Several CAs may list the
+        same issuing certificate, and a CA may list it together with its renewal. So several chains may be possible.
         """
         refusal: Refused | None = None
         for authority in root.authorities:
@@ -288,6 +288,8 @@ def _verify_signature(content: Content, digest: Digest, certificate: Certificate
         case _:
             raise Refused(Code.WRONG_FORMAT, "not a signature that is verified by an identity")
     message = signed_content.signed_message(content, digest)
+    # A message signature states the digest that was signed. If that digest is not this image's, and the signature is valid
+    # for it, report the wrong image instead of an invalid signature.
     other_image = signed_content.message_of_another_image(content, message)
     if other_image is not None and certificate.key.verifies(signature, other_image.message):
         reason = "the message signature is about another image"
@@ -309,7 +311,7 @@ def _check_validity(verified_proofs: Proofs, now: float, periods: Sequence[Perio
         if verified_proofs.times:
             raise
         # Most likely the certificate has expired, which is normal for Fulcio. The real fault is that no signing time is
-        # proven, so report that. Keep the earlier of the two times at which verifying again may succeed (`until`).
+        # proven, so report that. An error's `until` is when verifying again may succeed; keep the earlier of the two.
         no_time_error = verified_proofs.ignored_proof_error or proofs.not_proven()
         no_time_error.until = min(no_time_error.until, error.until)
         raise no_time_error from error

@@ -124,14 +124,14 @@ class SignaturePacket(Struct, frozen=True):
         except ValueError:
             return None
         hashed = {kind & ~_CRITICAL_BIT: value for kind, value in signed}
-        hints = {kind & ~_CRITICAL_BIT: value for kind, value in unsigned + signed}  # a signed value wins
+        all_subpackets = {kind & ~_CRITICAL_BIT: value for kind, value in unsigned + signed}  # a signed value wins
         critical_types = {kind & ~_CRITICAL_BIT for kind, _ in signed if kind & _CRITICAL_BIT}
         known_types = {*Subpacket, *_HARMLESS_SUBPACKETS}
         head_length = 4 + length_size + len(signed_area)
         return cls(
             head=body[:head_length],
             hashed=hashed,
-            all_subpackets=hints,
+            all_subpackets=all_subpackets,
             is_understood=Subpacket.CREATED in hashed and critical_types <= known_types,
             digest_start=digest_start,
             salt=salt,
@@ -222,6 +222,7 @@ class KeyPacket:
         self.is_post_quantum = self._algorithm in _POST_QUANTUM
 
         # The frame is a marker byte and the length of the body. In version 4, that length must fit into two bytes.
+        # A longer body or an unknown version gets the frame of version 6, and no key is loaded from it.
         is_v4 = self._version == _V4 and len(body) < 2**16
         if is_v4:
             self.framed = b"\x99" + len(body).to_bytes(2) + body

@@ -4,8 +4,8 @@
 changes since a full list.
 
 A list that its issuer did not sign is refused. A list with a lesser *fault* is accepted as *inconclusive*: it can show that
-a certificate is revoked, but not that it is good. For example, it has expired, covers different certificates, or has an
-unknown critical extension (X.509, "CRL extensions").
+a certificate is revoked, but not that it is good. For example, the list has expired, covers different certificates, has an
+unknown critical extension (X.509, "CRL extensions"), or its issuer lacks the key usage `cRLSign`.
 """
 
 import base64
@@ -70,8 +70,8 @@ def read(
         limits: `clock_skew`, `status_age`.
 
     Raises:
-        Refused: `RevocationUnknown` or `Malformed` for a list that cannot be read; `RevocationUnknown` if its signer may not
-            sign lists for this certificate.
+        Refused: `RevocationUnknown` or `Malformed` for a list that cannot be read; `RevocationUnknown` for a list that
+            has an unexpected issuer or an invalid signature, or that is for attribute certificates.
     """
     try:
         encoded = _decode_pem(raw)

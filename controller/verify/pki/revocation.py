@@ -1,9 +1,9 @@
 """Check a certificate chain for revocation, with answers that the caller fetches. This module does no I/O.
 
-The specification is trust-store-trust-policy.md, "Certificate Revocation Evaluation". Certificates are checked from the root
-to the leaf. OCSP comes first, then revocation lists if OCSP does not settle the status. A certificate that names neither
-cannot be revoked. The answer "revoked" is accepted if the issuer, or a responder of the issuer, signed it. The answer "good"
-is accepted only if it also has no fault, such as its age; otherwise the status is unknown.
+The specification is the Notary Project's trust-store-trust-policy.md, "Certificate Revocation Evaluation". Certificates are
+checked from the root to the leaf. OCSP comes first, then revocation lists if OCSP does not settle the status. A certificate
+that names neither cannot be revoked. The answer "revoked" is accepted if the issuer, or a responder of the issuer, signed
+it. The answer "good" must also be free of faults: if it is too old, for example, the status is unknown.
 
 The caller runs `examine` repeatedly. At first there are no answers, and the result lists the OCSP requests. The caller sends
 them and calls again with the answers in the `Inquiry`. That may yield further requests (a list, then its delta list), until
@@ -313,6 +313,7 @@ def _find_hold(certificate: Certificate, full_list: crl.RevocationList, inquiry:
             # The full list does not show the status, for example because it has expired. A delta list may still revoke the
             # certificate. Otherwise `check_delta_list` raises the error of an inconclusive full list again.
             return None
+        # `until` is when to check again: the list's next update for a hold, and infinity for any other revocation.
         is_permanent = math.isinf(error.until)
         if is_permanent:
             raise
