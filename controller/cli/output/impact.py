@@ -31,10 +31,10 @@ def _enforced_result(report: Report) -> output_models.Result:
     finding = enforced_refusal(report)
     if finding:
         return "Refused" if finding.is_definite else "Undecided"
-    # Nothing refuses the image. An unknown result still makes it Undecided, unless a TrustException admits it anyway.
+    # No finding refuses the image. An unknown result still makes it Undecided, unless a TrustException applies to it.
     if report.undecided and not any(policy.exceptions for policy in report.policies):
         return "Undecided"
-    # A denial without a finding that refuses the image is not a pass either.
+    # `enforced` is the verdict in mode Enforce. If it is a denial that no finding explains, do not report a pass.
     return "Undecided" if report.enforced is Verdict.DENY else "Pass"
 
 

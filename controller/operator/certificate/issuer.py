@@ -4,6 +4,10 @@ The certificates are in two Secrets, and in `caBundle` of both webhook configura
 configurations, only `caBundle` is written, with a field manager of our own, so that a chart upgrade meets no conflict.
 
 After every change of these objects, `CertificateIssuer` reads them, asks `next_step` what to do, and does this one step.
+
+A rotation creates a CA, adds it to `caBundle`, waits until the API servers have seen it, and signs a serving certificate.
+The CA's private key exists only in memory, from its creation until that signature. Earlier CAs stay trusted for a while:
+both Secrets list all trusted CAs in `ca.crt`.
 """
 
 import asyncio
@@ -51,7 +55,10 @@ _LONGEST_WAIT: Final = 3600.0
 _CATCH_UP: Final = 60.0
 """Seconds after which a created Secret must have appeared in the watch, unless it was deleted."""
 _LAST_SIGNER_KEY: Final = "signed.sha256"
-"""The key in the CA's Secret with the fingerprint of the CA that signed last."""
+"""The key in the CA's Secret with the fingerprint of the CA that signed last.
+
+If the serving Secret is deleted, replicas still serve its certificate. This entry then tells which CA must stay trusted.
+"""
 _REMEMBERED_WARNINGS: Final = 16
 """How many certificates are remembered as already warned of, so that each causes only one warning."""
 _NO_SECRET: Final = ""
@@ -140,7 +147,7 @@ class CertificateIssuer:
         self._clock = clock
         self._changed = asyncio.Event()
         self._trusted_ca: _TrustedCa | None = None
-        self._new_ca: KeyPair | None = None  # its key is stored nowhere else
+        self._new_ca: KeyPair | None = None  # set by the step `CreateCa`, cleared by `IssueCertificate`
         self._written: dict[str, _WrittenSecret] = {}  # by the name of the Secret
         self._warned: set[str] = set()  # fingerprints of certificates
         self._issues_certificates = settings.certificates.source is CertificateSource.OWN
@@ -157,7 +164,8 @@ class CertificateIssuer:
     def verifies(self, bundle: str) -> bool:
         """Return whether a `caBundle` (base64) verifies the serving certificate.
 
-        If the certificate cannot be read, return whether the bundle contains any CA.
+        The check of the webhook configurations calls this if `caBundle` is not written by this class. Without a readable
+        certificate there is nothing to compare, so a bundle with any CA is accepted.
         """
         chain = read_bundle(_secret_entry(_watched_object(self._serving_watch), "tls.crt"))
         cas = read_bundle(kubernetes_bytes(bundle) or b"")
@@ -175,7 +183,7 @@ class CertificateIssuer:
             while True:
                 self._changed.clear()
                 pause = _LONGEST_WAIT
-                if all(reflector.objects is not None for reflector in watches):
+                if all(reflector.objects is not None for reflector in watches):  # every watch has had its first answer
                     try:
                         pause = await self._step()
                         failures = 0
@@ -286,7 +294,8 @@ class CertificateIssuer:
     def _seconds_trusted(self, stored: StoredCertificates) -> float:
         """Return for how long every `caBundle` has contained the newest CA; negative if any does not.
 
-        Only this process measures it, so a new leader waits for the whole time again.
+        `next_step` lets a CA sign only after the API servers have had time to see it. The start of this time is kept only in
+        memory, so a new leader waits for the whole time again.
         """
         ca = first_certificate(stored.ca)
         if ca is None or not all(contains(bundle, ca.pem) for bundle in stored.ca_bundles):

@@ -39,6 +39,7 @@ def check(policy: LintedPolicy, now: float) -> Iterator[LintFinding]:
         yield from _check_slsa_level(policy, requirement, field)
         yield from _check_stored_as(policy, requirement, field)
         if requirement.unsafe_allow_unsigned:
+            # An image must pass all requirements, so `unsafeAllowUnsigned` has no effect beside another requirement.
             is_only_requirement = len(requirements) == 1
             rule = "allows-unsigned" if is_only_requirement else "allow-unsigned-lifts-nothing"
             yield policy.finding(
@@ -159,8 +160,8 @@ def _check_slsa_level(policy: LintedPolicy, requirement: Requirement, field: str
 def _check_stored_as(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
     """Check `storedAs`, which can accept a document without a signature of its own, such as an SBOM in a signed index.
 
-    OpenVEX and provenance above level 1 never count in that form. For other documents, a list without `Attestation` is
-    reported, because it replaces the default, and so signed attestations are ignored.
+    OpenVEX, and provenance above SLSA level 1, count only as signed attestations, so any other value is reported for them.
+    For other documents, a list without `Attestation` is reported: such a requirement ignores signed attestations.
     """
     needs_attestation = _needs_signed_attestation(requirement)
     for kind in ATTESTATION_KINDS:
@@ -190,7 +191,7 @@ def _needs_signed_attestation(requirement: Requirement) -> bool:
 
 
 def _check_thresholds(policy: LintedPolicy) -> Iterator[LintFinding]:
-    """Report a threshold above the number of different signers. Keyless and certificate authorities may have any number."""
+    """Report a threshold above the number of different signers. Each authority contributes at most one signer."""
     for index, requirement in enumerate(policy.compiled.requirements):
         rule = requirement.rule
         if not isinstance(rule, CompiledSignature):
@@ -255,5 +256,5 @@ def _check_revoked_keys(policy: LintedPolicy) -> Iterator[LintFinding]:
 
 
 def requires_evidence(requirement: Requirement) -> bool:
-    """Whether an image without signatures and attestations fails the requirement."""
+    """Whether the requirement asks for a signature or an attestation. `onMissing` is not considered."""
     return bool(requirement.signature or any(getattr(requirement, name) for name in ATTESTATION_KINDS))

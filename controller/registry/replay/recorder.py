@@ -41,8 +41,8 @@ class Recorder:
     Attributes:
         kms_keys: The public keys (PEM) from key management services, by URI; None if disabled. The caller fills it.
         unanswered: Error messages for requests to registries without an answer. With any of them, the record is incomplete.
-        unanswered_stores: Error messages for requests to signature stores without an answer. Few policies use these stores,
-            and some registries deny access to them.
+        unanswered_stores: The same for signature stores, the servers with OpenPGP signatures. These errors leave the record
+            usable, because few policies need the stores, and some registries deny access to them.
     """
 
     def __init__(self, source: Source) -> None:
@@ -165,6 +165,7 @@ class Recorder:
         """Return the entries of index.json: manifests by requested tag, and listings of referrers by fallback tag."""
         entries = []
         for (kind, repository, name), answer in sorted(self._answers.items()):
+            # An absent manifest and a refused request have no digest. An index does not list blobs.
             if not answer.digest or kind == "blob":
                 continue
             digest = Digest.parse(answer.digest)

@@ -5,6 +5,9 @@
 
 An answer that is not stored, too old or damaged gives an unknown result, and never "absent". Otherwise a full storage could
 make a failing statement disappear from a listing.
+
+An answer is stored under a *key*, the hash of its request. Its `needs` are the keys of the answers that the storage must
+keep with it, such as the layers of a manifest. A blob also has an *absence key*, for the answer that the blob is missing.
 """
 
 import asyncio
@@ -51,7 +54,7 @@ class AnswerWriter(Protocol):
         """Remove an answer."""
 
     def note_absence(self, blob: bytes, absence: bytes) -> None:
-        """Add the key `absence` to the `needs` of a stored blob."""
+        """Mark a stored blob as missing in the registry: add its absence key to its `needs`. Both arguments are keys."""
 
 
 ReadAnswer = Callable[[bytes], Awaitable[SharedAnswer | None]]
@@ -94,7 +97,7 @@ class SeenAnswers:
         seen = self._seen.get(key)
         if seen is None:
             return False
-        # If only the digest of a tag was seen, its ID is a manifest key. For a stored tag, `needs` begins with that key.
+        # After `note_digest`, `content_id` is the key of the tag's manifest. A stored tag has that key first in `needs`.
         stored_ids = (stored.fingerprint, *stored.needs[:1])
         return seen.time >= stored.time and seen.content_id not in stored_ids
 
@@ -170,6 +173,7 @@ class ObservedSource(Struct, frozen=True):
 
         def content(image: Manifest) -> AnswerContent:
             child_digests = [child.digest for child in image.manifests]
+            # The image's own key must come first: `SeenAnswers.contradict` relies on it.
             needs = self._manifest_keys(repository, image.digest, *child_digests)
             if image.config:  # the config blob tells an artifact from an image
                 needs += (blob_key(repository, image.config),)
@@ -270,7 +274,10 @@ class ObservedSource(Struct, frozen=True):
             raise
 
     async def _observe(self, key: bytes, request: Awaitable[T], content_of: Callable[[T], AnswerContent]) -> T:
-        """Await `request`, and report its answer to `seen` and `writer`."""
+        """Await `request`, and report its answer to `seen` and `writer`.
+
+        The stored answer is dated at the start of the request, so that a slow answer cannot replace that of a later request.
+        """
         asked_at = self.clock()
         answer = await self._forget_if_refused(key, request)
         content = content_of(answer)
@@ -321,7 +328,7 @@ class ReplayedSource:
         expected = name if isinstance(name, Digest) else None
 
         def parse(stored: bytes) -> Manifest | None:
-            if not stored:
+            if not stored:  # `ABSENT` is stored as empty content
                 return None
             media_type, raw = msgspec.msgpack.decode(stored, type=tuple[str, bytes])
             return read_manifest(raw, self._limits, content_type=media_type, expected=expected)
@@ -348,8 +355,10 @@ class ReplayedSource:
             raise Refused(Code.NOT_FOUND, f"blob {descriptor.digest.short} is not in {repository}", found="404")
         if stored_blob:
             # Record that this evaluation relies on the blob's presence, so that `is_outdated` notices a later 404.
+            # `seen` has a successful download as `PRESENT` under the absence key, so give the entry that fingerprint.
             presence = msgspec.structs.replace(stored_blob, fingerprint=fingerprint(PRESENT.raw))
             self._used_answers.append((absence, presence))
+        # The extra byte lets the decompression reach the end of its stream.
         return await self._replay(key, check, by_digest=True, max_bytes=min(limit, descriptor.size) + 1)
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
@@ -380,7 +389,7 @@ class ReplayedSource:
         with suppress(zlib.error, msgspec.DecodeError, UnicodeDecodeError, Refused):
             stream = zlib.decompressobj()
             raw = await asyncio.to_thread(stream.decompress, stored.packed, max_bytes or self._limits.manifest_bytes)
-            if stream.eof:
+            if stream.eof:  # otherwise the content is too long or cut off
                 return parse(raw)
         raise _not_stored()
 

@@ -20,7 +20,10 @@ def enforces(action: Node) -> bool:
 
 
 def is_enforced(run: Translation, spec: Node, rule: Node, check: Node) -> bool:
-    """Whether any version of Kyverno refuses the images that fail the item `check` of a rule. Report if versions differ."""
+    """Whether any version of Kyverno refuses the images that fail the item `check` of a rule.
+
+    If only some versions do, add a note to `run` that the imported policy may be stricter than the original.
+    """
     default, rules = spec["validationFailureAction"], list(spec["rules"])
     # The action that each possible behaviour of Kyverno would apply to this item.
     readings = [
@@ -39,13 +42,14 @@ def is_enforced(run: Translation, spec: Node, rule: Node, check: Node) -> bool:
 def overrides(spec: Node) -> Iterator[Node]:
     """Yield the overrides: entries that set another action for certain namespaces.
 
-    The overrides of `spec` always apply. A `validate` rule can have overrides too, and earlier versions of Kyverno apply
-    these to the whole policy: they search the rules in order, and stop at the first that names an action. A rule's
-    override is yielded only if it enforces, which is the strictest reading.
+    The overrides of `spec` are always yielded. A `validate` rule can have overrides too. Earlier versions of Kyverno apply
+    these to the whole policy. Such versions search the rules in order, and stop at the first rule that names an action.
+    A rule's override is yielded only if it enforces, which is the strictest reading.
     """
     for rule in spec["rules"]:
         if rule["validate"].value:
             yield from (override for override in rule["validate"]["failureActionOverrides"] if enforces(override["action"]))
+        # A version that reads only a rule's first item searches furthest, and so finds the most overrides.
         if _first_action([rule], only_first_item=True):
             break
     yield from spec["validationFailureActionOverrides"]

@@ -6,6 +6,9 @@ all of which must pass. So a set becomes a list of `Quorum`s, which the caller t
     entries a, b           ->  [1 of a], [1 of b]
     count 2 of a, b, c     ->  [2 of a, b, c]
 
+A `Node` is a field of the Kyverno document. `draft` is the Sigward policy that is being built, and `run` collects the notes
+of the import for the user. A *blocked* draft refuses every image, because one of its checks could not be translated.
+
 The meaning of the fields is from kyverno, api/kyverno/v1/image_verification_types.go.
 """
 
@@ -41,7 +44,8 @@ def quorums(run: Translation, draft: Draft, check: Node, attestors: Node, contex
     count, entries = attestors["count"].count(), attestors["entries"].required()
     members: list[list[Quorum]] = []
     for entry in entries:
-        # With `count`, an untranslatable entry is only an alternative, and is left out. Without it, the entry must sign.
+        # `attempt` catches and reports an `UntranslatableError`. With `count`, the entry is only an alternative, and is left
+        # out. Without `count`, the entry must sign, so the draft is blocked.
         drafts_to_block = [] if count else [draft]
         with run.attempt(entry, *drafts_to_block):
             if entry["attestor"]:
@@ -49,6 +53,7 @@ def quorums(run: Translation, draft: Draft, check: Node, attestors: Node, contex
                 continue
             annotations = constants(check["annotations"]) | constants(entry["annotations"])
             for name, authority in _authorities(run, draft, entry, context, is_notary=check["type"].text() == "Notary"):
+                # `trust` adds the authority to the policy, and returns the name that it has there.
                 members.append([Quorum([draft.trust(name, authority)], count=1, annotations=annotations)])
     return combine_members(run, entries, members, count)
 
@@ -143,6 +148,7 @@ def _keys(run: Translation, draft: Draft, node: Node, context: Node) -> list[Jso
         secret = node["secret"]
         return [signers.secret_key(run, secret, secret["namespace"].text(), secret["name"].text())]
     source = node["publicKeys"] or node["kms"]
+    # Whichever field it is from, the text can be a variable for a ConfigMap's entry, the URI of a KMS key, or PEM.
     if config_map_keys := kyverno_keys.from_context(run, source, context):
         return config_map_keys
     if kms_keys := kyverno_keys.kms_key(run, draft, source, source.text()):

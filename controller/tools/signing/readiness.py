@@ -1,4 +1,8 @@
-"""Writes the condition Ready of Signers, so that a key that cannot be used shows before people approve."""
+"""Writes the condition Ready of Signers.
+
+A Signer is a resource that names a signing key, and the people who must approve a SigningRequest before the key signs an
+image. The condition reveals an unusable Signer early, before people approve a request that cannot be signed.
+"""
 
 import asyncio
 import logging
@@ -44,8 +48,8 @@ async def check(signer: ValidSigner, access: KeyAccess) -> Readiness:
     if name := unreachable_requirement(signer.spec):
         return Readiness("TooFewPeople", f"requirement {name} needs more people than spec.approvers names")
     for verifier in (authority.verifier for authority in signer.policy.authorities):
-        # `Incomplete` lacks a key or root that could not be loaded. The keys of a `DisabledAuthority` are all disabled in
-        # their key management services.
+        # A verifier is `Incomplete` if one of its keys or trusted roots could not be loaded. It is a `DisabledAuthority` if
+        # all its keys are disabled in their key management services.
         if isinstance(verifier, Incomplete):
             return Readiness("AuthorityUnavailable", f"authority {verifier.name}: {verifier.undecided()}")
         if isinstance(verifier, DisabledAuthority):
@@ -77,7 +81,7 @@ class SignerStatuses:
                 await self._update_all()
             except SigwardError as error:
                 _LOG.warning("the status of Signers is not written: %s", error)
-                await asyncio.sleep(self._interval)
+                await asyncio.sleep(self._interval)  # an extra pause after a failure
             await asyncio.sleep(min(self._interval, _LISTING_INTERVAL))
 
     async def _update_all(self) -> None:

@@ -45,7 +45,11 @@ class SbomQuery(PredicateQuery):
         self._rule = rule
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
-        """Search an SBOM. An incomplete SBOM is searched, too, and keeps its problem."""
+        """Search an SBOM, and return the hits in `content`.
+
+        The rule's `problem` says why a policy would refuse the SBOM. The returned `problem` says why the search may have
+        missed something, for example because the SBOM is empty or incomplete. There can be both hits and such a problem.
+        """
         result = self._rule.read(predicate, context)
         sbom = read_sbom(predicate)
         problem = result.problem
@@ -64,7 +68,7 @@ class SbomQuery(PredicateQuery):
         return ReadResult(problem, content=(QueryAnswer(hits, note),), subject_digests=result.subject_digests)
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:  # noqa: ARG002 - for subclasses
-        """Return the list `deny` of a policy. `hit_entries` are the entries of the hits."""
+        """Return the list `deny` for `--print-policy`. `hit_entries` are the deny entries that matched a component."""
         return list(self.values)
 
     def _candidate_components(self, sbom: Mapping[str, Any]) -> Iterator[Component]:
@@ -95,7 +99,8 @@ class PackageQuery(SbomQuery):
         """Return the list `packages.deny` for `--print-policy`.
 
         A complete package URL such as `pkg:npm/lodash` is returned as it was given. A plain name such as `lodash` was
-        expanded to entries for every package type, and only the entries that had a hit are returned.
+        expanded to entries for every package type, and a URL without its namespace, such as `pkg:maven/log4j-core`, to an
+        entry for any namespace. For these two, only the entries that had a hit are returned.
         """
         given_values = {value.strip() for value in self.values}
         complete_urls = {entry.text for entry in self._rule.denied if not entry_mistakes.lacks_namespace(entry)}

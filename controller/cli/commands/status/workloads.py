@@ -32,9 +32,11 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     counts = _add_up([counts for name, counts in published.counts.items() if not namespace or name == namespace])
     images = [image for image in published.images if not namespace or image.namespace == namespace]
     images.sort(key=astuple)
-    # If a policy changes while the operator is down, `published.complete` stays true. But that policy is not `evaluated`.
+    # If a policy changes while the operator is down, `published.complete` stays true. So also require `evaluated`, which
+    # says that the operator has processed the current version of a resource, such as a policy.
     is_complete = published.complete and all(resource.evaluated for resource in overview.resources)
 
+    # The failures in an incomplete list may come from an outdated policy, so they give UNDECIDED and not REFUSED.
     exit_code: ExitCode = exit_codes.PASS
     if is_complete and counts.failing:
         exit_code = exit_codes.REFUSED

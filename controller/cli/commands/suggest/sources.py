@@ -6,6 +6,9 @@ majority nor the union of the signers is safe: where signers compete, the user c
 A source gets a single policy. For example, `ghcr.io/acme/web` and `ghcr.io/acme/api` are one source if the same key has
 signed both, and both have an SBOM. A repository with a doubtful signer is left open: the report lists it with the reason,
 and it gets no policy until the user names a signer with `--signer`.
+
+A *fact* is a verified signature or attestation. A *publisher* is a project in Sigward's built-in list, such as cert-manager,
+with the signers that its documentation names.
 """
 
 from collections import defaultdict
@@ -77,7 +80,8 @@ def find_sources(
         trusted_images = [_with_facts_of(chosen_signers, image) for image in repository_images]
         required = _common_evidence(trusted_images)
         # True if the images are signed, but the chosen signers have only attested them. The policy would then require no
-        # signature at all. That is accepted only if the user has confirmed one of these signers with `--signer`.
+        # signature at all. An example is a key from `--key` that only attests. `--key` is not enough for such a policy:
+        # the user must confirm a chosen signer with `--signer`.
         drops_signature = SIGNATURE not in required and any(image.has(SIGNATURE) for image in repository_images)
         if drops_signature and not any(signer.id in confirmed_ids for signer in chosen_signers):
             reason_to_confirm = "the given keys only attest its images, and another signer signs them"
@@ -138,7 +142,7 @@ def _reason_to_confirm(
     origins = {(signer.issuer, signer.repository or signer.name) for signer in signers}
     if len(chosen_signers) > 1 or len(origins) > 1:
         return "it has several signers"
-    if any(image.has_other_platform_signer for image in images):
+    if any(image.has_other_platform_signer for image in images):  # on a child manifest of a multi-platform index
         return "another signer has signed a platform of an image"
     if chosen_signers[0].is_pull_request:
         return "its signer ran for a pull request"
@@ -151,7 +155,7 @@ def _reason_to_confirm(
 
 def _may_hide_signer(image: ObservedImage) -> bool:
     """Whether evidence of the image may be unread. An image that does not exist has a problem, but no evidence."""
-    does_not_exist = image.digest is None and not image.undecided
+    does_not_exist = image.digest is None and not image.undecided  # with `undecided`, the lookup may succeed later
     return image.problem is not None and not does_not_exist
 
 

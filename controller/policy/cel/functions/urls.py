@@ -1,10 +1,11 @@
-"""URLs (https://pkg.go.dev/k8s.io/apiserver/pkg/cel/library#URLs).
+"""The CEL functions for URLs (https://pkg.go.dev/k8s.io/apiserver/pkg/cel/library#URLs).
 
 The grammar is that of `net/url` in Go. `urlsplit` in Python removes line breaks and accepts backslashes, so it would find a
 trusted host in texts that Kubernetes refuses.
 
-They give expressions such as `url('https://example.com/a').getHost()`. `OVERLOADS` at the end pairs a signature in CEL
-with its implementation, which takes the step budget and then the arguments.
+An example is `url('https://example.com/a').getHost()`. `OVERLOADS` at the end pairs a signature in CEL with its
+implementation, which takes the step budget and then the arguments. A *step* is the unit of work in which the cost of an
+expression is limited.
 """
 
 import re
@@ -166,7 +167,7 @@ def _parse_query(budget: StepBudget, url: _Url) -> dict[str, list[str]]:
     return values
 
 
-is_url: Final = succeeds(partial(_parse, is_request=True))
+is_url: Final = succeeds(partial(_parse, is_request=True))  # as in Kubernetes, only the first pass of `_parse_url`
 
 OVERLOADS: Final = (
     function("url(string) -> kubernetes.URL", _parse_url),
