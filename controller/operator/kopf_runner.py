@@ -79,7 +79,8 @@ class Observer:
         client: Provides the connections to the API server.
         changed: Called on the event loop of the caller after an object changed.
         limits: Bounds of requests and watches.
-        register: Registers custom handlers with kopf. The default registers the handlers that keep the copy.
+        register: Registers other handlers with kopf, instead of those that keep the copy. The signing service uses this to
+            watch its own resources.
     """
 
     def __init__(
@@ -300,7 +301,7 @@ def _configure_kopf(limits: Limits) -> kopf.OperatorSettings:
         "kopf._core.engines.activities": logging.WARNING,  # reports each login
         "kopf.activities": logging.WARNING,
         "kopf.objects": logging.WARNING,  # reports each event
-        "kopf._cogs.clients": logging.CRITICAL,  # repeats what the reflectors report of an outage, at each attempt
+        "kopf._cogs.clients": logging.CRITICAL,  # reports each attempt in an outage, which `PolicyWatch` logs anyway
     }.items():
         logging.getLogger(logger).setLevel(level)
     settings = kopf.OperatorSettings()

@@ -1,4 +1,7 @@
-"""Adapts the next step to the ways in which a requirement accepts documents, such as SBOMs (the policy's `storedAs`).
+"""Adapts the advice for a failed requirement to the ways in which it accepts documents, such as SBOMs.
+
+The advice is a `Step`: a `text` that tells the user what to do next, an optional `command`, and a further sentence (`more`).
+A `Demand` is the evidence that the requirement asks for. The policy's `storedAs` lists the accepted ways:
 
 - `Attestation`: the document has its own signature. The usual steps of `advice.py` assume this.
 - `SignedIndex`: it is inside a signed image index, where `docker buildx` puts it.
@@ -60,6 +63,7 @@ def for_storage(step: Step, demand: Demand, *, is_single: bool) -> Step:
     if _SIGN_AGAIN.match(step.text):
         return Step(_SIGN_AGAIN.sub("sign the index or manifest with the document again", step.text))
 
+    # A command ends in the placeholder `NEW_IMAGE` if the image itself must be corrected and built again.
     needs_new_image = step.command.endswith(NEW_IMAGE)
     # If both ways are accepted, attaching the document is preferred, because that needs no new build.
     if StoredAs.SIGNED_MANIFEST in demand.stored_as:

@@ -68,6 +68,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 async def _recheck(repository: Repository | None, arguments: argparse.Namespace) -> None:
     async with await live_cluster.connect(Limits(), arguments) as client:
+        # These modules need the optional dependencies of the extra `cluster`. `connect` has checked that they are installed.
         from controller.cli.cluster.installation import find_installation  # noqa: PLC0415 - an extra, checked by `connect`
         from controller.kube.resources import LEASES  # noqa: PLC0415 - an extra
         from controller.operator.reverification.recheck import annotation  # noqa: PLC0415 - an extra

@@ -2,6 +2,9 @@
 
 A credential helper is another program. Only commands that a person runs start helpers. The webhook and the operator
 serve the whole cluster and start no programs; their logins must be written in `auths` of the Docker config.
+
+`DockerLogins` and `SeveralLoginFiles` supply credentials to the registry client. Their `scope` identifies the credentials:
+only clients with equal scopes share cached answers.
 """
 
 import asyncio

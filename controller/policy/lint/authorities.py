@@ -50,7 +50,8 @@ def unavailable_keys(policy: LintedPolicy) -> Iterator[LintFinding]:
         if not isinstance(authority.verifier, Incomplete):
             continue  # all keys and the trusted root could be read
         reason = authority.verifier.undecided().reason
-        if reason.code is not Code.ROOT_UNAVAILABLE:  # this function reports only keys and certificates
+        # A missing trusted root is reported by `cluster.py`, which loads the roots of a cluster.
+        if reason.code is not Code.ROOT_UNAVAILABLE:
             yield policy.finding("trust-unavailable", f"spec.authorities[{index}]", reason.message)
 
 

@@ -63,6 +63,7 @@ class CmsSignature(Struct, frozen=True):
         message = self._signed_bytes(content, content_type)
         certificate = self._find_signing_certificate(limits)
         tokens, timestamp_problems = self._read_timestamps(certificate, limits)
+        # gitsign can store the signature's Rekor entry in an unsigned attribute.
         log_entries = self.unsigned_attributes.get(gitsign.LOG_ENTRY, ())
         material = Material(
             certificate=certificate.der,
@@ -75,6 +76,8 @@ class CmsSignature(Struct, frozen=True):
         # If the verification fails for lack of a proven time, the message tells why a timestamp was not used.
         time_codes = (Code.OUTSIDE_VALIDITY, Code.TIME_NOT_PROVEN)
         hints = tuple(Reason(code, problem) for problem in timestamp_problems for code in time_codes)
+        # `by_file_tool`: a general tool such as openssl signed. The verifier then accepts more hashes for ECDSA, and
+        # timestamps in BER.
         piece = wrap_signature(message, self.signature, material, by_file_tool=True)
         return replace(piece, hints=hints)
 

@@ -7,6 +7,11 @@ Its validations are CEL programs about lists of images, such as
 `kyverno_syntax` parses them, `kyverno_checks` splits them into checks of one image, and `kyverno_requirements` turns these
 into requirements: here, a signature by `release`. This module reads the rest of the policy, and adds the resulting drafts
 (policies before their validation) to the import.
+
+`run` holds the drafts, and notes for the user: `run.stricter` if Sigward refuses more images than Kyverno, `run.laxer` if it
+may refuse fewer. A *blocked* draft (one with `blockers`) refuses every image until a person completes it. `run.attempt`
+blocks a draft after an `UntranslatableError`. `run.blocking_unread_fields` blocks it if a field of the original was never
+read, because that field may be a check. So a harmless field is read without using its value, or passed to `mark_read`.
 """
 
 import re
@@ -29,6 +34,7 @@ from controller.tools.importers.translation import (
 )
 
 _NAMING: Final = scopes.Naming(keeps_tag=True, as_written=True, long_hub=True, short_library=True)
+"""How Kyverno spells the name of an image when it compares the name with a glob."""
 _CATEGORIES: Final = ("containers", "initContainers", "ephemeralContainers")
 _ADVICE: Final = "write it as an item of require (docs/reference/policy.md), or keep it in Kyverno"
 
@@ -102,7 +108,7 @@ def _apply_constraints(run: Translation, draft: Draft, spec: Node) -> set[str]:
         draft.selectors["objectSelector"] = selectors.terms(constraints["objectSelector"])
     elif constraints["objectSelector"].value:
         run.leave_out(constraints, ["objectSelector"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
-    constraints["matchPolicy"].choice("Equivalent", "Exact")
+    constraints["matchPolicy"].choice("Equivalent", "Exact")  # only validates the field, and marks it as read
     run.leave_out(constraints, ["excludeResourceRules"], kyverno_match.WIDER_MATCH_ADVICE, NoteLevel.STRICTER)
     return resources
 
@@ -177,6 +183,7 @@ def _report_coverage(run: Translation, spec: Node, requirements: Requirements) -
         if attestor["name"].text() not in requirements.used_attestors:
             run.note(attestor.mark_read(), "no translated check uses this attestor", "remove it")
     # The original may check only `images.containers`, but Sigward applies a policy to every kind of container.
+    # `requirements.categories` has, for every check, the kinds of containers to which the original applies it.
     unchecked_categories = []
     for name in _CATEGORIES:
         is_always_checked = all(name in categories for categories in requirements.categories.values())
@@ -194,7 +201,7 @@ def _add_drafts(run: Translation, spec: Node, requirements: Requirements) -> Non
     base, *guarded = requirements.drafts.values()
     checks_something = any(draft.requirements or draft.blockers for draft in (base, *guarded))
     # `required` makes Kyverno refuse a matching image that nothing has verified. That matters only if the checks leave some
-    # images unverified.
+    # images unverified. A blocked draft refuses these images anyway.
     if options["required"].flag(default=True) and not requirements.verifies_every_image and not base.blockers:
         if checks_something:
             problem = "with `required`, Kyverno may refuse a matching image that no policy verifies, and Sigward does not"

@@ -7,6 +7,10 @@ registry, `*.DOMAIN` or `*`. The executor with the most specific scope evaluates
 Sigward applies every matching policy. So every scope, of an executor or of a trust policy, gets a draft that excludes the
 more specific scopes. Example: `example.com` and `example.com/shop` give two drafts: the repository, and the rest.
 
+A *draft* is a policy before its validation. `run` collects the drafts, and notes for the user. A *blocked* draft (one with
+`blockers`) refuses every image. `run.blocking_unread_fields` blocks the drafts if a field of the original was never read,
+because it may be a check. `run.attempt` reports an `UntranslatableError`, and blocks the draft that it was given, if any.
+
 The meaning of the fields is from https://github.com/notaryproject/ratify (internal/executor, internal/verifier,
 internal/policyenforcer/threshold).
 """
@@ -34,13 +38,14 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
         for document in documents:
             if document["kind"].text() == "NamespacedExecutor":
                 ratify.refuse_kind(run, document)
-            elif document["kind"]:
+            elif document["kind"]:  # a resource with a single executor
                 names[document["spec"].required()] = f"ratify-{object_name(document)}"
-            else:
+            else:  # `config.json`, which has no kind and lists several executors
                 names |= dict.fromkeys(document["executors"], "ratify")
         executors = _by_scope((node, node["scopes"].required()) for node in names)
         for executor, name in names.items():
             _add_drafts(run, executor, name, executors)
+        # Ratify refuses an image that is in no executor's scope. A further draft does the same.
         scopes.reject_others(run, documents[0], "Ratify", [_images(scope) for scope in executors])
         ratify.report_namespaces(run, documents[0])
 
@@ -65,8 +70,8 @@ def _add_drafts(run: Translation, executor: Node, name: str, executors: Mapping[
         draft = Draft(
             executor,
             name,
-            scopes.possible_images([_images(scope)]),
-            scopes.certain_images(more_specific),
+            scopes.possible_images([_images(scope)]),  # the images that the draft matches
+            scopes.certain_images(more_specific),  # the images that it excludes
             origin=("Executor", scope),
         )
         run.add(draft)
@@ -77,13 +82,15 @@ def _add_drafts(run: Translation, executor: Node, name: str, executors: Mapping[
             for verifier_name in _named_verifiers(rule, verifiers):
                 verifier = verifiers[verifier_name]
                 trust_policy = _most_specific(trust_policies[verifier_name], scope)
-                if not trust_policy:
+                if not trust_policy:  # the verifier has no signer for this scope, so it cannot pass
                     continue
                 used |= {verifier, trust_policy}
+                # An error here blocks nothing: without this signer, the draft is only stricter.
                 with run.attempt(trust_policy):
                     authority = _authority(run, draft, verifier, trust_policy)
                     signer_names[verifier_name] = draft.trust(verifier_name, authority)
             _require(run, draft, rule, signer_names)
+    # The translation of a blocked draft may have stopped halfway. `used` is then incomplete.
     if not any(draft.blockers for draft in run.drafts[first_draft:]):
         _report_unused(run, verifiers, trust_policies, used)
 
@@ -100,7 +107,11 @@ def _report_unused(
 
 
 def _trust_policies(executor: Node, verifier: Node) -> dict[str, Node]:
-    """Return the parts of a verifier that name signers, by scope."""
+    """Return the trust policies of a verifier, by scope.
+
+    A cosign verifier lists them, and a trust policy without scopes has those of the executor. Any other verifier has a
+    single trust policy: its `parameters`, which apply to `*` if they name no scopes.
+    """
     parameters = verifier["parameters"]
     if verifier["type"].required().text() == "cosign":
         policies = parameters["trustPolicies"].required()
@@ -159,7 +170,7 @@ def _images(scope: str) -> scopes.ImportedScope:
         return scopes.ImportedScope.exactly(scope if "/" in scope else f"{scope}/**")
     one_label = json.dumps(f"^[^.]+{scopes.glob_regex(scope.removeprefix('*'))}$")
     images = (ImageSet((f"{scope}/**",), f"image.registry.matches({one_label})"),)
-    return scopes.ImportedScope(images, images)
+    return scopes.ImportedScope(images, images)  # exact: the possible matches are also the certain matches
 
 
 def _threshold_policy(executor: Node) -> Node:
@@ -215,6 +226,7 @@ def _authority(run: Translation, draft: Draft, verifier: Node, trust_policy: Nod
         raise UntranslatableError(verifier["type"], "only the verifiers notation and cosign are translated", "remove it")
     run.leave_out(verifier["parameters"], ["ignoreTLog"], "set it in each trust policy", NoteLevel.STRICTER)
     log, sct = not trust_policy["ignoreTLog"].flag(), not trust_policy["ignoreCTLog"].flag()
+    # `absent()` is an empty field in place of Rekor's address. It selects the public Sigstore instance.
     instance = sigstore.Instance(trust_policy.absent(), log=log, sct=sct)
     if not trust_policy["keys"].value:
         identity = signers.identity(run, trust_policy, ("certificateOIDCIssuer", "certificateIdentity"), "Regex")

@@ -1,4 +1,12 @@
-"""The webhook of the signing service. It records requesters, protects the status of requests, and checks Signers."""
+"""The admission webhook of the signing service, which signs an image after people have approved it.
+
+A user asks for a signature by creating a SigningRequest. A Signer is the resource that names the key and the approvals that
+it needs. The webhook has three routes:
+
+- `/record` writes the requesting user, the digest and the version of the Signer into a new SigningRequest.
+- `/status` lets only the service itself write the status of a SigningRequest.
+- `/signers` validates a Signer.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable

@@ -49,7 +49,8 @@ def hashing_work(length: int) -> int:
 
     Hashing 64 KiB takes as long as a verification, so the first 256 KiB cost up to 4 units. Larger payloads are verified in
     threads, where they delay other requests less, and add only 1 unit per MiB. A document of 64 MiB thus costs 68 units.
-    The rate is chosen so that the limit allows trying thirty keys on it, but not thirty keys for each of sixteen signatures.
+    The default limit of 4,096 units (`limits.verifications`) then allows trying 30 trusted keys on one signature of it. It
+    does not allow that for each of the 16 signatures that a DSSE envelope may have.
     """
     return min(length // (64 * KIB), 4) + length // MIB
 

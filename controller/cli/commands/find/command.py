@@ -3,8 +3,10 @@
 1. Read the workloads and policies, and list the distinct images     targets.py
 2. Fetch and verify the documents of every image and platform        search.py, collection.py, documents.py
 3. Query the documents                                               queries.py, sbom_queries.py
-4. List the unknown platforms                                        coverage.py
+4. List the platforms that no usable document describes              coverage.py
 5. Write the result                                                  result.py, policies.py
+
+A *document* is an SBOM, a scan, provenance or a signature. An image is *unknown* if it could not be searched completely.
 """
 
 import argparse

@@ -86,7 +86,8 @@ class TrustedSigners:
             if isinstance(query, PredicateQuery) and not ignore_requirements:
                 self._accepted_by_requirements.update(_accepted_trust(query, policy))
         # Only the revocations of cluster policies apply to all policies. As in admission, a namespace's own policy must
-        # not hide the documents that another policy trusts.
+        # not hide the documents that another policy trusts. `policies.all` also has the matching policies that fail without
+        # evaluation: their revocations count, too.
         self._revoked_by_cluster = frozenset(
             signer for policy in policies.all if policy.is_cluster for signer in policy.revoked.signers
         )
@@ -142,10 +143,11 @@ class TrustedSigners:
     def _may_hide_document(self, error: Refused | Undecided) -> bool:
         """Whether evidence that failed verification may still be a trusted document of the query about this image."""
         if isinstance(error, Undecided) or error.reason.code is Code.INTERNAL:
-            return True
-        # The error has a predicate type only if the signature is valid. The type is empty if the statement is unreadable.
+            return True  # the verification did not finish
+        # The error has a predicate type only if the signature is valid. With `WrongDigest`, another image was signed.
         if error.predicate_type is None or error.reason.code is Code.WRONG_DIGEST:
             return False
+        # A trusted signer made this statement. It matters if the query asks for signers, or may ask for its type.
         is_unreadable_statement = error.predicate_type == ""
         if isinstance(self._query, SignerQuery) or is_unreadable_statement:
             return True

@@ -3,6 +3,9 @@
 Every flag has a class: `--vulnerability`, `--source` and `--signer` here, `--package` and `--license` in `sbom_queries.py`.
 Its constructor rejects a value that could never match, because "nothing found" would mislead. Its `read` searches a
 document, which is the predicate of an attestation, and gives a `QueryAnswer` with the hits.
+
+A document may also get a *problem*: the reason why it does not prove that nothing else matches. Either a part of the
+document could not be read, or the document is *inconclusive*, such as a scan that is older than the vulnerability.
 """
 
 import re
@@ -56,7 +59,10 @@ class QueryAnswer(Struct, frozen=True):
 
 
 def inconclusive_reason(why: str) -> Reason:
-    """Return the problem of a document that was read completely, but does not say whether the image matches."""
+    """Return the problem of a document that was read completely, but does not say whether the image matches.
+
+    There is no code for this case, so `find` uses `WrongPredicateType` to mark it.
+    """
     return Reason(Code.WRONG_PREDICATE_TYPE, why)
 
 
@@ -84,7 +90,7 @@ class PredicateQuery(ABC):
 
     @property
     def fingerprint(self) -> str:
-        """Identifies the question."""
+        """A text that identifies the flag and its values. It keeps the cached answers of different queries apart."""
         return repr((type(self).__name__, self.values))
 
     def matching_type(self, predicate_type: str) -> str:

@@ -105,6 +105,8 @@ class DeniedPackage(Struct, frozen=True):
         """Whether the names are equal, or differ only by a namespace that a generator left out or guessed."""
         if matches_wildcard(self.name, package.name):
             return True
+        # Also try a pattern on the name as the SBOM writes it. The canonical form may have replaced the part that the
+        # pattern looks for: the Go module `std` becomes `stdlib`.
         if "*" in self.name and matches_wildcard(self.name, package.original_name.lower()):
             return True
         namespace, _, short_name = self.name.rpartition("/")
@@ -122,10 +124,13 @@ class DeniedPackage(Struct, frozen=True):
         is_only_wildcard = not short_name.strip("*")  # `org.acme/*` must not deny every archive without a group
         if not is_only_wildcard and java_groups.lacks_group(package):
             return True
+        # The archive states another group. A certain group is no wrong guess, and a pattern cannot be tested for similarity.
         if is_group_certain or "*" in group:
             return False
+        # With a pattern such as `org.ow2.asm/*`, the matching short name proves little: the group must be nearly equal.
         if "*" in short_name:
             return java_groups.is_spelling_of(group, package)
+        # An equal short name is strong evidence, so a similar group suffices.
         return java_groups.may_be_guess_for(group, package)
 
     def match_version(self, version: str, *, with_epoch: str = "", package_name: str = "") -> DenialMatch | None:
@@ -140,6 +145,7 @@ class DeniedPackage(Struct, frozen=True):
         if not version or _UNKNOWN_VERSION.fullmatch(version.lower()):
             return _VERSION_NOT_STATED
         bounds = self.bounds or (("=", self.version),)
+        # A Go version `v0.0.0-TIME-COMMIT` may belong to any release. Only a bound of the same form can be compared with it.
         if self.kind == "golang" and go_versions.is_untagged(self.name, version):
             is_denied = go_versions.within(version, bounds)
             if is_denied is None:
@@ -151,7 +157,7 @@ class DeniedPackage(Struct, frozen=True):
         return _CERTAIN_MATCH if is_denied else None
 
     def matches_component_name(self, name: str) -> bool:
-        """Whether a component's plain name matches the whole name or the short name of this entry."""
+        """Whether a component's plain name is no file path, and matches the whole name or the short name of this entry."""
         if _FILE_PATH.search(name):
             return False
         # A pattern of only `*` would match every component.
@@ -208,6 +214,7 @@ class DeniedPackages:
         """Yield descriptions of the denied packages that a component matches."""
         packages = _packages_of(component)
         for package in packages:
+            # The source package is compared only if the package itself is not denied.
             yield from self._purl_hits(package, component) or self._source_hits(package, component.source)
         if component.is_described_image:  # the image `nginx:latest` is not a package `nginx` of an unknown version
             return
@@ -220,6 +227,7 @@ class DeniedPackages:
 
     def _purl_hits(self, package: PackageUrl, component: Component) -> list[str]:
         """Describe the matches of a package URL of the component."""
+        # The group is certain only if the generator never guesses, and the component's name agrees with the package URL.
         is_group_certain = self._knows_groups and package.name == canonical_name(package.kind, with_slashes(component.name))
         descriptions = []
         for entry in self._entries_for(package):

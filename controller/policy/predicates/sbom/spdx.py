@@ -100,9 +100,11 @@ def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_l
         supplier=_supplier_name(package.get("supplier")),
         reference=identifier,
         is_package=not is_root and purpose not in _NON_PACKAGE_PURPOSES,
+        # An operating system or a layer needs no licence. If it states one, it counts as an ordinary package.
         is_system_or_layer=not licences and _is_system_or_layer(purpose, purls),
         source=source_in_source_info(text(package.get("sourceInfo"))),
-        # This exempts the name from the search for denied packages. So a digest, which satisfies `_is_image`, is not enough.
+        # The name of the described image is not compared with the denied packages. So this test is stricter than
+        # `is_root_image`, which any root with a digest passes: the root must state the purpose CONTAINER.
         is_described_image=is_root and purpose == _CONTAINER_PURPOSE,
         is_container=purpose == _CONTAINER_PURPOSE,
         is_source_code=purpose == "SOURCE",
@@ -146,7 +148,10 @@ def _is_layer(purl: str) -> bool:
 
 
 def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licences: LicencesByReference) -> Columns:
-    """Return the columns of a table of packages. Files and roots are always read individually."""
+    """Return a list per field, such as all names, in the order of the packages. `table` has a row per package.
+
+    `must_read` has the positions of the packages that a filter must not skip. Files and roots are always among them.
+    """
     purls, must_read = _purl_column(table.column("externalRefs"))
     purposes = table.texts("primaryPackagePurpose")
     non_packages = frozenset[int]()

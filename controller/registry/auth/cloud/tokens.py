@@ -2,6 +2,10 @@
 
 Callers pass `Tokens.get` the name of an issuer and a function that requests a token from it. After a failure, the issuer is
 not asked again for `limits.cloudLoginPause`, and callers without a valid token get the same error.
+
+A caller needs the token for a *lookup*: its requests to a registry for one image, with a common deadline. The `Requesters`
+of a lookup are the namespaces that wait for it. Sigward limits the concurrent requests per namespace, so a lookup may wait
+in Sigward's own queues. The request for a token is a separate lookup, which all its callers share.
 """
 
 import asyncio
@@ -118,9 +122,11 @@ class Tokens:
         if failure := self._failures.get(issuer):
             raise failure.with_traceback(None)
         running = self._ensure_request(issuer, request)
+        # `lookup.waiting` names the service for the message of a timeout.
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting("the cloud's login service"):
+            # The request for the token may use the quota of the caller's namespaces.
             lookup.requesters.depend_on(running.requesters)
-            # If the caller has already lost time in Sigward's queues, carry that over: `waiting` overwrites the
+            # If the caller has already lost time in Sigward's queues, carry that over: `requesters.waiting` overwrites the
             # description of the caller's last delay.
             earlier_delay = lookup.requesters.delay_within(self._limits.lookup_timeout)
             with lookup.requesters.waiting(replace(running, earlier_delay=earlier_delay)):
@@ -143,6 +149,7 @@ class Tokens:
             with begin_lookup(self._limits.cloud_login_timeout, requesters):
                 token = await request()
         except Undecided as error:
+            # `Busy` is Sigward's own overload and no failure of the issuer, so the next caller may try at once.
             if error.reason.code is not Code.BUSY:
                 self._failures[issuer] = error
                 _LOG.warning("%s", error.reason)
