@@ -5,7 +5,8 @@ updated. There are three classes of Events, with separate queues and rate limits
 the other classes. `NewEvent.reserved` and `NewEvent.origin` (the namespace that caused the Event) select the class:
 
 - System Events are about Sigward itself. They are `reserved`, and have no `origin`.
-- Series are `reserved`, and have an `origin`. Events of a series may differ in their note, and are counted together.
+- Series, such as the uses of a TrustException, are `reserved`, and have an `origin`. Events of a series may differ in their
+  note, and are counted together. (The API's field `series` is not limited to this class: it holds the count of any Event.)
 - Ordinary Events, such as refusals of workloads, are not `reserved`. Above the rate limit, they may wait in a `Backlog`.
 """
 
@@ -112,7 +113,7 @@ class _Written(Struct):
         namespace: Its namespace.
         name: Its name.
         count: How often it happened.
-        written_count: The count that the cluster has.
+        written_count: The value of `count` that needs no further write.
         last_seen: When it happened last.
         patched_at: When the count was written last.
         last_seen_timestamp: `last_seen` as a timestamp of the API.
@@ -272,8 +273,9 @@ class EventRecorder:
     async def _create(self, event: NewEvent, count: int) -> None:
         """Write a new Event that has happened `count` times, and remember it for its repetitions."""
         now = self._clock()
-        # The object is created without a count, and `_update_counts` adds the count when it exceeds `written_count`.
-        # For a series, repetitions in the queue cause such an update. Other Events are updated only if they happen again.
+        # The object is created without a count. `_update_counts` writes the count once `count` exceeds `written_count`.
+        # A series starts at 1, so that its repetitions in the queue are always written. Other Events treat these repetitions
+        # as written, which saves a request: their count is written only if they happen again.
         written_count = 1 if event.is_series else count
         written = _Written(
             namespace="",  # namespace and name are set below, when the owner is known
@@ -318,7 +320,7 @@ class EventRecorder:
             if is_due and self._take_rate_token(event, is_update=True):
                 count = max(written.count, 2)  # the API server requires at least 2
                 change: dict[str, Any] = {"series": {"count": count, "lastObservedTime": written.last_seen_timestamp}}
-                if event.is_series:  # the API server does not allow changes of a note
+                if event.is_series:  # a note is immutable, so the latest note goes into an annotation
                     change["metadata"] = {"annotations": {_LAST_NOTE: _shorten(written.note)}}
                 written.written_count, written.patched_at = written.count, now
                 await self._send(self._writer.merge(resources.EVENTS, change, written.namespace, written.name))

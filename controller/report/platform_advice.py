@@ -1,5 +1,7 @@
 """Adapts the next step to the platforms of an index, the manifest of a multi-platform image.
 
+The "next step" (`Step`) is the advice for a failed requirement: a text, often a command, and a further sentence (`more`).
+
 A "document" is an SBOM or a vulnerability scan. It describes a single platform, and is valid only for this platform.
 So the usual step "attest an SBOM of this digest" is wrong for an index.
 
@@ -30,6 +32,7 @@ _MAY_BE_INDEX: Final = "for an index, one for each platform's digest; sigward ex
 _PLATFORM_IMAGE: Final = "PLATFORM_IMAGE"
 _ATTESTS: Final = re.compile(r"\battest\b")
 _END_OF_FIRST_ALTERNATIVE: Final = re.compile(r"(?=,? or(?:, if| ask) )|$")
+"""The position before "or ask …" or "or, if …" in the text of a step; otherwise the end of the text."""
 _THIS_IMAGE: Final = re.compile("this digest|this image|the pushed image")
 
 
@@ -96,13 +99,15 @@ class PlatformSituation(Struct, frozen=True):
 
         A document that is attested for the index would describe one platform, but pass for all.
         """
-        if self.platforms_setting is None:  # it is not known whether the image is an index
+        # It is not known whether the image is an index. The command could be wrong for an index, so it is left out.
+        if self.platforms_setting is None:
             return Step(f"{step.text} ({_MAY_BE_INDEX})", more=step.more)
         is_for_new_image = step.command.endswith(NEW_IMAGE)
         # "attest this digest, or ask …" becomes "attest the image, with one document for each platform, …, or ask …".
         text = _THIS_IMAGE.sub("the image", step.text)
         text = _END_OF_FIRST_ALTERNATIVE.sub(f", {_ONE_FOR_EACH}", text, count=1)
         if self.platforms_setting is Platforms.INDEX:  # the policy must change, or the platforms' attestations are ignored
+            # A new build is needed in any case. For an existing image, changing the policy may be enough.
             if is_for_new_image:
                 return Step(text, more=f"attest them for the platforms, not for the index, and {_SET_PLATFORMS}")
             more = f"only if a platform then lacks a passing document: {text}"

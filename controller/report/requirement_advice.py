@@ -1,4 +1,7 @@
-"""Adapts the usual step of a reason code (`advice.py`) to the cause, the kind of requirement and the signing tool.
+"""Chooses the next step that a user is shown for a failed requirement: a sentence, and often a command (`Step`).
+
+Every reason code has a usual step (`USUAL_STEPS`). This module adapts it to the cause, the kind of requirement and the
+signing tool.
 
 The tool is recognised by the descriptions of the trusted signers. `Reason.expected` has them in parentheses, and the
 argument `authorities` has one per line. They begin with:
@@ -104,6 +107,7 @@ _BY_EXPECTED: Final = {
     (Code.LICENSE_DENIED, ONLY_RECOGNIZED): _NAME_LICENSE,
     (Code.SBOM_INCOMPLETE, ALLOW_EMPTY): _ALLOW_EMPTY,
 }
+"""Steps for statements, by the code and the exact text of `Reason.expected`."""
 _PREDICATE_TYPE: Final = re.compile(r" of type (\S+) (?:by|or) ")
 _IDENTITY_SIGNER: Final = re.compile(r"(?:^|[(\n])identity ")
 _KEY_SIGNER: Final = re.compile(r"(?:^|[(\n])(?:key |OpenPGP key |C=|anybody under )")
@@ -162,7 +166,7 @@ def next_step(
         step = _for_statement(code, step, kind, expected, found, keyless=keyless)
         signer_flags = "" if keyless else _key_flags(authorities)
         return _with_arguments(step, kind, signer_flags, predicate_type or _expected_predicate_type(expected))
-    if step == ATTEST_DIGEST:  # the requirement needs no statement
+    if step == ATTEST_DIGEST:  # requirements for statements have returned above, so signing is enough
         step = SIGN_DIGEST
     if kind == "signature":
         return _for_signature(code, step, expected, authorities, keyless=keyless)
@@ -187,6 +191,7 @@ def _for_signature(code: Code, step: Step, expected: str, authorities: str, *, k
 
 def _for_certificate(code: Code, step: Step) -> Step:
     """Replace a command of cosign with a key, because the policy trusts X.509 certificates."""
+    # The usual texts of these codes fit every tool, so only the command changes.
     if code in {Code.THRESHOLD_NOT_MET, Code.ROLE_NOT_MET, Code.WRONG_ANNOTATION, Code.WRONG_DIGEST}:
         return replace(step, command=_SIGN_WITH_CERTIFICATE.command)
     if code is Code.LOG_REQUIRED:  # notation cannot upload to a transparency log, so this needs cosign
@@ -226,13 +231,14 @@ def _for_statement(code: Code, step: Step, kind: str, expected: str, found: str,
 
 def _special_statement_step(code: Code, kind: str, expected: str, found: str, *, keyless: bool) -> Step | None:
     """Return the step for a statement if the usual step of the code does not help."""
-    if expected == IN_JSON:
+    if expected == IN_JSON:  # the SBOM is in a format that Sigward does not read; `found` names that format
         name = "spdxjson" if found.startswith("SPDX") else "cyclonedx"
         text = "create the SBOM of this digest in JSON (syft convert can convert the existing one), and attest it"
         return Step(text, COSIGN_ATTEST.replace("TYPE", name))
+    # Only a trusted root can verify a log entry or a timestamp. A keyless authority always has a root; a key may lack it.
     if code is Code.TIME_NOT_PROVEN and found in {UNPROVEN, ""} and not keyless:
         return _PROVE_TIME
-    # A new build would have the same type.
+    # Sigward cannot find the source in provenance of this build type. Building again would give the same build type.
     if code is Code.WRONG_SOURCE and UNKNOWN_BUILD_TYPE in found:
         return _USE_VALIDATIONS
     if code is Code.LIMIT_EXCEEDED and not _LIMITS_OF_LISTS.search(f"{expected} {found}"):

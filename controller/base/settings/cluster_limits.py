@@ -29,7 +29,7 @@ class ClusterLimits(SettingsPart):
         default=8 * MIB, description="Size of a page of a list. A larger one is requested again with half as many objects."
     )
     cluster_page: int = Field(default=500, description="Objects on a page of a list.")
-    # Like `cluster_page_bytes`.
+    # "The same" refers to `cluster_page_bytes`: the size of a page, and not its number of objects.
     pods_page_bytes: int = Field(default=8 * MIB, description="The same for a page of running Pods.")
     watch_silence: Seconds = Field(
         default=100.0,

@@ -133,7 +133,7 @@ def compile_all(
             # A policy also looks invalid if its trusted root could not be fetched. Then report that failure instead.
             fetch_error = roots.cause_of(error) if roots else None
             raise fetch_error or error
-    if roots:
+    if roots:  # fetch the KMS keys that the policies name; the compiler reads each key from a further document
         documents = roots.kms_keys.add_to(documents)
     return compile_policies(documents, number, limits, built_in, mirrored)
 

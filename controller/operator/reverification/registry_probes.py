@@ -177,12 +177,13 @@ class RegistryProbes:
                 self._changed(())  # only the statuses change: no Pod has to be verified again
 
     def _verify_waiting(self, registry: _Registry) -> None:
-        """Have the Pods verified that waited for a registry.
+        """Request a new verification of the Pods that waited for a registry.
 
-        Reading a changed Pod takes a request per Pod. For many Pods, a full round is cheaper, because it lists them.
+        Each Pod passed to `changed` costs a request to the API server. A round verifies all running Pods, and lists them in
+        pages. So a round is cheaper if more Pods wait than fit on a page.
         """
         if len(registry.waiting) > self._settings.limits.cluster_page:
-            registry.waiting.clear()  # the round adds those again that still lack an answer
+            registry.waiting.clear()  # the round calls `add`, so a Pod that still gets no answer will wait again
             self._request_round()
         else:
             self._changed(list(registry.waiting))

@@ -6,6 +6,10 @@ ConfigMap, or names a TUF repository.
 
 `Roots.read` parses the TrustRoots of a snapshot, and the compilation of an authority calls `Roots.find`. An unavailable root
 is returned as a `Reason` and not raised, because it affects only the authorities that need it.
+
+A *snapshot* is the set of all compiled policies. A cache carries compiled policies and parsed roots over to the next
+snapshot; a `Compilation` is its use for one snapshot. A cached policy is reused while its *inputs* (trusted roots, keys in
+Secrets and ConfigMaps, KMS keys) have the same *version*, usually a hash. `Roots.data` records the inputs of a policy.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -124,7 +128,7 @@ class Roots:
         return root
 
     def read_version(self, source: ExternalInput) -> InputVersion:
-        """Return the present version of a trusted root, text or KMS key, for comparison with that of a cached policy."""
+        """Return the present version of an input. The cache compares it with the version that a cached policy used."""
         if isinstance(source, TrustedRootName):
             return _version_of(self.find(source))
         return self.data.read_version(source)

@@ -65,11 +65,12 @@ def _is_covered_by_unavoidable_policies(policy: LintedPolicy, policies: Sequence
     """
     unavoidable_patterns: list[str] = []
     for other in policies:
-        # A covering policy must enforce, and must be a cluster policy with requirements (`counts_as_match`).
+        # A covering policy must enforce. It must also have `counts_as_match`, which is false for a policy in a namespace
+        # and for a policy without requirements.
         if other is policy or not other.enforces or not other.compiled.counts_as_match:
             continue
         other_match = other.spec.match
-        # It must have no exclusions, selectors or conditions, by which an image could escape it, too.
+        # It must have no exclusions, object selector or conditions: an image could escape through any of these.
         if other_match.exclude_images or other_match.object_selector or other_match.match_conditions:
             continue
         # It must apply to the same namespaces, or to all.

@@ -1,7 +1,8 @@
 """The format and the keys of the registry answers that replicas share for outages (ADR 0023).
 
-A key is a hash of the request and the *scope*, which identifies the credentials. `shared_answers.py` writes and reads the
-answers.
+An *answer* is a registry's response to a request, such as a manifest, a blob or a list of referrers. It is kept in a shared
+storage, and used while the registry is unavailable. Its key is a hash of the request and the *scope*, which identifies the
+credentials. `shared_answers.py` writes and reads the answers.
 """
 
 import hashlib
@@ -26,8 +27,10 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True):
         needs: The keys of related answers, which the storage keeps as long as this answer.
             - For an image: first its own manifest by digest, then its child manifests and its config blob.
             - For a manifest with evidence: its layers.
-            - For referrers or a signature store: the manifest of the image, and the listed manifests.
-            - For a blob: the `absence_key` of every later answer that reported the blob as missing.
+            - For a list of referrers, or of OpenPGP signatures from a signature store: the manifest of the image, and the
+              listed manifests.
+            - For a blob: the `absence_key` of every later answer that reported the blob as missing. A reader then
+              knows that the blob was deleted, even if that later answer could not be stored.
         namespace: The namespace that is charged for the storage of the answer.
     """
 
@@ -48,7 +51,10 @@ class AnswerContent(NamedTuple):
 ABSENT: Final = AnswerContent(b"")
 """The answer that a manifest or a blob does not exist."""
 PRESENT: Final = AnswerContent(b"present")
-"""The answer that a blob exists. It is remembered under the `absence_key`, where it contradicts a stored `ABSENT`."""
+"""The answer that a blob exists. It is never written to the storage.
+
+A process notes it in memory under the blob's `absence_key`, so that a stored `ABSENT` can be recognised as outdated.
+"""
 
 
 def fingerprint(raw: bytes) -> bytes:

@@ -64,7 +64,8 @@ _NAME_PARTS: Final = {
 def expression(term: Term, names: Mapping[str, str], limits: Limits, *, only_pods: bool) -> str:
     """Translate a term, and return it as CEL text. `names` are the variables of Sigward that it may use.
 
-    With `only_pods`, the original's `object` is always a Pod. Sigward's may also be a workload with a template.
+    `only_pods` says that `object` is always a Pod in the Kyverno policy. In Sigward, `object` may also be a workload such as
+    a Deployment, so the translation then reads the Pod through `POD`.
 
     Raises:
         CelError: The term reads a value that Sigward does not have.
@@ -139,7 +140,9 @@ def matched_image(term: Term) -> Term:
 def may_fail(condition: Term) -> bool:
     """Whether a condition reads labels, annotations or the `spec` without a test for their presence.
 
-    `has(object.metadata.labels)` protects the labels, and not the annotations. A test inside the `spec` protects the `spec`.
+    Such a condition is an error if the field is absent. Kyverno and Sigward treat that error differently, so the importer
+    warns about it. A test counts only for its own field: `has(object.metadata.labels)` does not protect the annotations.
+    Any test inside the `spec`, such as `has(object.spec.volumes)`, counts for the whole `spec`.
     """
     unprotected = {term.value for term in walk(condition) if term.kind == "field"} & {"labels", "annotations", "spec"}
     for test in walk(condition):
@@ -158,7 +161,7 @@ def reads_digest(condition: Term) -> bool:
 def _with_default_tag(condition: Term) -> Term:
     """Let a condition on `tag()` also hold if it holds for `latest` and the image has no tag.
 
-    Sigward pins `nginx` as `nginx@DIGEST`, which would escape `tag() == 'latest'`.
+    Sigward pins `nginx` as `nginx@DIGEST`. That name has no tag, so `tag() == 'latest'` would be false after pinning.
     """
 
     def default_tag(term: Term) -> Term | None:

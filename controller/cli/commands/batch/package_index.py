@@ -1,7 +1,7 @@
-"""Fetch the attestations of a package from the index that its entry names. No other host is called.
+"""Fetch the attestations of a package from a package index, such as PyPI or the npm registry.
 
-The index is a server such as PyPI. Its URL may contain a login, and credentials go only to the host that they are for.
-So redirects and links to a different host are not followed.
+An *entry* is an object in the JSON file of `sigward batch`. It names a package to verify, and the URL of the index. That URL
+may contain a login, which must not reach another host. So no redirect is followed, and no link to a different host.
 Python: https://packaging.python.org/specifications/simple-repository-api/. npm: https://github.com/npm/registry.
 """
 
@@ -52,6 +52,7 @@ class PackageIndex:
         if not link:
             return []
         url = page.join(_parse_url(link))
+        # `signature` in the message is the field of the entry that names a local file with the provenance.
         if (url.scheme, url.host, url.port) != (page.scheme, page.host, page.port):
             message = f"{self._name} has the provenance at another address; download it and name it in signature"
             raise Undecided(Code.ADDRESS_NOT_ALLOWED, message, found=url.host or "")

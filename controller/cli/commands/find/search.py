@@ -4,6 +4,9 @@ A target is an image with the policies that match it (`targets.py`). In a runnin
 the spec, and the digest that the kubelet reported. They may differ because the tag has moved, or because the node reported
 a platform of the index in the spec. `sigward find` must answer for the image that runs. Two digests are the same image if
 their image configurations are the same.
+
+To search an image is to read its *documents*, such as SBOMs or vulnerability scans. The *answer* (`SearchedImage`) has these
+documents, and the reasons why parts of the image are unknown.
 """
 
 import asyncio
@@ -86,9 +89,10 @@ class ImageSearch:
         if running is None:
             return image
         if running.reported is None or running.is_config:
-            # The node has reported nothing, or only the digest of an image configuration. Neither can be fetched.
+            # The node has reported no usable digest, or only that of an image configuration. So there is no second manifest.
             return _with_unknown(image, [_NOT_REPORTED]) if _may_run_other_image(target, running, manifests) else image
 
+        # One of the two names has been searched: the reported digest or the spec's name. Compare it with the other name.
         try:
             if manifests.image.digest == running.reported:
                 return await self._compare_with_spec(target, Reference.parse(running.written), manifests, image, caller)
@@ -196,7 +200,9 @@ def _may_run_other_image(target: SearchTarget, running: RunningImage, searched: 
     """Whether a node that has reported no manifest may run a different image than the searched image."""
     if running.reported in searched.configs:
         return False
+    # `is_reported` means that the container was created, even if `reported` has no digest. Its tag was resolved back then.
     tag_may_have_moved = running.is_reported and not running.is_pinned
+    # A static Pod is started from a file on the node, so its spec in the API does not prove which image runs.
     return tag_may_have_moved or target.is_static
 
 
@@ -207,6 +213,7 @@ def _are_distinct_and_comparable(first: ImageManifests, second: ImageManifests) 
 
 def _merge_answers(reported_answer: SearchedImage, spec_answer: SearchedImage) -> SearchedImage:
     """Combine the answers for two digests of the same image. The documents of both describe the running image."""
+    # Only the missing documents of `primary` are reported. So the reported digest is primary only if its answer is complete.
     if reported_answer.unknown:
         primary, secondary = spec_answer, reported_answer
     else:

@@ -1,7 +1,7 @@
 """The report of `sigward suggest`: shares of signed images, signers, and the maturity level. No I/O.
 
 The report has two scales. `_levels` are five practical levels, from "some images are signed" to "all have a scan", with
-the numbers of images that miss them. `maturity.py` assesses the usual maturity model of an organisation.
+the numbers of images that miss them. `maturity.py` rates the organisation, from "Ad hoc" to "Optimising".
 """
 
 from collections import Counter, defaultdict
@@ -49,7 +49,8 @@ def suggestion(
     images: Sequence[ObservedImage], confirmed_ids: Collection[str], context: SurveyContext, limits: Limits
 ) -> models.Suggestion:
     """Return the policies and the report. `confirmed_ids` are the IDs of signers that the user trusts."""
-    # A source is a group of repositories that share a policy. An open repository gets none until the user has decided.
+    # A source is a group of repositories that share a policy. An "open" repository gets no policy: the user must first
+    # choose its signers, or its policy does not compile.
     candidates, open_repositories = find_sources(images, confirmed_ids)
     sources: list[ImageSource] = []
     for source in candidates:
@@ -58,6 +59,7 @@ def suggestion(
             sources.append(source)
         except Invalid as error:
             open_repositories += [models.OpenRepository(name, why=str(error), signers=[]) for name in source.repositories]
+    # `image.problem` is any failure to read an image. `image.undecided` means that another attempt may read more.
     is_incomplete = bool(context.gaps) or any(image.undecided for image in images)
     levels = _levels(images)
     fully_read = [image for image in images if not image.problem]

@@ -32,9 +32,10 @@ starts the run chooses the value."""
 def source_v02(build: Build) -> BuildSource | str:
     """Return the source in SLSA v0.2: the repository among the `materials` that defines neither the run nor a task.
 
-    Chains copies each `configSource` unchanged into the materials, so a definition is removed only if address and digest are
-    both equal. A source in the same repository as the definition usually remains, because the materials list it a second
-    time, with another address (with `.git`) or another commit.
+    The materials do not mark the inputs, so the inputs are found by removing the definitions. Each definition is named by a
+    `configSource`, which Chains copies unchanged into the materials. Only a material with the same address and digest is
+    removed. If source and definition share a repository, the source usually remains: it is a material of its own, with
+    another address (ending in `.git`) or another commit.
     """
     task_configs = (member(member(task, "invocation"), "configSource") for task in objects(build.steps.get("tasks")))
     definitions = [(text(config, "uri"), member(config, "digest")) for config in (build.config, *task_configs)]
@@ -64,5 +65,5 @@ def _only_repository(build: Build, inputs: list[Input]) -> BuildSource | str:
 def _parameter_names(build: Build) -> frozenset[str]:
     """Return the names of the parameters that the run was started with."""
     parameters: Any = member(build.parameters, "runSpec").get("params") if build.is_v1 else build.parameters.get("Params")
-    # The parameters are a list of objects with a `name`, or in SLSA v0.2 also the members of `invocation.parameters`.
+    # `parameters` is a list of objects with a `name`. In SLSA v0.2, a name may also be a key of `build.parameters` itself.
     return frozenset(text(parameter, "name") for parameter in objects(parameters)) | frozenset(build.parameters)

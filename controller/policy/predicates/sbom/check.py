@@ -75,12 +75,15 @@ class SbomRule(Struct, frozen=True):
         sbom = read_sbom(predicate)
         _check_format(sbom, context.predicate_type)
         evaluation = LicenseEvaluation(self.licences)
+        # The SBOM of an index may list only the images of its platforms. Such a document counts as a missing SBOM, and not
+        # as a failing SBOM. If it lists a denied image, it fails below instead.
         if self._lists_only_permitted_images(sbom):
             return ReadResult(problem=_LISTS_ONLY_IMAGES)
 
-        # The result must tell whether the SBOM passes only because of `allow_empty`. So first evaluate it without that.
+        # The result's `content` marks an SBOM that needs `allow_empty`, because an empty SBOM must not outweigh a failing
+        # SBOM of the same image. So first evaluate without `allow_empty`.
         problem = self._first_violation(sbom, evaluation, allow_empty=False)
-        is_empty = problem is not None and problem.expected == ALLOW_EMPTY
+        is_empty = problem is not None and problem.expected == ALLOW_EMPTY  # the text of the reason "no components"
         content: tuple[str, ...] = ()
         if is_empty and self.allow_empty:
             content = EMPTY_SBOM_CONTENT
@@ -272,6 +275,7 @@ def _incompleteness(
 
     lists_software = has_skipped_package or any(package.is_software for package in packages)
     if not lists_software:
+        # CycloneDX can also describe other things, such as devices or services. An SPDX document has no such members.
         if other_content := cyclonedx.other_content(sbom):
             expected, found = "components that are software", f"only {other_content}"
             return Reason(Code.WRONG_PREDICATE_TYPE, "it does not list the software in the image", expected, found)
