@@ -50,9 +50,9 @@ _CLUSTER_REQUESTS: Final = 16
 _CLUSTER_WAIT: Final = 0.5
 """Seconds to wait for new objects that cluster-scoped policies name, before the policies are compiled without them."""
 _TENANT_WAIT: Final = 0.25
-"""The same for tenants' objects. It is shorter, because the policies of all other tenants wait as well."""
+"""Seconds to wait for new objects of tenants. This is shorter, because the policies of all other tenants wait as well."""
 _FIRST_WAIT: Final = 5.0
-"""The same at the start, when no policies are in force yet: it is better to be ready later than to refuse valid images."""
+"""Seconds to wait for all objects at the start of the process. It is better to be ready later than to deny valid images."""
 
 _LOG: Final = logging.getLogger("sigward.watch")
 
@@ -172,7 +172,7 @@ class ReferenceWatch:
                 return None  # no object can have this name: it is absent, and an authority that needs it is undecided
             referenced = self._objects[scope, ref] = ReferencedObject(scope, ref, keys)
         referenced.keys = keys
-        referenced.attempted.clear()
+        referenced.attempted.clear()  # `follow` waits for this event; `_store` or `_store_failure` sets it
         referenced.schedule_data_read()
         return referenced
 
@@ -229,7 +229,7 @@ class ReferenceWatch:
         """Request an object's data or metadata, and store the response or the failure."""
         with_data, requested_keys = referenced.needs_data, referenced.keys
         try:
-            accept = "application/json" if with_data else METADATA_MEDIA_TYPE.format("")
+            accept = "application/json" if with_data else METADATA_MEDIA_TYPE.format("")  # "": one object, not a list
             answer = await self._client.get(referenced.path, accept=accept)
             if referenced.scope != CLUSTER:
                 self._charge_bytes(referenced.scope, len(answer.body))
@@ -287,7 +287,9 @@ class ReferenceWatch:
         referenced.failure = None
         referenced.failures = 0
         referenced.confirmed_at = time.monotonic()
-        if not referenced.needs_data:  # an object that needs its data is due at once, and is not scheduled for a poll
+        # If the metadata showed a new version, the read is not finished: the request for the data is already due.
+        # Otherwise schedule the next poll, and end the wait in `follow`.
+        if not referenced.needs_data:
             referenced.due_at = referenced.confirmed_at + _POLL * random.uniform(0.8, 1.0)
             referenced.attempted.set()
         self._report_change(referenced, old_texts)

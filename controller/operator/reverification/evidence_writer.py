@@ -29,7 +29,7 @@ _RETRY: Final = 30.0
 _EXPIRY_CHECK: Final = 3600.0
 """Maximum seconds between two removals of expired answers."""
 _RENEWALS: Final = 48
-"""An unchanged answer gets a new time at most this often within `cache.maxStale`: every 30 minutes if that is a day."""
+"""An unchanged answer gets a new timestamp at most 48 times per `cache.maxStale`: every 30 minutes if that is a day."""
 _BYTES_PER_SECOND: Final = 256 * KIB
 """The average rate of writing. etcd keeps every version of a Secret until its next compaction."""
 _MAX_ABSENCES: Final = 16
@@ -42,7 +42,10 @@ _LOG: Final = logging.getLogger("sigward.evidence")
 
 
 class EvidenceWriter:
-    """Collects answers, and writes the Secrets that have changed in the background. It runs in the leader."""
+    """Collects answers, and writes the Secrets that have changed in the background. It runs in the leader.
+
+    `seen` has the latest answers that this process received. They overrule the answers that earlier leaders stored.
+    """
 
     def __init__(
         self,
@@ -84,7 +87,7 @@ class EvidenceWriter:
             namespace = stored.namespace
         self._answers[secret_index][key] = SharedAnswer(time, packed, content_fingerprint, content.needs, namespace)
         if _size(self._answers[secret_index][key]) > self._bytes_per_secret:
-            self._drop(secret_index, key)
+            self._drop(secret_index, key)  # it can never fit, so evict no other answer for it
         self._evict_until_fits(secret_index)
         self._schedule_write(secret_index)
 
@@ -100,7 +103,7 @@ class EvidenceWriter:
         return seconds_newer >= self._settings.cache.max_stale / _RENEWALS
 
     def forget(self, key: bytes) -> None:
-        """Remove a stored answer."""
+        """Remove a stored answer, so that no replica uses it. For example, a later response has shown it to be outdated."""
         if self._answers[secret_of(key)].pop(key, None):
             self._schedule_write(secret_of(key))
 
@@ -122,7 +125,7 @@ class EvidenceWriter:
         if stored is None or absence in stored.needs:
             return
         self._answers[secret_index][blob] = replace(stored, needs=(*stored.needs, absence))
-        if len(stored.needs) >= _MAX_ABSENCES:
+        if len(stored.needs) >= _MAX_ABSENCES:  # `stored` lacks the new key, so the blob's list is above the limit
             self.forget(blob)
         self._evict_until_fits(secret_index)
         self._schedule_write(secret_index)
@@ -182,7 +185,8 @@ class EvidenceWriter:
     def _remove_expired(self) -> None:
         """Remove the answers older than `cache.max_stale`, unless a younger answer needs them, even indirectly.
 
-        Such content is cached by its digest, so it may never be fetched again, and its time is then not renewed.
+        A needed answer, such as the blob of a signature, can be old and still in use. The operator caches it by its digest
+        and does not fetch it again, so its time is not renewed.
         """
         cutoff = self._clock() - self._settings.cache.max_stale
         expired: Answers = {}

@@ -1,11 +1,11 @@
 """Find the digests that tell for which platform of an index an SBOM or a scan was made.
 
 A document counts only for the platform that it describes. An SBOM may be attested for the whole index, but name
-the manifest of linux/amd64: then it says nothing about linux/arm64. `content_check` stores these digests with the verified
-statement.
+the manifest of linux/amd64: then it says nothing about linux/arm64.
 
-Only members that identify the described image count, and never its dependencies. A document is assigned to its platform even
-if it violates a rule or exceeds a limit: otherwise the document of another platform could replace it.
+Only the JSON members that identify the described image are read, and never those of its dependencies. The digests are also
+needed if the document violates a rule or exceeds a limit. Without them, a failing SBOM of linux/arm64 would belong to no
+particular platform, and the passing SBOM of another platform could replace it.
 """
 
 from collections.abc import Mapping
@@ -35,7 +35,8 @@ def can_name_image(predicate_type: str) -> bool:
 def find_digests(predicate_type: str, predicate: Any, *, known: frozenset[str]) -> frozenset[str]:
     """Return the SHA-256 digests (hex) by which a document names its image; none for an unreadable document.
 
-    `known` are the digests that the document's reader has found already. They are left out, and not searched for again.
+    The caller has already run the *reader* of this type of document, which checks the content. `known` are the digests
+    that the reader found on the way. They are left out of the result, and not searched for again.
     """
     if not can_name_image(predicate_type):
         return frozenset()

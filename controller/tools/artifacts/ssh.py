@@ -39,7 +39,10 @@ _KNOWN_OPTIONS: Final = frozenset({"cert-authority", "namespaces", "valid-after"
 
 
 def read(content: bytes, armored: bytes, namespace: str) -> Piece:
-    """Read a signature over `content` for the purpose `namespace`. The key inside the signature is not trusted."""
+    """Read a signature over `content` for the purpose `namespace`, and return it as unverified evidence (a `Piece`).
+
+    The caller verifies it with trusted keys. The key inside the signature is not trusted.
+    """
     fields, trailing_data = _read_strings(_decode_armor(armored), count=5)
     public_key, signed_namespace, _reserved, hash_name, signature_blob = fields
     if signed_namespace != namespace.encode():

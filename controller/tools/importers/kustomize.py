@@ -3,6 +3,8 @@
 A namespaced policy in a Git repository often has no `metadata.namespace`, because its kustomization sets it. `apply` copies
 this namespace into the policy. It applies nothing else: a kustomization with patches or generators is reported as
 untranslated, with the advice to import the output of `kustomize build`.
+
+`run` collects the notes for the user. `run.laxer` warns that the imported policies may admit more images than the originals.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -35,6 +37,7 @@ def apply(run: Translation, documents: Sequence[Node]) -> list[Node]:
             _set_namespace(run, document, namespaces[path])
         elif any(folder in kustomizations for folder in path.parents):
             # The file lies below a kustomization that does not list it, so it is probably not deployed.
+            # If it exempts images from verification, the import admits images that the cluster refuses.
             run.laxer(document, "no kustomization lists this file, but its exemptions are imported, too", _BUILD_ADVICE)
     return remaining
 

@@ -3,7 +3,12 @@
 An image must pass every matching policy, and at least one authority per policy. An authority is a key or a keyless
 identity, and may demand attestations instead of a signature.
 The controller's ConfigMap sets the action for images that no policy matches.
-In this module, `roots` has the `spec` of the original TrustRoots, by name.
+
+`run` collects the drafts, and notes for the user: `stricter` if Sigward refuses more images than the original, `laxer` if it
+may admit more. A check that cannot be translated *blocks* its draft, which then refuses every image that it matches.
+`with run.attempt(node, draft)` turns an `UntranslatableError` into a note, and blocks the draft if one is given.
+A field that is never read might be a check, so it blocks the draft, too. `mark_read` declares a field as handled.
+`roots` has the `spec` of the original TrustRoots, by name.
 
 The meaning of the fields is from https://github.com/sigstore/policy-controller/tree/v0.13.1 (pkg/apis/glob/glob.go,
 pkg/webhook/validator.go).
@@ -30,6 +35,7 @@ from controller.verify.roots.builtin import GITHUB
 
 CONFIG_MAP: Final = "config-policy-controller"
 _NAMING: Final = scopes.Naming(long_hub=True, as_written=True, resolves=True, short_library=True)
+"""The spellings of an image name that policy-controller compares with its globs (Docker Hub is `index.docker.io`)."""
 _HUB_GLOBS: Final = {"*": "docker.io/library/*", "*/*": "docker.io/*/*"}
 """policy-controller reads these two globs as patterns for Docker Hub."""
 _OPT_IN_LABEL: Final = "policy.sigstore.dev/include"
@@ -67,7 +73,7 @@ def _translate_no_match_policy(
         run.leave_out(config["data"], others, "Sigward has no such setting")
     if not policies:
         return
-    if not run.namespaces:
+    if not run.namespaces:  # the user gave no --namespace-selector
         advice = f"to check only those that opted in, import with --namespace-selector {_OPT_IN_LABEL}=true"
         run.stricter(policies[0], "the imported policies apply in all namespaces", advice)
     if actions != {"allow"}:
@@ -79,7 +85,7 @@ def _translate_no_match_policy(
 
 
 def _add_policy(run: Translation, document: Node, roots: Mapping[str, Node]) -> list[scopes.ImportedScope]:
-    """Add the drafts of a policy. Return its images if it checks them in every Pod, so that they are not "unmatched"."""
+    """Add the drafts of a policy. Return the images to exclude from the draft that refuses unmatched images."""
     spec = document["spec"]
     globs = [image["glob"].required() for image in spec["images"].required()]
     images = [scopes.glob_scope(run, glob, _HUB_GLOBS.get(glob.text(), glob.text()), _NAMING) for glob in globs]
@@ -103,6 +109,7 @@ def _add_policy(run: Translation, document: Node, roots: Mapping[str, Node]) -> 
     matches_every_pod = not entries or any(not terms for terms in pod_selectors)
     if matches_every_pod:
         return images
+    # The original checks only some workloads. Excluding its images would admit them unchecked in all other workloads.
     problem = "the policy applies to every kind of workload, and its images still count as unmatched"
     run.stricter(spec["match"], problem, "narrow match, and exclude the images from policy-controller-unmatched")
     return []
@@ -157,6 +164,7 @@ def _attestation(run: Translation, draft: Draft, item: Node) -> Json:
         with run.attempt(item["policy"], draft):
             expressions = cue.to_cel(item["policy"])
             attestation["validations"] = [{"expression": expression} for expression in expressions]
+            # CUE accepts a missing field, and CEL does not. Only fields below `predicate` can be missing.
             if any(expression.startswith("predicate") for expression in expressions):
                 run.stricter(item["policy"], "a field that the attestation lacks fails", "use has() for optional fields")
     return attestation
@@ -195,7 +203,8 @@ def _log_root(run: Translation, authority: Node, roots: Mapping[str, Node]) -> s
     log_root = _resolve_root(run, reference, url, "rekor", roots)
     if url:
         return log_root
-    # policy-controller may ignore a `ctlog` without `url` (pkg/apis/policy/v1alpha1/clusterimagepolicy_conversion.go).
+    # For a policy of API version v1beta1, policy-controller ignores a `ctlog` without `url`
+    # (pkg/apis/policy/v1alpha1/clusterimagepolicy_conversion.go).
     run.stricter(reference, "policy-controller ignores a ctlog without url in v1beta1", "check that you sign with a log")
     # Ignore it too if it only repeats the root of the keyless CA. For any different root, the log is still demanded.
     if authority["keyless"]["trustRootRef"].text() == reference.text():
@@ -232,12 +241,14 @@ def _keyless(run: Translation, draft: Draft, authority: Node, log_root: str, roo
         # The original demands a timestamp. Sigward does so only if the root has no log.
         has_equivalent = lacks_logs
     else:
-        # The original checks the log in these three cases. Otherwise it demands a certificate that is still valid.
+        # The original checks the log if there is a `ctlog`, for the public instance, and for bundles.
+        # Otherwise it demands a certificate that is still valid, which Sigward cannot demand.
         uses_public_instance = not reference
         has_equivalent = bool(log_root) or uses_public_instance or authority["signatureFormat"].text() == "bundle"
     if not has_equivalent:
         run.block_missing_check([draft], timestamp or node, "signing-time")
     identities = [signers.identity(run, item) for item in node["identities"]]
+    # An authority that demands a timestamp gets `transparencyLog: Optional`.
     return signers.keyless_authority(run, node, identities, root, log=not timestamp)
 
 

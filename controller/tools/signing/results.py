@@ -1,10 +1,11 @@
-"""The result of a request in the registry: a signature and a verification summary, both for cosign 2 and cosign 3.
+"""Pushes the result of an approved SigningRequest, a resource that asks Sigward's signing service to sign an image.
 
-So a result has four parts. A part is identified by its format and its claim (signature or attestation). cosign 2 reads
-layers of a tag, and cosign 3 reads Sigstore bundles. The summary is a SLSA attestation with the requester and the approvers.
+The result is a signature and a summary. The summary is a SLSA attestation that names the requester and the approvers.
+Both are pushed twice: as a layer of a tag for cosign 2, and as a Sigstore bundle for cosign 3. So a result has four *parts*.
+A part is identified by its format and its claim (signature or attestation).
 
-The service may stop between two pushes, so `workflow` first calls `find_published`, and then lets `publish` add the missing
-parts.
+The service may stop between two pushes. So every attempt first calls `find_published`, and `publish` then adds only the
+missing parts.
 """
 
 import base64

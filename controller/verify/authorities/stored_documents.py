@@ -7,7 +7,8 @@ Example: BuildKit stores an unsigned SBOM inside the image index.
         SBOM                    a layer, listed in the manifest by its digest
 
 The signature of the index covers the SBOM through these digests, which were checked during the download. The signed object
-is called the *holder*. It is either the index, as here, or the document's manifest itself.
+is called the *holder*. It is either the index, as here, or the document's manifest itself. The class `Holder` also
+says what is known about the document: `holder.digest` is the signed object, but `holder.subject` is the described image.
 
 `DocumentAuthority.verify` lists the checks. They have three outcomes:
 
@@ -241,7 +242,8 @@ def _check_type(document: SignedContent, holder: Holder) -> None:
     if predicate_type.startswith(_OPENVEX_TYPE_PREFIX) or predicate_type == COSIGN_SIGN_PREDICATE:
         raise Refused(Code.WRONG_FORMAT, "a statement of this type counts only with a signature of its own")
 
-    # BuildKit may store SBOMs of build stages, too. Its documents are statements in layers with an annotated predicate type.
+    # BuildKit can also store SBOMs of build stages, in layers after the image's own SBOM. They do not describe the image.
+    # BuildKit's documents are statements in layers with an annotated predicate type.
     has_buildkit_layout = holder.is_statement and holder.predicate_type != ""
     if not has_buildkit_layout:
         return

@@ -2,6 +2,9 @@
 
 `formats/timestamp.py` has parsed the token. `check` compares it with the timestamped data, finds the certificate that the
 token names as its signer under a timestamp authority of the trusted root, and verifies signature and chain.
+
+"Authority" means a timestamp authority. Only `Certificate.is_authority` means that a certificate is a CA. The `chain` of an
+authority starts with its lowest certificate: the signing certificate, or a CA if the trusted root lists only CAs.
 """
 
 import hashlib
@@ -152,7 +155,7 @@ def _has_valid_signature(stamp: TimestampToken, signed: bytes, certificate: Cert
     """
     algorithm, key = stamp.signature_algorithm, certificate.parsed.public_key()
     rsa_hashes = {**_RSA_WITH_HASH, _RSA_WITHOUT_HASH: stamp.digest_algorithm}
-    spend_work(certificate.key.cost)
+    spend_work(certificate.key.cost)  # raises `Refused` if the evidence has needed too many signature verifications
     try:
         match key:
             case ec.EllipticCurvePublicKey() if algorithm in _ECDSA:

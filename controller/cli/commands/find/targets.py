@@ -35,7 +35,10 @@ class SearchTarget(Struct, frozen=True):
 
     @property
     def policy_ids(self) -> Hashable:
-        """A key that is equal for targets with the same trusted signers: the IDs of the usable and the failed policies."""
+        """A key that is equal for targets with the same trusted signers.
+
+        It has the IDs of the policies to evaluate, and of the policies that fail without evaluation, such as invalid ones.
+        """
         evaluated = tuple(policy.id for policy in self.policies.evaluated)
         return evaluated, tuple(policy.id for policy, _ in self.policies.failed)
 

@@ -3,6 +3,9 @@
 Any account with push access can write such a document, so `sigward find` marks its hits as unverified.
 `collection.py` calls `read_evidence` for a signature or attestation that no authority accepted, and `read_layer` for a
 document that is stored without any signature.
+
+A `VerifiedPiece` is one signature or attestation, with the result of each authority that tried to verify it. Despite its
+name, all of these results can be errors.
 """
 
 import re
@@ -34,7 +37,7 @@ _ENVELOPE_MEMBER: Final = b'"payloadType"'
 
 
 def seems_relevant(query: Query, piece: VerifiedPiece) -> bool:
-    """Whether evidence claims to be a document of the query, or claims nothing."""
+    """Whether the evidence might answer the query: it states a predicate type of the query, or no type."""
     if isinstance(query, SignerQuery):
         return True
     evidence = piece.evidence
@@ -111,9 +114,10 @@ def _read_predicate(query: PredicateQuery, stated_type: str, predicate: Any, dig
 
 def _read_signer(query: SignerQuery, piece: VerifiedPiece, limits: Limits) -> SearchedDocument:
     """Compare the signer that the evidence names in its certificate, log entry or key hint."""
-    # First choice: an authority has verified the signature. Its result is then a tuple of facts, and else an error.
+    # First choice: the signer that an authority has verified. The policy can reject a valid signature afterwards, because
+    # it is revoked or signs another image name.
     for result in piece.results.values():
-        if isinstance(result, tuple):  # valid, yet untrusted: it is revoked, or signs another image name
+        if isinstance(result, tuple):  # the verified facts; any other result is an error
             fact = result[0]
             return SearchedDocument(query.read_signer(fact.signer, fact.authority))
     # Second choice: the identity in the unverified certificate. `Refused` means that there is no readable certificate.

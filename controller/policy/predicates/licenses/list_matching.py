@@ -36,7 +36,10 @@ def covers(entries: tuple[str, ...], licence: str) -> bool:
 
 
 def covers_family(entries: tuple[str, ...], identifiers: tuple[str, ...]) -> bool:
-    """Whether a name may mean several licences (`identifiers`), as `BSD License` does, and the entries match all of them."""
+    """Whether the entries match all `identifiers`, the licences that an ambiguous name such as `BSD License` could mean.
+
+    False if there are fewer than two: such a name is not a family.
+    """
     if len(identifiers) <= 1:
         return False
     return all(any(matches_wildcard(entry, identifier.lower()) for entry in entries) for identifier in identifiers)
@@ -45,13 +48,13 @@ def covers_family(entries: tuple[str, ...], identifiers: tuple[str, ...]) -> boo
 def denies_by_name(entries: tuple[str, ...], licence: str) -> bool:
     """Whether the entries cover the licence in any of three spellings.
 
-    The spellings are the licence itself, the licence without a prefix `DocumentRef-…:`, and its first version: the entry
-    `GPL-2.0-only` also denies `GPL-2.0+` and `GPL-2.0-or-later`. An exception behind the licence stays.
+    The spellings are the licence itself, the licence without a prefix `DocumentRef-…:`, and the licence without "or later".
+    So the entry `GPL-2.0-only` also denies `GPL-2.0+` and `GPL-2.0-or-later`. Every spelling keeps a `WITH exception`.
     """
     name, separator, exception = licence.partition(f" {WITH} ")
     without_document = name.rpartition(":")[2]
-    first_version = _OR_LATER.sub("-only", without_document).rstrip("+")
-    spellings = {name, without_document, first_version}
+    without_or_later = _OR_LATER.sub("-only", without_document).rstrip("+")
+    spellings = {name, without_document, without_or_later}
     return any(covers(entries, f"{spelling}{separator}{exception}") for spelling in spellings)
 
 
@@ -61,7 +64,7 @@ def denies(entries: tuple[str, ...], licence: str) -> bool:
         return True
     without_exception = licence.partition(f" {WITH} ")[0]
     bare_name = without_exception.rpartition(":")[2]
-    # A name without a version is taken for its licence if only one version exists.
+    # If a name without a version fits exactly one SPDX identifier, compare that identifier.
     candidates = possible_identifiers(bare_name)
     if len(candidates) == 1 and covers(entries, candidates[0]):
         return True

@@ -16,9 +16,9 @@ from controller.tools.signing.keys.base import KeyAccess, in_thread
 from controller.tools.signing.keys.long_lived import KeyHandle
 
 _SESSION_LOCK: Final = threading.Lock()
-"""Allows one session at a time. In PKCS #11 they share one login, so the end of one session would log the others out."""
+"""Allows one session at a time. In PKCS #11, all sessions share one login, so closing one would log the others out."""
 _WRONG_PINS: Final[set[tuple[str, str]]] = set()
-"""The pairs of token label and PIN that were refused. None is tried again, because a token locks after a few attempts."""
+"""The refused pairs of token label and PIN. They are never tried again, because a token locks after a few attempts."""
 
 
 async def open_hsm(spec: Pkcs11Key, access: KeyAccess) -> KeyHandle:
