@@ -2,6 +2,9 @@
 
 The cache has the layout of a replica's `roots.folder`. Only verified roots are written to it, and it is trusted like any
 file of the user. If a repository does not answer, the cached or the built-in copy applies, whichever is newer.
+
+A *built-in root* is a root that Sigward knows by name, such as that of the public Sigstore. It is fetched like any other
+root. Its *built-in copy* is the version that ships with Sigward.
 """
 
 import os
@@ -98,6 +101,7 @@ class CommandRoots:
         if cached and built_in and saved.latest_validity_start(built_in) > saved.latest_validity_start(cached.root):
             cached = None
         local_copy = cached.root if cached else built_in
+        # `confirmed` is the time of the last successful fetch.
         age = time.time() - cached.confirmed if cached else 0.0  # the built-in copy is never too old
         is_too_old = settings.max_stale is not None and age > settings.max_stale
 

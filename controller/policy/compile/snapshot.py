@@ -85,7 +85,14 @@ def compile_policies(
 
 
 class _Compiler:
-    """Compiles the policies of a snapshot within their limits."""
+    """Compiles the policies of a snapshot within their limits.
+
+    The *usage* of a policy is its size in bytes and in characters of CEL. The total usage of a tenant is limited.
+
+    `compilation` is the cache. Its `reuse_or_make` reuses a result only if the key is the same and the inputs are unchanged:
+    the Secrets, ConfigMaps, KMS keys and trusted roots that the policy reads. `roots.data` records these inputs, and
+    `roots.read_version` returns their present versions.
+    """
 
     def __init__(self, roots: Roots, limits: Limits, compilation: Compilation) -> None:
         self._roots = roots
@@ -195,6 +202,7 @@ def _compute_fingerprint(documents: Sequence[Document], roots: Roots) -> str:
     # Of Secrets, ConfigMaps and KMS keys, only the texts that were read are part of the fingerprint.
     parts = [_hash_document(document) for document in documents if document.kind not in {SECRET, CONFIG_MAP, KMS_KEY}]
     parts += roots.data.used_hashes
+    # Built-in roots and roots from TUF repositories can change while all documents stay the same.
     for name, root in roots.used_changeable_roots.items():
         version = root.fingerprint if isinstance(root, TrustedRoot) else "cannot be used"
         parts.append(f"trust root {name} {version}")

@@ -22,7 +22,7 @@ _ADVICE: Final = "take the document out of its wrapper, and attest it again"
 def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: str = "predicate") -> None:
     """Refuse a predicate that is not the expected document, but has that document, or another signed statement, inside.
 
-    Every other predicate passes: the caller checks its form.
+    Every other predicate passes, including any text: the caller checks its form.
 
     Args:
         predicate: The value that should be the document.

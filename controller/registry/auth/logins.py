@@ -8,6 +8,9 @@ that secret.
 `client.py` calls `AcceptedLogins.try_logins`. The difficulty is that "not found" is ambiguous: some registries answer 404 to
 a login without rights. So a login is *accepted* only after it has read content of the repository. Only the "not found" of
 an accepted login ends the search at once. A login is a `Credential`, or None for the anonymous request.
+
+A *lookup* is all requests for an image or its evidence, with a common deadline. Its `Requesters` are the namespaces that
+wait for it. They also record the time that the lookup waits for Sigward itself, which is not blamed on the registry.
 """
 
 import asyncio
@@ -42,7 +45,7 @@ _LOGIN_INDEPENDENT_CODES: Final = frozenset({Code.BUSY, Code.ADDRESS_NOT_ALLOWED
 
 
 class RepositoryAccess(NamedTuple):
-    """A repository, and the `scope` of the credentials that are used for it. A mirror's copy is a different repository."""
+    """A repository, and the identifier (`scope`) of the credentials for it. A mirror's copy is a different repository."""
 
     scope: str
     repository: Repository
@@ -82,9 +85,9 @@ class AcceptedLogins:
 
         1. An answer with content is conclusive, and its login becomes the accepted login.
         2. An answer without content (None or empty) is conclusive if its login is accepted. It is also conclusive if every
-           remaining login gets no content either, or is rejected.
-        3. After a rejection the next login is tried. The same applies to any failure of a login that is not accepted: a
-           tenant can write a login that makes the registry fail.
+           remaining login gets no content either, or gets `Unauthorized`.
+        3. After a rejection (`Unauthorized` or a rate limit) the next login is tried. The same applies to any failure of a
+           login that is not accepted: a tenant can write a login that makes the registry fail.
 
         With `search`, a single request at a time searches for the login of a repository. Concurrent requests for the
         repository wait for the result, so that they try a wrong login only once.
@@ -115,6 +118,7 @@ class AcceptedLogins:
     async def _wait_for_search(self, search: "_Search", access: RepositoryAccess) -> None:
         """Wait for the search that a concurrent request has started, at most until the deadline of the current lookup."""
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting(access.repository.registry):
+            # The namespaces that wait for this lookup also wait for the search, so they become its requesters.
             lookup.requesters.depend_on(search.requesters)
             with suppress(TimeoutError), lookup.requesters.waiting(search):
                 async with asyncio.timeout_at(lookup.deadline):
@@ -184,8 +188,8 @@ class _Attempt(Struct, Generic[T]):
                 return self.answer
         if self.logins.read_failure:  # a pull secret could not be read, and may have the right login
             raise self.logins.read_failure
-        # No login got content. The content is absent only if all failures are rejections: a login that failed in another
-        # way, such as by a timeout, might have seen content.
+        # No login got content. The content is absent only if all failures are `Unauthorized`: a login that failed in
+        # another way, such as by a timeout or a rate limit, might have seen content.
         if self.empty_answers and all(error.reason.code is Code.UNAUTHORIZED for error in self.failures.values()):
             return self.empty_answers[0]
         raise self._most_helpful_error()
@@ -216,6 +220,7 @@ class _Attempt(Struct, Generic[T]):
         with current_lookup(self.timeout) as lookup:
             if code in _LOGIN_INDEPENDENT_CODES or lookup.remaining <= 0:
                 return True
+            # An accepted login is known to work. Unless the registry rejects it, the login is not the cause of the error.
             return was_accepted and code not in _REJECTION_CODES
 
     def _count_as_internal_delay(self) -> AbstractContextManager[None]:
@@ -224,11 +229,11 @@ class _Attempt(Struct, Generic[T]):
         Otherwise a tenant could use up the time of an admission with wrong logins. The registry would count as unavailable,
         and `onUnavailable: Warn` would admit the image.
         """
-        refusals = sum(error.reason.code in _REJECTION_CODES for error in self.failures.values())
-        if not refusals:
+        rejections = sum(error.reason.code in _REJECTION_CODES for error in self.failures.values())
+        if not rejections:
             return nullcontext()
         return current_requesters().waiting(
-            InternalDelay(f"{refusals} of the logins were refused, and others are being tried")
+            InternalDelay(f"{rejections} of the logins were refused, and others are being tried")
         )
 
     def _most_helpful_error(self) -> SigwardError:

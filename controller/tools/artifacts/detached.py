@@ -16,6 +16,7 @@ from controller.tools.artifacts.signed import MAX_SIGNATURES, Piece, wrap_signat
 _CMS_ARMOR: Final = re.compile(rb"-----BEGIN (CMS|PKCS7|SIGNED MESSAGE)-----(?P<body>[A-Za-z0-9+/=\s]+)-----END \1-----")
 _CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x08\x0e-\x1f]")
 _HEXADECIMAL: Final = re.compile(rb"(?:.*\)= )?[0-9a-fA-F]{128,}")
+"""A signature in hexadecimal digits. `openssl dgst -hex` writes a prefix such as `SHA2-256(file)= ` before them."""
 _SUPPORTED_FORMATS: Final = (
     "a signature in raw bytes or base64, a bundle, a DSSE envelope, or a detached OpenPGP, SSH or CMS signature"
 )
@@ -68,6 +69,7 @@ def read(content: bytes, signature: bytes, limits: Limits) -> list[Piece]:
     if not text:
         if is_binary_openpgp(signature):
             return openpgp.detached(content, signature)
+        # `by_file_tool` lets the verifier accept the further hash algorithms that tools such as openssl use with ECDSA.
         return [wrap_signature(content, decoded, by_file_tool=True)]
 
     if text.startswith(b"{"):

@@ -1,8 +1,8 @@
 """Reports where Sigward always behaves differently from the tool whose policies are imported.
 
 No field of a policy can turn these differences off, so they cannot be translated. `_DIFFERENCES` lists them with a test
-that tells whether it matters for a draft (a translated policy), and with the text for the user. `tools` calls `report`
-after a tool's translation.
+that tells whether it matters for a draft (a translated policy), and with the text for the user. `tools.py` calls `report`
+after it has translated the policies of a tool. The *original* is the tool's rule from which a draft was made.
 """
 
 import re
@@ -79,6 +79,7 @@ def _assumes_public_ca(draft: Draft) -> bool:
 
 def _assumes_public_log(draft: Draft) -> bool:
     """Whether a key needs an entry in the public log only because the original names no log."""
+    # An authority with keys has a `trustRoot` only for its log. That of a keyless authority is inside `keyless`.
     roots = [authority.get("trustRoot") for authority in draft.authorities.values()]
     return sigstore.PUBLIC in roots and not _names_public_instance(draft)
 

@@ -1,7 +1,8 @@
 """The status of a SigningRequest, and the announcement of its changes (audit line, Event and notification).
 
-`workflow` creates a `StatusChanges` per attempt. Its `save` compares the old status with the new status and announces
-only the differences, so that repeated attempts announce nothing twice.
+In an *attempt*, `workflow.py` evaluates the approvals of a request, and signs the image if they suffice. It creates a
+`StatusChanges` per attempt. `StatusChanges.save` compares the old status with the new status and announces only the
+differences, so that repeated attempts announce nothing twice.
 
 A request stays in the phase Waiting, over many attempts, until it gets a final phase: Signed, Refused or Expired. These
 fields of the status change on the way:
@@ -50,7 +51,7 @@ class SigningObjects(Protocol):
         """Return a Signer. Raise `Invalid` if it is invalid or does not exist."""
 
     async def recording_since(self) -> float:
-        """Return since when the webhook sees every new request (POSIX seconds)."""
+        """Return since when the admission webhook records the requester of every new request (POSIX seconds)."""
 
     def compile(self, documents: Sequence[Document]) -> Snapshot:
         """Compile policies with the present trusted roots."""

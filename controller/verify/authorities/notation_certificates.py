@@ -1,7 +1,7 @@
 """The certificates and algorithms that Notary Project signatures may use (signature-specification.md).
 
 Only basic constraints, key usage and extended key usage are checked. Further extensions are ignored, even if critical,
-as the specification demands ("Other requirements", 2). The validity periods are checked elsewhere, at the proven times.
+as the specification demands ("Other requirements", 2). The validity periods are checked elsewhere.
 
 `notation.py` is the caller. A chain starts with the `leaf`, the signer's certificate, and ends with the root.
 """
@@ -139,7 +139,7 @@ def verify(leaf: Certificate, signature: bytes, signed: bytes) -> None:
         Refused: `WrongAlgorithm`, `SignatureInvalid`.
     """
     sha = _HASHES[algorithm(leaf)[2:]]  # `ES384` uses SHA-384
-    spend_work(leaf.key.cost)
+    spend_work(leaf.key.cost)  # raises `LimitExceeded` if the verifications so far have used up their limit of work
     try:
         match leaf.parsed.public_key():
             case rsa.RSAPublicKey() as key:

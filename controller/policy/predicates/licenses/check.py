@@ -90,6 +90,8 @@ class LicenseLists(Struct, frozen=True):
         """
         if isinstance(licence, str):
             return self._name_problem(licence, references={})
+        # The address and the text are not needed if the name certainly identifies its licences (`is_exact`), or if the
+        # document explains the `LicenseRef-…` in the name (`references`).
         if licence.references or is_exact(licence.name):
             return self._name_problem(licence.name, references=dict(licence.references))
         return self._inexact_name_problem(licence)
@@ -104,7 +106,8 @@ class LicenseLists(Struct, frozen=True):
         A text is enough to deny a licence. It is not enough to allow a licence, because only its beginning is compared.
         """
         address_identifier = identifier_of(licence.address)
-        # First, deny if the name, the address or the text points to a denied licence.
+        # First, deny if the name, the address or the text points to a denied licence. A `group` has the licences that a
+        # text may be. The text is denied only if all of them are denied, and the first is then named as the problem.
         denied_by_text = [group[0] for group in licence.text_licences if denies_group(self.deny, group)]
         for name in (licence.name, licence.short_text, address_identifier, *denied_by_text):
             if problem := self._deny_problem(name):
@@ -145,6 +148,7 @@ class LicenseLists(Struct, frozen=True):
                 problems.append(problem)
             return not problem
 
+        # The parser needs this second callback for `A WITH B`, which fails if `A` or `A WITH B` is denied.
         def is_denied(licence: str) -> bool:
             if problem := self._operand_denial(licence, references):
                 problems.append(problem)
@@ -159,6 +163,8 @@ class LicenseLists(Struct, frozen=True):
             return licence if denies(self.deny, licence) else ""
         if problem := self._deny_problem(description):
             return problem
+        # The document says what the reference means, so its meaning is not guessed from its name, as `denies` would do.
+        # But `deny` may list the reference itself.
         return licence if denies_by_name(self.deny, licence) else ""
 
     def _operand_not_allowed(self, licence: str, references: Mapping[str, StatedLicense]) -> str:
@@ -214,6 +220,7 @@ class LicenseLists(Struct, frozen=True):
         # A name without a version, such as `BSD License`, counts as recognised unless one of its licences is denied.
         if candidates:
             return any(covers(self.deny, candidate) for candidate in candidates)
+        # A `LicenseRef-…` is private to its document. Only Fedora's `LicenseRef-Callaway-NAME` has a published meaning.
         if "licenseref-" in licence.lower() and not fedora_name(licence):
             return True
         is_recognized = is_known(licence.rstrip("+")) or identifier_of(licence) or licence.lower() in _NO_SPDX_LICENCE
@@ -256,7 +263,7 @@ class LicenseEvaluation:
 
     def __init__(self, lists: LicenseLists) -> None:
         self.lists = lists
-        self.unrecognized: dict[str, None] = {}
+        self.unrecognized: dict[str, None] = {}  # an ordered set
         self._problems: dict[License, str] = {}
 
     def problem(self, licence: License) -> str:

@@ -36,13 +36,13 @@ _COMMON: Final = (
 """Common identifiers, suggested for a misspelt entry."""
 _LICENCE: Final = r"[( ]*[^\s()]+(?: with [^\s()]+)?[) ]*"
 _EXPRESSION: Final = re.compile(f"{_LICENCE}(?: (?:and|or) {_LICENCE})+")
-"""An expression with several licences, in lower case. `GNU GPL version 2 or later*` is not an expression."""
+"""An expression with several licences, in lower case. A name in words (`gpl version 2 or later`) does not match."""
 _DOCUMENT_REFERENCE: Final = re.compile(r"documentref-[a-z0-9.-]+:(?=licenseref-)")
 """The reference to another document before a `LicenseRef-…`."""
 
 
 def current_form(name: str) -> str:
-    """Return the current form of an identifier in lower case. An exception behind the identifier stays."""
+    """Return the current form of a lower-case identifier: `gpl-2.0+ with x` becomes `gpl-2.0-or-later with x`."""
     deprecated = _DEPRECATED_GNU.match(name)
     if deprecated is None:
         return name
@@ -70,7 +70,7 @@ def expand_short_names_in(text: str) -> str:
 
 
 def is_exception(name: str) -> bool:
-    """Whether SPDX lists a name as an exception.
+    """Whether SPDX lists a name as an exception: an addition to a licence, written after `WITH`.
 
     An exception on the list permits more than the licence. Other additions (`Commons-Clause`) may permit less.
     """

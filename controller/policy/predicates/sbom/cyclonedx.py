@@ -46,6 +46,8 @@ def check(document: Mapping[str, Any], label: str) -> None:
 def components(document: Mapping[str, Any], label: str, choose: ChooseComponents = choose_all) -> Iterator[Component]:
     """Return the component in `metadata`, and the components on all levels that `choose` returns.
 
+    `choose` saves time: it gets each list of components, and may leave out those that certainly meet the policy.
+
     Raises:
         Refused: `Malformed`, `Ambiguous`.
     """
@@ -119,18 +121,24 @@ def _component_licences(entry: Mapping[str, Any]) -> tuple[License, ...]:
 
 
 def _build_columns(table: ComponentRows) -> Columns:
-    """Return the columns by which `ComponentFilter` skips components without reading them individually."""
+    """Return the columns in which `choose` (see `components`) searches for components that may violate the policy.
+
+    A row of `table` is a component, and a column is one member of all components, such as all names. `must_read` has the
+    positions of the components that the columns do not show completely. `choose` never leaves these out.
+    """
     licences = table.column("licenses")
     kinds = table.texts("type")
     present_kinds = set(kinds)
     must_read = set[int]()
+    # Nested components are found only by reading their parent.
     if "components" in table.column_names:
         must_read = {position for position, nested in enumerate(table.column("components")) if nested is not None}
     if "evidence" in table.column_names:
         for position, evidence in enumerate(table.column("evidence")):
             if evidence is None:
                 continue
-            # `_read_component` may take licences from `evidence`, which the column of licences does not show.
+            # `_read_component` may take licences from `evidence`, which the column of licences does not show. For a
+            # component without licences it always opens `evidence`, and refuses names there that differ only in letter case.
             may_have_licences = not isinstance(evidence, dict) or "licenses" in evidence
             if may_have_licences or not licences[position]:
                 must_read.add(position)

@@ -23,7 +23,7 @@ _TYPES_WITH_GROUPS: Final = frozenset({"composer", "maven", "npm"})
 _UNKNOWN_VENDOR: Final = "unknown"
 """The vendor that apko and melange write if none is configured."""
 _CERTAIN_VENDORS: Final = frozenset({"alpine", "debian", "ubuntu"})
-"""The only first parts of `debian:buster:widget` that are taken for a vendor. A release may be there, too: `el6:widget`."""
+"""A name with colons starts with a vendor (`debian:buster:widget`) or a release (`el6:widget`). Only these are vendors."""
 _ARCHITECTURES: Final = frozenset({"all", "amd64", "arm64", "armel", "armhf", "i386", "ppc64el", "riscv64", "s390x"})
 _SEPARATOR: Final = re.compile("[:/]")
 
@@ -41,7 +41,7 @@ def standard_spelling(kind: str, name: str) -> Spelling:
     kind = TYPE_ALIASES.get(kind, kind)
     if kind in _TYPES_WITH_GROUPS:
         name_with_slashes = name.replace(":", "/").strip("/")
-        return Spelling(kind, name_with_slashes or name)
+        return Spelling(kind, name_with_slashes or name)  # a name of only separators stays unchanged
     if kind not in _DISTRIBUTION_TYPES:
         return Spelling(kind, name)
     parts = [part for part in _SEPARATOR.split(name) if part]

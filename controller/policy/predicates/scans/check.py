@@ -24,7 +24,7 @@ from controller.policy.predicates.scans.model import NoScanError, Scan, ScanFind
 
 TYPES: Final = (predicate_types.VULN, predicate_types.CYCLONEDX, *predicate_types.IN_TOTO_VULNS)
 _NOT_IGNORED: Final = -math.inf
-"""The end of an exception that does not exist: earlier than any time."""
+"""The time until which a finding is ignored if the policy does not ignore it: earlier than any time."""
 _FUTURE: Final = "its time is in the future"
 _READERS: Final[Mapping[str, Callable[[Any], Scan]]] = {
     predicate_types.VULN: scan_reports.read_cosign,
@@ -39,7 +39,7 @@ class ScanRule(Struct, frozen=True):
     Args:
         fail_on: The lowest severity that is blocking.
         only_fixable: Whether findings without a fix are left out.
-        ignored: Ignored identifiers in lower case, with the time (POSIX seconds) at which the exception ends.
+        ignored: Ignored identifiers in lower case, with the time (POSIX seconds) until which each is ignored.
         requires_time: Whether the scan must state its time.
         max_findings: A scan with more findings is refused.
         max_blocking_findings: A scan with more blocking findings fails, whatever OpenVEX says.
@@ -79,6 +79,8 @@ class ScanRule(Struct, frozen=True):
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Read a predicate. The content is a tuple of `ScanFinding`: the blocking findings, the worst first.
 
+        The result expires at `until`, when the next ignored finding becomes blocking.
+
         Raises:
             Refused: `Malformed`, `Ambiguous`.
         """
@@ -88,7 +90,8 @@ class ScanRule(Struct, frozen=True):
             return ReadResult(error.reason)
         try:
             blocking, until = self._blocking_findings(scan, context.now)
-        except Refused as error:  # returned with the digests, so that only the scanned platform of an index fails
+        except Refused as error:
+            # The digests tell which image was scanned. So of a multi-platform image, only that platform fails.
             return ReadResult(error.reason, subject_digests=scan.subject_digests)
         problem = None
         if len(blocking) > self.max_blocking_findings:
@@ -106,6 +109,7 @@ class ScanRule(Struct, frozen=True):
             if number >= self.max_findings:
                 expected = f"at most {self.max_findings} vulnerabilities"
                 raise Refused(Code.LIMIT_EXCEEDED, "the scan is over limits.scanVulnerabilities", expected=expected)
+            # `fixable` is None if the report does not say whether there is a fix. Such a finding is not left out.
             if finding.severity < self.fail_on or (self.only_fixable and finding.fixable is False):
                 continue
             ignored_until = self._ignored_until(finding)
@@ -146,6 +150,7 @@ class VexRule(Struct, frozen=True):
     @property
     def fingerprint(self) -> str:
         """Identifies the rule, and changes whenever the rule changes."""
+        # Results are cached by fingerprint. The 3 is a version, which must change with the meaning of the rule.
         return f"openvex 3 {self.max_statements} {self.clock_skew}"
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
@@ -159,7 +164,7 @@ class VexRule(Struct, frozen=True):
         for statement in openvex.read(predicate, self.max_statements):
             if statement.suppresses and statement.since > context.now + self.clock_skew:
                 read_again_at = min(read_again_at, statement.since - self.clock_skew)
-                statements.append(replace(statement, flaw=_FUTURE))
+                statements.append(replace(statement, flaw=_FUTURE))  # a statement with a `flaw` suppresses nothing
             else:
                 statements.append(statement)
         return ReadResult(until=read_again_at, content=tuple(statements))

@@ -33,9 +33,10 @@ def check_scan(bom: Mapping[str, Any]) -> None:
         raise NoScanError("vulnerabilities without the components that were scanned, as in VEX")
     vulnerabilities = bom.get("vulnerabilities")
     entries = vulnerabilities if isinstance(vulnerabilities, list) else []
+    # The last test recognises VEX by an `analysis` in every vulnerability. It would wrongly reject a scan without findings,
+    # and a scan by a scanner that adds an analysis itself.
     if not entries or not tools.isdisjoint(_SCANNERS_WITH_ANALYSIS):
         return
-    # In a VEX document, every vulnerability has an analysis.
     if all(text(member(entry, "analysis").get("state")) for entry in entries):
         raise NoScanError("statements of exploitability (VEX)")
 
@@ -77,4 +78,5 @@ def _properties(component: Mapping[str, Any]) -> Mapping[str, tuple[str, ...]]:
     for entry in entries:
         if isinstance(name := entry.get("name"), str):
             entries_by_name.setdefault(name, []).append(entry)
+    # `texts_under(objects, key)` returns the distinct texts, except empty ones, that the objects have under `key`.
     return {name: texts_under(entries_by_name.get(name), "value") for name in texts_under(entries, "name")}

@@ -84,7 +84,10 @@ def _findings_of_result(result: Mapping[str, Any]) -> Iterator[ScanFinding]:
 
 
 def _programs(result: Mapping[str, Any]) -> Programs:
-    """Read the dependencies among the packages of a result. A package whose `Relationship` is `root` is a program."""
+    """Read the dependencies among the packages of a result. A package whose `Relationship` is `root` is a program.
+
+    A finding names the programs that contain its package, because an OpenVEX statement may apply to only one program.
+    """
     packages = result.get("Packages")
     if not isinstance(packages, list):
         packages = []

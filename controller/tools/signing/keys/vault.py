@@ -21,7 +21,8 @@ _REVOKE_TIMEOUT: Final = 2.0
 async def open_vault(spec: VaultKey, access: KeyAccess, *, check_rights: bool = False) -> KeyHandle:
     """Read the public key of the key's latest version, and return it with a function that signs in Vault.
 
-    No Vault token is kept: this function and every later signature log in anew.
+    No Vault token is kept: this function and every later signature log in anew. With `check_rights`, Vault is also asked
+    whether the role may sign with the key.
     """
     api = URL(spec.address) / "v1"
     async with _logged_in(spec, access) as headers:
@@ -74,7 +75,7 @@ async def _check_may_sign(spec: VaultKey, access: KeyAccess, headers: Mapping[st
     url = URL(spec.address) / "v1/sys/capabilities-self"
     try:
         capabilities = (await access.call(url, {"paths": [path]}, headers, spec.ca_bundle))["capabilities"]
-    except Undecided:  # a role without Vault's default policy may not ask
+    except Undecided:  # a role without Vault's default policy has no permission to ask, but might still be able to sign
         return
     if {"update", "root"}.isdisjoint(capabilities):
         message = f"the Vault role {spec.role} may not sign"
