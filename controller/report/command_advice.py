@@ -1,8 +1,8 @@
 """The next step for the command line, where the user can correct flags and policy files.
 
-The webhook's answer says "ask the platform team to add this registry to the settings". For the same reason, a command says
-"add --insecure-registry HOST". Such cases are recognised by the texts `expected` and `found` of the reason. All other
-reasons get the same step as in the webhook's answer.
+The webhook's answer says "ask the platform team to add this registry to the settings". For the same error, a command says
+"add --insecure-registry HOST". Such cases are recognised by the texts `expected` and `found` of the error's `Reason`. All
+other errors get the same step as in the webhook's answer.
 """
 
 import re
@@ -55,7 +55,8 @@ def command_line_step(
     # help.
     if code is Code.UNAUTHORIZED and ".tokenRealms" not in expected:
         return Step("log in to this registry with an account that may pull the image", "docker login")
-    # The user may not read the Secret or ConfigMap with the key. `found` names the permission that is needed.
+    # The user has no permission to read the Secret or ConfigMap with the key. `found` then contains a text such as
+    # "a user who may get Secrets in namespace shop".
     if code is Code.KEY_UNAVAILABLE and (permitted_user := _PERMITTED_USER.search(found)):
         return Step(
             f"ask {permitted_user[0]} to run this command, or pass policies that contain the key itself with --policy"

@@ -108,10 +108,13 @@ async def with_cluster_objects(client: ClusterClient, given: Sequence[Document],
 
 
 async def read_settings(client: ClusterClient, limits: Limits) -> str:
-    """Return the settings file of the replicas, empty if there is no installation.
+    """Return the text of the webhook's settings file; empty if Sigward is not installed.
+
+    The file is in a ConfigMap. The webhook's Deployment and Service have the same namespace and name as this ConfigMap, so
+    either of them locates it.
 
     Raises:
-        Undecided: The installation or its settings may not be read.
+        Undecided: The installation or its settings could not be read, for example without permission.
     """
     try:
         # `always_confirm` checks that the API server calls this Deployment: a tenant can copy Sigward's labels.
@@ -120,7 +123,7 @@ async def read_settings(client: ClusterClient, limits: Limits) -> str:
     except Undecided as error:
         if error.reason.code is not Code.UNAUTHORIZED:
             raise
-        # The user may not list Deployments. The webhook's Service has the same namespace and name as the ConfigMap.
+        # The user has no permission to list Deployments, so look for the Service.
         location = await _find_webhook_service(client, limits)
         if location is None:
             raise
@@ -173,7 +176,8 @@ async def _list(client: ClusterClient, resource: ApiResource, namespace: str, li
 async def _referenced_objects(client: ClusterClient, documents: Sequence[Document], limits: Limits) -> list[Document]:
     """Read the Secrets and ConfigMaps that the documents name. A command reads them by name and never lists them."""
     references = find_references(documents, limits)
-    # By object: the keys of its `data` that any policy names, with the largest length that a policy allows for the key.
+    # Merge the references of cluster-scoped resources and of all namespaces, so that each object is read once. By object:
+    # the keys of its `data` that any policy names, with the largest length that a policy allows for the key's value.
     max_lengths: dict[ObjectRef, dict[str, int]] = {}
     for scope_references in (references.cluster, *references.namespaces.values()):
         for ref, lengths in scope_references.items():

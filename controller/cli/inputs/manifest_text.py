@@ -21,6 +21,7 @@ from controller.policy.api import yaml_file
 from controller.policy.api.files import Document
 
 _DECISIVE_KEYS: Final = frozenset({"apiVersion", "kind", "image", "reference"})
+"""Keys that decide which images run. `reference` names the image of an image volume."""
 _TAG_PREFIX: Final = "tag:yaml.org,2002:"
 _SPACE: Final = re.compile(r"\s*")
 _DUPLICATE_KEY: Final = "a key occurs twice in one mapping"
@@ -42,12 +43,14 @@ def read(raw: bytes, name: str, limits: Limits) -> list[Document]:
         if not starts_like_json:  # it may be YAML despite its ending
             with suppress(Invalid):
                 documents = _read_yaml(raw, name, limits)
+                # Even plain text is valid YAML, so accept the result only if it has a Kubernetes object.
                 if any(isinstance(document.value, dict) and "kind" in document.value for document in documents):
                     return documents
         return _read_json_stream(text, name)
     try:
         return _read_yaml(raw, name, limits)
     except Invalid as yaml_error:
+        # A file that exceeds a limit gets no second attempt, because the JSON reader does not apply the same limits.
         if not starts_like_json or yaml_error.reason.code is Code.LIMIT_EXCEEDED:
             raise
         try:

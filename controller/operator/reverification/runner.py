@@ -3,6 +3,9 @@
 A full round verifies all Pods: after every change of policies, trust roots and exceptions, and at regular intervals. Between
 rounds, a watch reports new, changed and deleted Pods, and several of them are verified together after a few seconds.
 Images are verified as for an admission request, with the same cache and limits, in small groups with pauses between them.
+
+The *tally* holds the results of all Pods. A Pod is *undecided* if the result of an image is unknown, as after a timeout.
+The *probes* repeat requests to registries in the background, to notice when an outage begins and ends.
 """
 
 import asyncio
@@ -73,8 +76,8 @@ class Reverification:
         telemetry: Exports the results.
         results_changed: Called after the results changed.
         warn: Called with a workload that begins to fail, and the report of the image.
-        history: Receives all results; None for no signer history.
-        opinions: Receives all results; None for no second opinion.
+        history: Records the signers of the running images in each namespace; None if that is turned off.
+        opinions: Reports where sigstore-python disagrees with Sigward (the "second opinion"); None if that is turned off.
         clock: POSIX seconds.
 
     Attributes:
@@ -123,8 +126,8 @@ class Reverification:
         self._changed_pods: dict[PodKey, _PodChange] = {}  # to be handled before the next round
         self._retries = PodRetries(settings.limits)
         self._slow_namespaces: set[str] = set()  # had a timeout in this round, so their further Pods get a short timeout
-        self._round_due = True
-        self._woken = asyncio.Event()
+        self._round_due = True  # set by a request, by the schedule or after an error; cleared when a round begins
+        self._woken = asyncio.Event()  # wakes `_wait_for_work` for a requested round or a changed Pod
         self._awaiting_round: list[asyncio.Event] = []  # the events that `next_round` has returned
         self._round_finished = float("-inf")  # monotonic seconds
         self._round_started = float("-inf")  # POSIX seconds
@@ -290,6 +293,7 @@ class Reverification:
             if pod.namespace in settings.exclude_namespaces:
                 continue
             group.append(pod)
+            # A Pod has a subject for each of its images.
             if sum(len(member.subjects) for member in group) >= self._settings.limits.scanned_images:
                 await self._verify(group, tally)
                 group = []
@@ -333,6 +337,7 @@ class Reverification:
             await self._record(pod, reports, tally)
             if any(report.undecided for report in reports):
                 undecided.append(pod)
+        # If the group took longer than the short timeout, the namespaces of its undecided Pods count as slow.
         if not short_timeout and asyncio.get_running_loop().time() >= short_deadline:
             self._slow_namespaces |= {pod.namespace for pod in undecided}
         # An outage makes a round very long, so it is shown in the statuses without waiting for the end of the round.
@@ -346,7 +351,8 @@ class Reverification:
         """Pass the reports of a Pod to the tally, the second opinions, the probes and the signer history."""
         may_fail = any(report.enforced is Verdict.DENY or report.undecided for report in reports)
         is_reported = may_fail or any(report.policies for report in reports)
-        # Finding the workload, such as the Deployment of a ReplicaSet, may take a request.
+        # Finding the workload, such as the Deployment of a ReplicaSet, may take a request. So it is skipped for a Pod that
+        # passes without a matching policy.
         workload = await self._owners.of(pod.owner) if is_reported else None
         tally.add(pod, reports, workload, self._owner_label(pod))
         if self._opinions is not None:

@@ -159,6 +159,8 @@ def _find_paths(node: Node, loop_variables: frozenset[str]) -> Iterator[Path]:
     if path is not None:
         yield path
     elif isinstance(node, Loop):
+        # The collection (`over`) and the initial result (`start`) are evaluated outside of the loop. The body sees the loop
+        # variables (`item`, `value`) and the accumulator (`total`). The final `result` sees only the accumulator.
         yield from _find_paths(node.over, loop_variables)
         yield from _find_paths(node.start, loop_variables)
         for part in (node.condition, node.step):
@@ -172,8 +174,8 @@ def _find_paths(node: Node, loop_variables: frozenset[str]) -> Iterator[Path]:
 def _as_path(node: Node, loop_variables: frozenset[str]) -> Path | None:
     """Return the path of a variable or field, or None if the node is neither."""
     match node:
-        case Name(name=name) if name not in loop_variables and name not in TYPES:
-            return (name.removeprefix("."),)
+        case Name(name=name) if name not in loop_variables and name not in TYPES:  # a type such as `int` is no variable
+            return (name.removeprefix("."),)  # `.x` means the declared variable x, even inside a loop with its own x
         case SelectNode(operand=operand, field=name):  # operand.name
             parent_path = _as_path(operand, loop_variables)
         case CallNode(function="_[_]" | "_[?_]" | "_?._", arguments=(operand, Literal(value=str(name)))):

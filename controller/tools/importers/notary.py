@@ -1,8 +1,11 @@
 """Translates `trustpolicy.json` of the Notary Project (`notation`), with the certificates of its trust store.
 
 The file is a list of *statements*. A statement has `registryScopes` (repositories, or `*` for the rest), a verification
-level, trust stores and trusted subjects, and becomes a draft. Ratify embeds the same format, so its translation calls the
-public functions, too.
+level, trust stores and trusted subjects, and becomes a *draft*: a future policy of Sigward. Ratify embeds the same format,
+so its translation calls the public functions, too.
+
+`run` collects the drafts, and the notes for the user. A field that is never read, or an `UntranslatableError` inside
+`run.attempt`, *blocks* a draft: its policy then refuses all its images.
 
 The meaning of the fields is from
 https://github.com/notaryproject/specifications/blob/main/specs/trust-store-trust-policy.md.
@@ -27,12 +30,12 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
     for document in documents:
         with run.blocking_unread_fields([document]):
             covered = add_statements(run, document, "notary", partial(_read_store, run))
-            scopes.reject_others(run, document, "Notary", covered)
+            scopes.reject_others(run, document, "Notary", covered)  # notation refuses images outside of all scopes
 
 
 def add_statements(run: Translation, document: Node, prefix: str, read_store: ReadStore) -> list[scopes.ImportedScope]:
     """Add a draft per statement, and return their scopes. The scope `*` applies to the remaining repositories."""
-    document["version"].choice("1.0")
+    document["version"].choice("1.0")  # raises for any other version
     scopes_of: dict[Node, list[scopes.ImportedScope]] = {}
     for node in document["trustPolicies"].required():
         scopes_of[node] = [_scope(item) for item in node["registryScopes"].required()]
@@ -59,6 +62,8 @@ def add_scoped_draft(
     is_global = scopes.EVERYTHING in node_scopes
     if is_global and (scopes.EVERYTHING in other_scopes or len(node_scopes) > 1):
         raise node.invalid("the scope * alone, and in one statement only")
+    # If a scope has no exact pattern in Sigward, the draft matches every image that is possibly in the scope. It excludes
+    # only the images that are certainly in another scope. So no image escapes the check.
     excluded = scopes.certain_images(other_scopes) if is_global else []
     images = scopes.possible_images(node_scopes)
     # Files of several teams may use the same name for a statement. `origin` tells such drafts apart by tool and images.

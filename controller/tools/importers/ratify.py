@@ -4,8 +4,9 @@ An installation has *verifiers* (notation, cosign, or a plugin) for an artifact 
 and certificates. Its *policy* maps artifact types to `any` or `all`: how many artifacts of the type must pass. A type that
 the policy names is required. If it names no type of signature, a signature for either verifier is enough.
 
-A verifier gives drafts for its scopes (image patterns). A part without a translation blocks drafts: they then refuse all
-their images.
+A verifier gives *drafts* (future policies) for its scopes (image patterns). A part without a translation *blocks* drafts:
+they then refuse all their images. `run` collects the drafts, and the notes for the user. An input field that is never read
+blocks the drafts too, because it may be a check. `mark_read` exempts a field from this rule.
 
 The meaning of the fields is from https://github.com/ratify-project/ratify (pkg/policyprovider/configpolicy, pkg/verifier).
 """
@@ -102,7 +103,10 @@ def _report_untrusted_signatures(
 
 
 def report_namespaces(run: Translation, node: Node) -> None:
-    """Report that Gatekeeper's constraint is not read."""
+    """Report that the policies apply to all namespaces, unless `--namespace-selector` limits them.
+
+    Gatekeeper calls Ratify only for the namespaces in its constraint, and the import does not read that constraint.
+    """
     if not run.namespaces:
         advice = "name the namespaces of Gatekeeper's constraint with --namespace-selector"
         run.stricter(node, "the imported policies are enforced in all namespaces", advice)
@@ -126,6 +130,7 @@ def _collect(run: Translation, installation: _Installation, document: Node) -> N
     elif kind == "Policy":
         installation.policies.append(_RatifyPolicy(spec["type"] or document["metadata"]["name"], spec["parameters"]))
     elif kind in {"KeyManagementProvider", "CertificateStore"}:
+        # A verifier refers to a provider as `NAME` or as `NAMESPACE/NAME`.
         for key in (name, f"{document['metadata']['namespace'].text()}/{name}"):
             installation.providers.setdefault(key, []).append(spec)
         run.note(spec.mark_read(), "only policies that use this provider get a copy of its content", "rotate it in them")
@@ -169,6 +174,7 @@ def _translate_signature_verifiers(
         verifier_scopes = _add_drafts(run, installation, verifier, artifact_type)
         drafts = run.drafts[first_draft:]
         drafts_by_verifier.append(drafts)
+        # Some scopes have no exact pattern in Sigward. The certain images are those that Ratify is sure to match.
         certain_images = set(scopes.certain_images(verifier_scopes))
         exact_drafts += [draft for draft in drafts if certain_images.issuperset(draft.images) and not draft.blockers]
         covered += verifier_scopes

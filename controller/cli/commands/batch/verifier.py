@@ -1,8 +1,11 @@
 """Read the files of an entry, and verify them with its trusted signers.
 
-This is the part of `sigward batch` and `sigward verify-file` for entries that are not images. The types of artifacts
-store their signatures differently. `_read_artifact` turns all types into a `SignedArtifact`: the digests of the artifact,
-and its unverified signatures and attestations (pieces). `evaluate` then applies the policies from `trust.py`.
+An *entry* names an artifact, its signature files and its trusted signers. It is an object in the JSON file of
+`sigward batch`, or the flags of `sigward verify-file`. This module handles all artifacts except images.
+
+The types of artifacts store their signatures differently. `_read_artifact` turns all types into a `SignedArtifact`: the
+digests of the artifact, and a `Piece` for each unverified signature or attestation. `trust.py` turns the trusted signers
+into policies, and `evaluate` applies them.
 """
 
 import asyncio
@@ -32,7 +35,7 @@ from controller.verify import keys
 
 
 class FileVerifier:
-    """Verifies entries with paths relative to `folder`. `timeout` (seconds) limits a wait for an index or git."""
+    """Verifies entries with paths relative to `folder`. `timeout` (seconds) limits a wait for a package index or git."""
 
     def __init__(self, folder: Path, settings: Settings, timeout: float, roots: CommandRoots) -> None:
         self._folder = folder
@@ -152,14 +155,14 @@ class FileVerifier:
 
 def _check_flags_fit(entry: File, evidence: Sequence[Evidence]) -> None:
     """Raise an error that names the right flag if the entry asks for a different kind of evidence than the files have."""
-    may_be_keyless = any(piece.format is Format.BUNDLE or piece.material.certificate for piece in evidence)
+    may_be_keyless = any(item.format is Format.BUNDLE or item.material.certificate for item in evidence)
     if entry.identity and not may_be_keyless:
         message = "an identity works only for images and bundles, not for a signature without a certificate"
         raise Invalid(Code.NOT_SUPPORTED_YET, message, expected="public_key, or the file of cosign sign-blob --bundle")
 
     needs_signature = (entry.public_key or entry.identity or entry.ca) and not entry.attestation_type
     # A signature has no predicate type, or cosign's type for signatures. Every other type is that of an attestation.
-    claimed_types = {piece.claimed_type if isinstance(piece.content, Envelope) else "" for piece in evidence}
+    claimed_types = {item.claimed_type if isinstance(item.content, Envelope) else "" for item in evidence}
     has_signature = "" in claimed_types or COSIGN_SIGN_PREDICATE in claimed_types
     if needs_signature and evidence and not has_signature:
         raise Refused(

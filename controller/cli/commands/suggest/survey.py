@@ -3,6 +3,9 @@
 This is the first step of `sigward suggest`. It turns workloads into `ObservedImage`s. Their facts are the signatures
 and attestations that verified, with the signers. An image that cannot be read does not end the survey: it is returned with
 a `problem`.
+
+If an image is in a mirror (setting `remap`), `settings.origin` gives its original repository; otherwise the image's own.
+A *gap* of a `Discovery` is a source of evidence that could not be read completely.
 """
 
 import asyncio
@@ -48,7 +51,7 @@ class ObservedImage(Struct, frozen=True):
         workloads: The workloads that use it.
         platform_facts: The facts that the index lacks, and that all its platforms have. They are part of `facts`.
         has_other_platform_signer: Whether a platform has a signature by a signer that is not in `facts`.
-        publisher: Its known publisher.
+        publisher: Its vendor or project, if that is among the known publishers.
         is_index: Whether it has several platforms.
     """
 
@@ -146,8 +149,8 @@ class Survey:
     async def _add_platform_facts(self, image: ObservedImage, index: Manifest) -> ObservedImage:
         """Add the signatures, SBOMs and provenance that the index lacks and that all its platforms have.
 
-        If the index is not signed, its platforms decide whether the image is. Only then do their unread or unverified
-        evidence count as problems of the image.
+        If the index is not signed, its platforms decide whether the image is. Only then does their unread or unverified
+        evidence count as a problem of the image.
         """
         is_signed = image.has(SIGNATURE)
         lacking_types: list[str] = []
@@ -189,6 +192,7 @@ class Survey:
         """
         source, limits = self._session.source, self._settings.limits
         nested = await nested_indexes(source, reference.repository, index, limits)
+        # `buildkit.platforms` leaves out the entries that are no runnable images, such as BuildKit's attestation manifests.
         platform_entries = buildkit.platforms(
             entry for current_index in (index, *nested) for entry in current_index.manifests
         )
@@ -224,8 +228,8 @@ class Survey:
         for attachment in discovery.attachments:
             await asyncio.sleep(0)  # lets the timeout and Ctrl-C act
             try:
-                for piece in formats.read(attachment, self._settings.limits):
-                    evidence = formats.with_image_manifest(piece, manifest.raw, manifest.media_type)
+                for parsed_evidence in formats.read(attachment, self._settings.limits):
+                    evidence = formats.with_image_manifest(parsed_evidence, manifest.raw, manifest.media_type)
                     new_facts = self._finder.facts(evidence, manifest.digest, time.time(), publisher)
                     facts.update(new_facts)
                     if not new_facts:

@@ -40,7 +40,8 @@ class StatedLicense(NamedTuple):
         text: The licence's text.
         sibling_identifiers: Identifiers of the same component's other licences. A component may state the same licence
             twice, once without its version.
-        references: The licences behind every `LicenseRef-…` in `name` (in lower case), as the document explains them.
+        references: Pairs of a reference in `name`, in lower case, and the licence that it stands for. A reference is a
+            `LicenseRef-…` that the document explains, or a `licence#N` from `combine_licences`.
     """
 
     name: str
@@ -68,7 +69,11 @@ class StatedLicense(NamedTuple):
 
 
 def create_stated_license(name: str, address: str, text: str) -> StatedLicense:
-    """Create a licence with an address or a text. A name that says nothing is replaced with a short text or the address."""
+    """Create a licence with an address or a text.
+
+    An absent name (`NOASSERTION`) is replaced with the short text, or else the address. A placeholder (`Custom`) is replaced
+    only with the short text.
+    """
     text = "" if text.lower() in NO_LICENSE_VALUES else text
     licence = StatedLicense(name, address, text)
     if name.lower() in NO_LICENSE_VALUES:
@@ -119,7 +124,10 @@ def is_referring(name: str) -> bool:
 
 
 def combine_licences(licences: Iterable[StatedLicense]) -> StatedLicense:
-    """Combine several licences that all apply, as the expression `licence#1 AND licence#2` with these two references."""
+    """Combine several licences that all apply into one expression, such as `licence#1 AND licence#2`.
+
+    `licence#N` is a generated name. The `references` of the result map it to the original licence.
+    """
     references = {f"licence#{number}": licence for number, licence in enumerate(licences, 1)}
     return StatedLicense(" AND ".join(references), references=tuple(references.items()))
 

@@ -58,6 +58,7 @@ def findings(bom: Mapping[str, Any]) -> Iterator[ScanFinding]:
         affected = texts_under(vulnerability.get("affects"), "ref") or ("",)  # without a component, it is still a finding
         fixed, main_id = _fixed_version(vulnerability), required_identifier(vulnerability.get("id"))
         fixable = _is_fixable(fixed, trivy_release, len(affected))
+        # A related identifier is an alias, an advisory that includes this vulnerability, or a part: a CVE in an advisory.
         related = classify_related(main_id, texts_under(vulnerability.get("references"), "id"))
         for reference in affected:
             package, purl = reference, reference  # for a component that the document does not list
@@ -139,7 +140,10 @@ def _is_fixable(fixed_version: str, trivy_release: tuple[int, int], affected_pac
 
 
 def _highest_severity(ratings: Any) -> ScanSeverity:
-    """Return the highest of all ratings; unknown if there is no rating, or if a rating has only a vector."""
+    """Return the highest of all ratings; `UNKNOWN` if there is none.
+
+    `UNKNOWN` ranks above `CRITICAL`, so it is also the result if any rating has only a vector.
+    """
     severities = [_severity_of_rating(entry) for entry in as_list(ratings, f"{DOCUMENT_NAME}: ratings")]
     return max((severity for severity in severities if severity is not None), default=ScanSeverity.UNKNOWN)
 

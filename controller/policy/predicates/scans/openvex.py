@@ -93,8 +93,8 @@ def _statements(entries: Iterable[Mapping[str, Any]], document: Mapping[str, Any
     """Yield a `VexStatement` for each entry and product. An entry without a timestamp has the document's time."""
     document_time = posix_time(document.get("timestamp"))
     source, version = text(document.get("@id")), _version(document.get("version"))
-    # A newer version of a document withdraws the statements of older versions, even if it has none itself. So every document
-    # yields a placeholder that names no vulnerability, and only carries `source` and `version`.
+    # Statements in an older version of a document suppress nothing, even if the newer version has no statements. To make its
+    # version known, every document yields a placeholder that names no vulnerability and carries `source` and `version`.
     yield VexStatement(
         name="",
         names=frozenset(),
@@ -205,7 +205,8 @@ def _statements_for_package(statement: VexStatement, purl: PackageUrl, subcompon
     if for_libraries is not None:
         yield for_libraries
     if for_libraries is not None and not statement.suppresses:
-        # `program` stays set: the statement names its libraries, so it must not apply to every library in the package.
+        # Without `program`, a statement such as `affected` would also match every library inside the package, although it
+        # lists specific libraries. With `program` still set, it matches only the package itself.
         yield replace(for_libraries, packages=(purl,))
     else:
         for_package = replace(statement, packages=(purl,))

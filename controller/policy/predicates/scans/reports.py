@@ -34,12 +34,14 @@ def read_cosign(predicate: Any) -> Scan:
     """Read cosign's predicate: times, and any scanner's report in `scanner.result` (COSIGN_VULN_ATTESTATION_SPEC.md).
 
     Raises:
-        NoScanError: The report is a CycloneDX document of another kind, or of a scan for something else.
-        Refused: `Malformed` for an unreadable report, and for a report that is not about an image; `Ambiguous`.
+        NoScanError: The report is a CycloneDX document that is no scan, or the scanner did not look for vulnerabilities.
+        Refused: `Malformed` for an unreadable report, and for a report that is not about an image. `Ambiguous` if two
+            names in a JSON object are equal, or differ only in letter case.
     """
     document = read_document(predicate, DOCUMENT_NAME, members=("scanner",))
     result = member(document, "scanner").get("result")
-    if result is None:  # `cosign attest` keeps only the members of its own predicate
+    # This happens if a user attests the scanner's report directly: `cosign attest` drops all members that it does not know.
+    if result is None:
         error = Refused(
             Code.MALFORMED, f"{DOCUMENT_NAME} is empty", expected="the scanner's report in scanner.result", found="none"
         )
