@@ -224,6 +224,7 @@ class Reflector(Generic[V]):
                 started = time.monotonic()
                 await self._watch()
                 # The API server ends every watch after some minutes. That is no failure, so watch again at once.
+                # Only a very short watch gets the pause below, so that it does not cause a flood of requests.
                 if time.monotonic() - started >= _SHORT_WATCH:
                     self._pause.reset()
                     continue
@@ -273,7 +274,10 @@ class Reflector(Generic[V]):
             self._changed()
 
     async def _read_page(self, token: str, size: int) -> tuple[Mapping[str, Any], list[Any], int]:
-        """Return the metadata and the items of a page, and the size to ask for next."""
+        """Return the metadata and the items of a page, and the number of objects to request for the next page.
+
+        `size` is that number for this page. `read_page` halves it while the page exceeds `cluster_page_bytes`.
+        """
         watched, limits = self.watched, self._limits
         query = {**watched.query, "continue": token} if token else watched.query
         accept = watched.accept(listing=True)
@@ -357,8 +361,8 @@ class Reflector(Generic[V]):
     def _length(self, value: Mapping[str, Any]) -> int:
         """Return the bytes that an object uses of the limit `cluster_list_bytes`.
 
-        Labels and annotations count only with `metadata_only`, because only then does the copy keep them. If they counted
-        for a policy, a tenant could use up the limit of the whole list with the annotations of a single object.
+        With `metadata_only`, labels and annotations count. Otherwise they and the status are left out, because the copy of
+        a policy does not keep them. If they counted, a tenant could use up the limit with the annotations of one policy.
         """
         strip = resources.without_managed_fields if self.watched.metadata_only else resources.policy_fields
         return json_length(strip(self.watched.resource, value))

@@ -27,8 +27,9 @@ _LONGEST_MESSAGE: Final = 1024
 _RESULT_BYTES: Final = MIB
 """Size of all results of a report. By default, etcd refuses requests above 1.5 MiB."""
 _TIMESTAMP_BYTES: Final = 48
+"""Bytes reserved for the timestamp of each result."""
 _RETRY: Final = 30.0
-"""Seconds after which a failed request is repeated."""
+"""Seconds before a failed read of the APIs or reports, or a failed deletion of obsolete reports, is repeated."""
 _WORST_FIRST: Final = ("fail", "error", "warn", "pass")
 _UNKNOWN_HASH: Final = ""
 """Stands for a report of an earlier leader. It equals no hash, so that report is rewritten or deleted."""
@@ -47,7 +48,7 @@ class ReportResult(Struct, frozen=True):
 
 
 ResultsOf = Callable[[Collection[str] | None], Mapping[str, Sequence[ReportResult]]]
-"""Returns the results by namespace, for these namespaces, or for all that have results (None)."""
+"""Returns the results by namespace, for the given namespaces, even those without results. None selects all with results."""
 
 
 class Reports:
@@ -55,8 +56,8 @@ class Reports:
 
     Args:
         client: Reads which API is installed, and which reports exist.
-        writer: Writes.
-        limits: `report_results`.
+        writer: Applies and deletes the reports.
+        limits: `report_results` is the maximum number of results in a report.
     """
 
     def __init__(self, client: ClusterClient, writer: Writer, limits: Limits) -> None:
@@ -67,7 +68,8 @@ class Reports:
         self._written_hashes: dict[str, str] = {}  # the hash of the report, by namespace
         self._obsolete_apis: tuple[ApiResource, ...] = ()  # installed but not in use; they may have old reports
         self._delete_obsolete_at = 0.0  # monotonic seconds
-        self._all_changed = False
+        # `update` collects work in the next two attributes and sets `_woken`. `run` takes the work, and resets all three.
+        self._all_changed = False  # whether the reports of all namespaces are due
         self._changed: set[str] = set()  # namespaces whose report is due
         self._woken = asyncio.Event()
 
@@ -127,7 +129,7 @@ class Reports:
         for namespace in sorted(due):
             try:
                 await self._write(resource, namespace, results.get(namespace, ()))
-            except NamespaceTerminating:
+            except NamespaceTerminating:  # the namespace is being deleted, and needs no report
                 continue
             except SigwardError as error:
                 _LOG.warning("the report of namespace %s: %s", namespace, error.reason)

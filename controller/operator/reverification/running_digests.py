@@ -44,7 +44,12 @@ class RunningDigests:
         self._evaluate = evaluate
 
     async def corrected(self, pod: Pod, reports: Sequence[Report]) -> tuple[Report, ...]:
-        """Return the reports about `pod.subjects`, corrected to the images that really run."""
+        """Return the reports about `pod.subjects`, corrected to the images that really run.
+
+        `image.written` is the image in the spec, and `image.reported` is the digest from the kubelet. `subject.image` is the
+        name that was evaluated. It has the kubelet's digest, if there is one, when the spec has only a tag or the Pod is
+        static. Otherwise it is the image in the spec.
+        """
         corrected_reports = list(reports)
         for index, (subject, image, report) in enumerate(zip(pod.subjects, pod.images, reports, strict=False)):
             # Nothing to correct for an image volume (None), an unreadable name, or an image that no policy matches.
@@ -75,6 +80,7 @@ class RunningDigests:
             return report
         running_configs = await self._read_configs(repository, image.reported)
         spec_configs = await self._read_configs(repository, spec_report.digest)
+        # The kubelet's digest may be an index, too. Every configuration that can run under it must be in the spec's image.
         if running_configs and running_configs <= spec_configs:
             return await self._evaluate_digest(subject, image, spec_report.digest)
         return report

@@ -53,12 +53,13 @@ class StatusWriter:
     Args:
         policies: The policies in force, and the objects from which they were compiled.
         observer: The objects with their present status.
-        writer: Writes.
-        state_of: Returns the input of the statuses for a snapshot and a time.
-        lint: Finds likely mistakes.
+        writer: Sends a status to the API server.
+        state_of: Returns the facts from which statuses are calculated, for the compiled policies (`Snapshot`) and a time.
+        lint: Supplies the condition `LintPassed`, which reports likely mistakes in an object.
         changed: Set after any change that may affect a status.
         telemetry: Exports when keys expire.
-        warn: Called when `Expiring` becomes true, when `Ready` becomes false, and when the reason changes.
+        warn: Called when a condition begins to show a problem, or the reason of the problem changes. Examples: `Expiring`
+            becomes true because a key expires soon, or `Ready` becomes false because the object is invalid.
         clock: POSIX seconds.
     """
 
@@ -100,7 +101,7 @@ class StatusWriter:
             await asyncio.sleep(_SETTLE)
 
     async def _write_all(self) -> float:
-        """Write every status that has changed, and return the seconds until time alone changes a status."""
+        """Write every status that has changed, and return the seconds until the next expiry, or the retry of a write."""
         snapshot = self._policies.current
         if snapshot is None:
             return 1.0  # the policies are not loaded yet: try again in a second

@@ -64,6 +64,7 @@ def compile_keys(
             authority.name, readable_keys, root=root, log_required=authority.log_required, limits=context.limits
         )
         verifier = keyed if first_unavailable is None else IncompleteAuthority(keyed, first_unavailable)
+        # A signature that a key verifies never causes a warning, and the key alone identifies its signer.
         return CompiledAuthority(verifier, role, may_warn=False, signers_are_keys=True)
     if first_unavailable is not None:
         return CompiledAuthority(first_unavailable, role)

@@ -53,7 +53,7 @@ class Logins(Struct, frozen=True):
 
     Attributes:
         candidates: The logins to try, without duplicates.
-        left_out: The number of matching logins from pull secrets that are not tried.
+        left_out: The number of matching logins from pull secrets that are not tried, because their number is limited.
         read_failure: The error if the API server did not answer for a pull secret. `candidates` then has only the logins
             from the secrets before that secret.
     """
@@ -108,7 +108,10 @@ class _Entry(Struct, frozen=True):
     problem: str = ""
 
     def matches(self, repository: Repository) -> bool:
-        """As for the kubelet, the prefix may end inside a name: `team` matches `team-a/web`, and `team/` does not."""
+        """Whether the repository has this host and path prefix.
+
+        As in the kubelet, the prefix may end inside a name: `team` matches `team-a/web`, and `team/` does not.
+        """
         return f"{repository.path}/".startswith(self.path) and _host_matches(self.host, repository.registry)
 
 
@@ -183,7 +186,7 @@ class DockerConfig(Struct, frozen=True):
         return ""
 
     def problem(self, repository: Repository) -> str:
-        """Describe the first invalid entry that may be meant for the repository; empty if there is none."""
+        """Describe the first invalid entry that matches the repository or has no host; empty if there is none."""
         for entry in self.entries:
             if not entry.problem:
                 continue

@@ -4,6 +4,7 @@
 - https://docs.npmjs.com/about-registry-signatures and https://github.com/npm/provenance
 
 The functions check that an attestation names the expected package, and return `Piece`s: unverified evidence for a policy.
+A `Piece` of an attestation also has the hash of the package file. The later verification requires that hash in the subject.
 """
 
 import base64
@@ -83,7 +84,8 @@ def _as_bundle(attestation: Mapping[str, Any]) -> dict[str, Any]:
 
 def read_npm_evidence(document: Mapping[str, Any], package: str, sha512: Digest, limits: Limits) -> list[Piece]:
     """Read the metadata of a version, the registry's list of attestations, or a bundle. `package` is `NAME@VERSION`."""
-    # The signed text is built from the expected name and the file's own hash. The metadata's claims are not trusted.
+    # The registry signs the text `NAME@VERSION:sha512-HASH`. Build it from the expected name and the file's own hash,
+    # because the name and hash in the metadata are not trusted.
     base64_hash = base64.b64encode(bytes.fromhex(sha512.hex)).decode()
     message = f"{package}:sha512-{base64_hash}".encode()
     signatures = object_array(object_member(document, "dist", _NPM_DOCUMENT), "signatures", _NPM_DOCUMENT)

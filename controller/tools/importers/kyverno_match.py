@@ -1,8 +1,14 @@
 """Translates `match`, `exclude` and `preconditions` of Kyverno's rules, which select the workloads that a rule checks.
 
-They become *filters*: terms of a label selector, or conditions in CEL. Example: `namespaces: [shop]` becomes a term of
-`namespaceSelector`, and in `exclude` it becomes the opposite term. A field without an equivalent is left out of `match`. In
-`exclude`, its whole entry is left out. Both let the policy check more workloads, which admits no further image.
+They become *filters*: terms of a label selector, or conditions in CEL. An *entry* is an item of the list `any` or `all` in
+`match` or `exclude`, such as `{resources: {namespaces: [shop]}}`. This entry becomes a term of `namespaceSelector`, and in
+`exclude` it becomes the opposite term.
+
+A field without an equivalent is left out of `match`. In `exclude`, the whole exclusion is left out. In both cases the policy
+checks more workloads than the rule, so it admits no further image. `run.stricter` records a note about that for the user.
+
+A `Node` is a part of Kyverno's YAML. The import reports nodes that were never read; `mark_read` exempts a node from that.
+A `Draft` is the Sigward policy that is being built.
 
 The meaning of the fields is from https://kyverno.io/docs/policy-types/cluster-policy/match-exclude/.
 """
@@ -80,7 +86,8 @@ def _exclusions(run: Translation, exclude: Node, *, only_pods: bool) -> list[Fil
     exclusions: list[Filter] = []
     for entries in _entries(exclude):
         filters, untranslated = _read_filters(entries, only_pods=only_pods)
-        # In Kyverno, an empty entry excludes nothing, and neither does a list `all` that contains an empty entry.
+        # In Kyverno, an empty entry excludes nothing, and neither does a list `all` that contains an empty entry. So a
+        # filter is used only if all entries are filled. If all entries are empty, nothing is lost, and no note is needed.
         filled_entries = [entry for entry in entries if _has_resources(entry)]
         # Only a single filter is negated. The opposite of "A and B" is "not A or not B", which selectors cannot express.
         if len(filters) == 1 and not untranslated and len(filled_entries) == len(entries):
@@ -107,11 +114,12 @@ def _preconditions(run: Translation, node: Node, *, only_pods: bool) -> list[str
     else:
         groups = [[condition] for condition in node["all"]] + [list(node["any"])]
     conditions = []
+    # All groups must hold. Within a group, one of the choices must hold.
     for choices in filter(None, groups):
         texts = [kyverno_conditions.precondition(choice, only_pods=only_pods) for choice in choices]
-        if "true" in texts:  # one choice always holds
+        if "true" in texts:  # one choice always holds, so the group needs no condition
             continue
-        if all(texts):  # an empty text has no translation
+        if all(texts):  # every choice was translated; an untranslated choice gives an empty text
             conditions.append(" || ".join(texts))
         else:
             run.stricter(choices[texts.index("")], "this precondition is left out", WIDER_MATCH_ADVICE)

@@ -82,9 +82,11 @@ def check_delta_list(
         raise delta_list.inconclusive
     is_hold_lifted = entry is not None and entry.reason is x509.ReasonFlags.remove_from_crl
     if hold_error and not is_hold_lifted:
+        # `until` is the time at which to verify again. The next delta list may lift the hold before the next full list does.
         hold_error.until = min(hold_error.until, delta_list.next_update)
         raise hold_error
-    # A delta list has only the changes. So the certificate is good only if the full list can be searched for it, too.
+    # A delta list has only the changes. So the certificate is good only if the full list is readable and conclusive, too.
+    # `_read_entry` is called only for its error. The caller has already evaluated the entry, with `check_full_list`.
     _read_entry(certificate, full_list)
     _require_conclusive(full_list)
     return NotListed(

@@ -6,6 +6,13 @@ that contains it or the index that lists this manifest (a policy's `storedAs`).
 
 The code for fetching and verifying is that of the gate, which decides admissions. But the gate stops as soon as the verdict
 is known, and looks only where a requirement does. A search reads everything, for the index and all platforms.
+
+Further terms:
+
+- The *answer* of a document (`SearchedDocument`) is the result of the query for it, such as the packages that match.
+- A *location* is a repository and a digest for which evidence is fetched.
+- A *piece* is one signature, attestation or stored document, with the results of its verification.
+- A *gap* is evidence that could not be read completely, for example because a download failed.
 """
 
 from collections import defaultdict
@@ -110,9 +117,10 @@ class DocumentCollection:
         index_may_hold_documents = location.digest == image.digest and bool(non_platform_entries)
         # A stored document is trusted through a signature of its holder, so fetch signatures and no attestations.
         signature_kinds = self._signers.evidence_kinds - _ATTESTATIONS
-        for place in DocumentPlace:
+        for place in DocumentPlace:  # in a signed index, in a signed entry of the index, or in a signed referrer
             may_have_documents = index_may_hold_documents if place.is_in_index else bool(referrers)
             stored_location = replace(location, evidence_kinds=signature_kinds, document_place=place)
+            # `stored_location.query` describes the registry lookup. It is never None here, because the place is set.
             if may_have_documents and signature_kinds and stored_location.query:
                 search = DocumentSearch(self._caller.source, stored_location.query, self._tools.limits)
                 await self._search_location(stored_location, await search.all_rounds())
@@ -178,6 +186,7 @@ class DocumentCollection:
         elif unverified.seems_relevant(tools.query, piece):
             self._untrusted_ids.add(evidence_id)
         self.by_digest[subject] += documents
+        # With `--unverified`, `_search_unsigned_layers` searches the stored documents that have no trusted signer.
         is_stored_document = evidence.holder is not None
         if not documents and not is_stored_document:
             self._search_untrusted_piece(piece, subject)

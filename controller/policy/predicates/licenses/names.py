@@ -100,9 +100,9 @@ def possible_identifiers(text: str) -> tuple[str, ...]:
 
 
 def mentioned_identifiers(text: str) -> Iterator[str]:
-    """Return identifiers of GNU licences anywhere in a text, and of other licences that are a separate part of the text.
+    """Return the identifiers of the licences that a text mentions, so that further words cannot hide a denied licence.
 
-    Thus other words cannot hide a denied licence.
+    A GNU licence with a version is found anywhere. Other names must stand alone between separators such as `/` or `and`.
     """
     yield from map(_gnu_identifier, _GNU.finditer(_normalize_name(text)))
     yield from filter(None, map(_by_name, _SEPARATOR.split(text)))
@@ -123,7 +123,7 @@ def _by_address(address: str, *, has_fragment: bool) -> str:
     if identifier := license_addresses.KNOWN_ADDRESSES.get(address):
         return identifier
     # A page without a version may show several licences, and a fragment (`#…`) may select any of them. SPDX's list has only
-    # one licence for the page.
+    # one licence for the page, which may be the wrong one. So the list is not used for such an address.
     is_ambiguous = has_fragment and not _VERSIONED_PAGE.search(address)
     if not is_ambiguous and address in _index().addresses:
         return _index().addresses[address]
@@ -240,6 +240,7 @@ def _index() -> _Index:
     for identifier, listed in LICENSES.items():
         for name in (identifier, listed.name):
             words = _normalize_name(name).split()
+            # Without the ending "only", the name `GPL 2.0` finds `GPL-2.0-only`.
             names[" ".join(words).removesuffix(" only")][identifier] = None
             if family_name := _name_before_version(words):
                 families[family_name][identifier] = None
@@ -270,7 +271,8 @@ def _unambiguous_identifiers(identifiers_by_key: Mapping[str, Mapping[str, None]
     chosen = {}
     for key, identifiers in identifiers_by_key.items():
         for identifier in identifiers:
-            stem = identifier.removesuffix("-only")  # `GPL-2.0-or-later` is a variant of `GPL-2.0-only`
+            # Compare without `-only`, so that `GPL-2.0-only` is chosen if the key also has `GPL-2.0-or-later`.
+            stem = identifier.removesuffix("-only")
             if key and all(other.startswith(stem) for other in identifiers):
                 chosen[key] = identifier
                 break
