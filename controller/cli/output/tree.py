@@ -67,7 +67,7 @@ class TerminalStyle(Struct, frozen=True):
         colour = stream.isatty() and not environment.get("NO_COLOR") and environment.get("TERM") != "dumb"
         width = WIDTH
         if stream.isatty():
-            # Leave two columns free, because a wrapped title continues with an indent of up to two columns.
+            # Leave two columns free: the further lines of a wrapped title may be indented more than its first line.
             width = shutil.get_terminal_size(fallback=(WIDTH + 2, 0)).columns - 2
         try:
             "✓✗→·…└─│".encode(stream.encoding or "ascii")
@@ -124,8 +124,9 @@ def _lines(branch: Branch, style: TerminalStyle, first_prefix: str, prefix: str,
     if branch.children:  # a bar leads down to the children
         field_prefix = title_prefix = prefix + connectors.bar
     else:
+        # Fields begin below the title's text, to the right of the sign.
         field_prefix = prefix + sign_indent
-        title_prefix = field_prefix + sign_indent
+        title_prefix = field_prefix + sign_indent  # deeper than the fields, to tell the two apart
     for line in further_title_lines:
         yield title_prefix + line
     for line in _field_lines(branch.fields, style, style.width - len(field_prefix)):

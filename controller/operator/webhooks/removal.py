@@ -1,7 +1,8 @@
-"""Removes both webhook configurations when Sigward's namespace is deleted: they would refuse every Pod (ADR 0024).
+"""Removes both webhook configurations when Sigward's namespace is deleted (ADR 0024).
 
-The configurations are cluster-scoped, so they would outlive the namespace with the replicas that they call. A running
-operator deletes them as soon as the namespace is being deleted. In case none runs, the namespace is also made their owner.
+Deleting the namespace deletes the webhook's Pods, but not the configurations, which are cluster-scoped. The API server would
+then call a missing webhook, and refuse every Pod. So a running operator deletes the configurations as soon as the namespace
+is being deleted. In case no operator runs, the namespace is also made their owner, for the garbage collector.
 """
 
 import asyncio
@@ -62,11 +63,12 @@ class WebhookRemoval:
             while True:
                 self._changed.clear()
                 successes = await asyncio.gather(*(self._update(reflector) for reflector in self._configurations))
+                # Wait until a watched object changes. After a failed request, also try again after a growing pause.
                 timeout = None if all(successes) else retry.next()
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(timeout):
                         await self._changed.wait()
-                    retry.reset()
+                    retry.reset()  # reached only after a change, not after a timeout
         finally:
             await asyncio.gather(*(reflector.stop() for reflector in reflectors))
 

@@ -3,6 +3,9 @@
 `evaluation` and the table `operations.OPERATIONS` call these functions. A CEL list is a Python list, and a map is a dict. An
 *optional* value is either present or absent: `labels[?'team']` is absent for a missing key, where `labels['team']` is an
 error. In a literal, `?` leaves out an absent item: `[1, ?optional.none()]` is `[1]`.
+
+A value of a map may be `UNKNOWN`: it exists, but was too long to keep, such as a huge annotation of a namespace. Reading it
+is an error, which `check_known` raises. Testing for its key is no error.
 """
 
 from collections.abc import Iterable

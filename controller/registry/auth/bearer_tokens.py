@@ -2,6 +2,10 @@
 
 A token is cached until shortly before it expires. Concurrent callers share a token request. `challenges.py` decides which
 token a request to a registry needs.
+
+A *lookup* is the set of requests for an image or its evidence. It has a deadline and `Requesters`: the namespaces that wait
+for it. Sigward limits concurrent requests per namespace, so a request may wait in a queue until any of its namespaces is
+below its limit.
 """
 
 import asyncio
@@ -89,7 +93,7 @@ class BearerTokens:
         return f"Bearer {token.value}"
 
     def drop(self, header: str) -> None:
-        """Forget the token in an `Authorization` header."""
+        """Forget the token in an `Authorization` header that a registry has rejected."""
         for key, token in list(self._tokens.items()):
             if header == f"Bearer {token.value}":
                 del self._tokens[key]
@@ -104,7 +108,7 @@ class BearerTokens:
     async def _wait_for_token(self, endpoint: Endpoint, key: TokenKey) -> _Token:
         """Start or join a token request, and wait for it until the deadline of the current lookup."""
         request = self._requests.get(key) or self._start_request(endpoint, key)
-        # The shared request waits in the queues on behalf of every namespace that needs its token, including this one.
+        # Add the caller's namespaces to the shared request, so that a single busy namespace cannot keep it in the queue.
         current_requesters().depend_on(request.requesters)
         host = host_and_port(key.realm)
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting(host):
@@ -113,12 +117,13 @@ class BearerTokens:
                     return await asyncio.shield(request.task)  # other lookups may wait for the same token
             except TimeoutError:
                 what = f"token for {endpoint.name}"
+                # If Sigward's own queue used up the time, report that: the token service must not count as unreachable.
                 if delay := request.requesters.delay_within(self._limits.lookup_timeout):
                     raise Undecided(Code.BUSY, f"{what}: timed out in the queue for {host}: {delay}", source=host) from None
                 raise unreachable(what, host, "no answer in time") from None
 
     def _start_request(self, endpoint: Endpoint, key: TokenKey) -> _TokenRequest:
-        """Start a token request as a lookup of its own, which outlives its first caller. Its token is cached."""
+        """Start a token request as a lookup of its own, which goes on if its first caller is cancelled. Cache its token."""
         requesters = Requesters()
         with begin_lookup(self._limits.lookup_timeout, requesters):  # the task keeps this lookup as its context
             task = asyncio.create_task(self._request_token(endpoint, key))

@@ -4,6 +4,13 @@ Connaisseur has a list of rules (`policy`). A rule has an image pattern, and nam
 (`trustRoots`). A pattern matches anywhere in the image's name. Only the most specific matching rule applies, whereas
 Sigward applies every matching policy. So a rule's draft excludes the images of all rules that win over it.
 
+A *draft* is a future policy, and `run` is the import, which collects drafts and notes for the user. If a part cannot be
+translated, `run.attempt(part, draft)` catches the error and *blocks* the draft: its policy refuses every image that it
+matches. A field that is never read blocks the drafts too, unless `mark_read` exempts it.
+
+A pattern may have no exact translation, so its *scope* has two sets of images. The `possible` matches are checked. Only the
+`certain` matches are excluded from other drafts.
+
 The meaning of the fields is from https://github.com/sse-secure-systems/connaisseur/tree/master/internal (config/config.go,
 policy/match.go, validator/).
 """
@@ -24,6 +31,7 @@ from controller.tools.importers.translation import (
 )
 
 _NAMING: Final = scopes.Naming(long_hub=True, keeps_tag=True)
+"""In the names that Connaisseur matches, Docker Hub is `index.docker.io` (`long_hub`), and a tag stays beside a digest."""
 _NAMESPACE_LABEL: Final = "securesystemsengineering.connaisseur/webhook"
 _CHART_ADVICE: Final = "set the equivalent in Sigward's chart (docs/reference/settings.md)"
 
@@ -74,8 +82,8 @@ def _add_drafts(run: Translation, config: Node) -> None:
                 continue
             if _wins(rival["pattern"].text(), pattern):
                 draft.excluded += scope_of[rival].certain
-            # Neither rule wins for every image, so neither excludes the other.
             elif not _wins(pattern, rival["pattern"].text()):
+                # Neither rule wins for every image, so neither excludes the other.
                 problem = f"an image that also matches the rule in line {rival.line} must pass both"
                 run.stricter(rule["pattern"], problem, "separate them with match.excludeImages")
         with run.attempt(rule, draft):
@@ -108,6 +116,7 @@ def _scope(run: Translation, node: Node) -> scopes.ImportedScope:
     # Connaisseur searches the whole name, so `example.com/*` also matches `evil.test/example.com/x`. The rule checks such
     # an image too (`anywhere`). But rules with a lower priority exclude only the images of `example.com` (`anchored`).
     host, _, path = glob.partition("/")
+    # The long name of Docker Hub matters only if the pattern has such a host, as in `index.docker.io/library/*`.
     naming = replace(_NAMING, long_hub=host.endswith(".docker.io"))
     anchored = scopes.glob_scope(run, node, glob, naming)
     anywhere = scopes.glob_scope(run, node, f"**{host.lower()}/{path}", naming)
@@ -214,6 +223,7 @@ def _require_cosign(run: Translation, draft: Draft, host: Node, roots: Sequence[
         # An unknown or untranslated trust root has no authority. `require_signature` then raises, which blocks the draft.
         authority_names = [names[name]] if name in names else []
         draft.require_signature(options["required"], authority_names)
+    # `required` without a `threshold` needs only the signatures above. Otherwise a number of trust roots must sign.
     if threshold or not required:
         count = 1
         if options["trustRoot"].text() == "*":  # without a threshold, every trust root must sign

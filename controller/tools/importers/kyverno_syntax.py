@@ -120,7 +120,7 @@ def to_text(term: Term) -> str:
 
 
 def _bounded(term: Term) -> Term:
-    """Return the term, or raise `CelError` if it is too large.
+    """Limit the size of a term: return it unchanged, or raise `CelError` if it has too many parts or levels.
 
     Expanding variables can make a short text huge: every variable that uses a second variable twice doubles the size.
     """
@@ -243,7 +243,7 @@ def _print(term: Term, names: Mapping[str, str], outer: int) -> str:  # noqa: PL
         case Term("call"):
             text, precedence = _print_call(term, names)
             return f"({text})" if precedence < outer else text
-        case _:
+        case _:  # a list or a mapping, printed below
             pass
     items = [_print(part, names, _LOWEST) for part in term.parts]
     if term.kind == "list":

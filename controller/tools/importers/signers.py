@@ -139,7 +139,7 @@ def _identity_matcher(exact: Node, regex: Node, *, wildcards: bool) -> Json:
     """Return `{"exact": ...}` or `{"regex": ...}` for an issuer or subject that has a plain field, a regex, or both."""
     text, expression = exact.text(), regex.text()
     is_missing = not exact and not regex
-    if is_missing or "{{" in text + expression:
+    if is_missing or "{{" in text + expression:  # `{{ … }}` is a variable of Kyverno
         raise UntranslatableError(regex or exact, "this value is missing or a variable", "write out the trusted value")
     is_glob = wildcards and bool(re.search(r"[*?]", text))
     if not regex:
@@ -184,9 +184,11 @@ def certificates(run: Translation, node: Node, content: bytes) -> list[x509.Cert
 def x509_authority(
     run: Translation, node: Node, stores: Mapping[str, Sequence[x509.Certificate]], subjects: Sequence[str] = (), **more: str
 ) -> Json:
-    """Return an authority with trust stores. Without `subjects`, it trusts the organisations of the CAs.
+    """Return an authority with trust stores: certificates by the name of their store (`ca`, `signingAuthority`, `tsa`).
 
-    With AWS Signer's plugin, the `subjects` are the ARNs of signing profiles.
+    `subjects` are the distinguished names of the trusted signers; with AWS Signer's plugin, the ARNs of signing profiles.
+    Without `subjects`, the original trusts every subject under its CAs. Sigward does not allow that, so the authority trusts
+    only subjects with the country and organisation of one of the CAs.
 
     `more` has further fields of `x509`, such as `revocation`.
     """

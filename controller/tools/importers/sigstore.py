@@ -1,8 +1,12 @@
 """Builds trusted roots (sigstore_trustroot.proto) from the separate keys and certificates that imported policies have.
 
-An imported policy may name a private Sigstore instance by PEM texts: a key for Rekor (the transparency log), the
-certificates of Fulcio (the CA), and so on. Sigward takes these only as a TrustRoot resource. `Instance` collects them,
-adds the TrustRoot to the import (`run`), and returns an authority that names it.
+An imported policy (the *original*) may name a private Sigstore instance by PEM texts: a key for Rekor (the transparency
+log), the certificates of Fulcio (the CA), and so on. Sigward takes these only as a TrustRoot resource. `Instance` collects
+them, adds the TrustRoot to the import, and returns an authority (a trusted signer) that names it.
+
+`run` is the import, which collects resources and notes for the user. `node` is the field of the original that a note is
+about. A `draft` is a future policy. If the original makes a check that Sigward lacks, `run.block_missing_check` lets the
+draft refuse every image, unless the user has given up that check.
 """
 
 import base64
@@ -42,9 +46,9 @@ _KEY_TYPES: Final = (
 
 
 def log_entries(run: Translation, node: Node, pem: str, url: str = "") -> list[Json]:
-    """Return the log of a trusted root for a public key.
+    """Return a list for `tlogs` or `ctlogs` of a trusted root. Its only item is the log with the first key in `pem`.
 
-    The tools read only the first PEM block (cosign, pkg/cosign/tlog.go, `AddTransparencyLogPubKey`).
+    The original tools ignore further PEM blocks, too (cosign, pkg/cosign/tlog.go, `AddTransparencyLogPubKey`).
     """
     entries = []
     for translated_key in signers.first_key(run, node, pem):
@@ -150,7 +154,7 @@ class Instance(Struct, frozen=True):
 
     def log_root(self, run: Translation, draft: Draft, node: Node) -> str:
         """Return the name of the trusted root whose log must contain a signature by a key; empty if it needs no entry."""
-        if self.tsa:
+        if self.tsa:  # Sigward cannot demand a timestamp for a signature by a key
             run.block_missing_check([draft], node, "signing-time")
         if not self.log:
             return ""

@@ -198,6 +198,7 @@ def _find_anchor(parsed: ParsedEnvelope, chain: Chain, job: aws_signer.SigningJo
 def _check_time(parsed: ParsedEnvelope, chain: Chain, now: float, trust: X509Trust) -> _ProvenTime:
     """Check that the whole chain was valid at every proven time, or is valid now if the signature needs no timestamp."""
     # Under the scheme `signingAuthority`, the signer is a service that is trusted to state the time in a signed header.
+    # Only this scheme has an `authentic_time`.
     if parsed.headers.authentic_time is not None:
         proven_time = _ProvenTime(times=(Time(parsed.headers.authentic_time, "the signing authority"),))
     elif trust.needs_timestamp(chain, now):
@@ -208,7 +209,9 @@ def _check_time(parsed: ParsedEnvelope, chain: Chain, now: float, trust: X509Tru
 
     times_to_check = proven_time.times
     if not times_to_check:
-        why_unproven = _NO_TSA_STORE if parsed.timestamp else ""  # for the error message
+        # The certificates must be valid now. If they are not, the error explains why a timestamp was of no use. A missing
+        # store `tsa` is the usual cause: with the store, an expired certificate makes `needs_timestamp` true.
+        why_unproven = _NO_TSA_STORE if parsed.timestamp else ""
         times_to_check = (validity.unproven(now, why_unproven),)
     periods = (Period(certificate.window, f"certificate {certificate.subject}") for certificate in chain)
     validity.check(times_to_check, periods)

@@ -182,9 +182,10 @@ def _check_signature(
     stated_responders = [certificate for certificate in embedded_certificates if _is_stated_signer(response, certificate)]
     refusals: list[Refused] = []
 
-    # Try the issuer first, unless the stated signer fits only responders.
+    # Try the issuer's key if the response names the issuer as its signer, or names none of the embedded certificates.
     if not stated_responders or _is_stated_signer(response, issuer.parsed):
         try:
+            # `_verify_signature` returns None for a valid signature with a strong hash, which is conclusive.
             return _SignatureCheck(inconclusive=_verify_signature(response, algorithm, issuer))
         except InvalidSignature:
             pass

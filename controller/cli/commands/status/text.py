@@ -26,7 +26,11 @@ _KINDS: Final = {
 def as_text(
     document: status_models.Status, workloads: status_models.FailingWorkloads | None, *, may_be_installed: bool
 ) -> str:
-    """Return the whole output. `workloads` is None if the operator's list of failing workloads could not be read."""
+    """Return the whole output.
+
+    `workloads` is None if the operator's list of failing workloads could not be read. `may_be_installed` is False only if
+    Sigward is certainly not installed.
+    """
     trees = [draw(branch, style()) for branch in _branches(document)]
     if may_be_installed:
         closing_lines = _closing_lines(document, workloads)
@@ -118,7 +122,12 @@ def _is_unused(resource: status_models.Resource) -> bool:
 
 
 def _closing_lines(document: status_models.Status, workloads: status_models.FailingWorkloads | None) -> str:
-    """Return the totals of the failing workloads, the line that explains the exit status, or both."""
+    """Return the totals of the failing workloads, the line that explains the exit status, or both.
+
+    `document.exit_code` is the exit status of this command. `workloads.exit_code` is that of `status --failing`: it is PASS
+    if the operator has evaluated all workloads, and all of them pass.
+    """
+    # There are no failing workloads to report.
     if workloads is None or workloads.exit_code == exit_codes.PASS:
         return _exit_summary(document, blocked_workloads=0)
     if document.exit_code == exit_codes.UNDECIDED and not workloads.complete:

@@ -5,6 +5,9 @@ In all functions, `stated` is the package URL in the statement, and `scanned` is
 A wrong match must never hide a vulnerability. So a statement that suppresses a finding (`fixed`, `not_affected`)
 must name the same package and version, in any spelling: `is_same_package`. A statement that does not suppress
 (`affected`) applies unless it is certainly about something else: `may_be_same_package` and `match_package`.
+
+`kind` is the type of a package URL. `source_packages.KINDS` are the types of Linux distributions, such as `deb` and `rpm`.
+A *program* is an executable in the image, such as a Go binary, that contains a vulnerable library.
 """
 
 import re
@@ -37,7 +40,11 @@ _TYPES_CONTAINING_PROGRAMS: Final = source_packages.KINDS | _WITHOUT_ECOSYSTEM
 
 
 class ProductMatch(IntEnum):
-    """Whether a statement is about a finding. With `PERHAPS`, it withdraws only older statements."""
+    """Whether a statement is about a finding.
+
+    Only a statement that does not suppress can match with `PERHAPS`. It then overrides older statements that suppress the
+    finding. With `YES`, it also overrides those with the same time.
+    """
 
     NO = 0
     PERHAPS = 1
@@ -95,7 +102,8 @@ def _may_contain(stated: PackageUrl, package: PackageUrl, program: PackageUrl | 
     """Whether `stated`, which has a different name, may contain the vulnerable package or be its source package."""
     is_distribution_package = package.kind in source_packages.KINDS
     if not is_distribution_package:
-        # A library may be inside any package if its program is unknown.
+        # `package` is a library. If its program is unknown, `stated` may be that program. A known program did not match, so
+        # `stated` can only be a package that ships the program.
         return program is None or stated.kind in _TYPES_CONTAINING_PROGRAMS
     if stated.kind == package.kind:
         # `stated` may be the source package, unless the scan names the source package, which did not match.
@@ -112,6 +120,7 @@ def _may_have_name(stated: PackageUrl, scanned: PackageUrl) -> bool:
     """Whether the two names can mean the same package, although a namespace or Go's major version (`/v2`) is missing."""
     if stated.kind != scanned.kind:
         return stated.kind in _WITHOUT_ECOSYSTEM and stated.short_name == scanned.short_name
+    # Ignore the namespace if it is only the vendor of a distribution (`debian/curl`), or if the statement has none.
     if stated.kind in source_packages.KINDS or "/" not in stated.name:
         return stated.short_name == scanned.short_name
     if stated.kind != "golang":
