@@ -146,7 +146,7 @@ class Reason(Struct, frozen=True, gc=False):
     """A reason for people (`message`, `expected`, `found`) and for programs (`code`).
 
     `expected` and `found` are short phrases without a full stop. `found` may quote the response of a foreign server, so
-    `render/` sanitizes it.
+    `report/sanitize.py` cleans it before it is shown.
 
     `advice` replaces the default advice for the code (`report/advice.py`), where that would not help. If the reason is a
     summary, `cause` is the underlying reason. No outcome depends on `advice` or `cause`.

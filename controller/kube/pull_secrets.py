@@ -45,7 +45,7 @@ _LOG: Final = logging.getLogger("sigward.pullsecrets")
 
 
 class PullSecretSources:
-    """Provides registry access with the credentials of a workload.
+    """Provides registry access with the credentials of a workload. A `Source` is such access: a client for registries.
 
     Args:
         client: Reads Secrets and ServiceAccounts.
@@ -78,6 +78,7 @@ class PullSecretSources:
     async def of(self, workload: Workload, deadline: float) -> Source:
         """Return registry access for a workload. If a pull secret cannot be read, lookups that need it are undecided."""
         secrets: tuple[PullSecret, ...] = ()
+        # There is a further attempt only after a timeout, if the API server has asked for a pause (`Retry-After`).
         for attempt_deadline in self._client.attempt_deadlines(deadline):
             secrets = await self._pull_secrets(workload, attempt_deadline)
             if not any(secret.read_failure for secret in secrets):
@@ -177,10 +178,11 @@ class PullSecretSources:
         raw = docker_config(secret)
         if raw is None:
             return _unusable_secret(f"{object_name} is no pull secret")
-        mark = hashlib.sha256(raw).hexdigest()  # equal in all processes, for the shared evidence; never log it
+        # The hash has no salt, so that all processes have the same key for cached evidence. Never log it.
+        content_hash = hashlib.sha256(raw).hexdigest()
         try:
             config = DockerConfig.parse(raw, object_name, max_entries=self._limits.logins_per_secret)
-            return PullSecret(mark, config, size=len(raw))
+            return PullSecret(content_hash, config, size=len(raw))
         except Invalid as error:  # the message names entries, but contains no password
             _LOG.warning("a pull secret is ignored: %s", error.reason.message)
             return _unusable_secret(f"{object_name} cannot be parsed")

@@ -35,7 +35,8 @@ async def find_installation(
     """Find the installation by the Deployment of its replicas; None if there is none.
 
     A tenant can create a Deployment with Sigward's labels. If there are several, the Deployment that the API server calls
-    is chosen. `always_confirm` checks a single Deployment in the same way: if Sigward is not installed, it is a tenant's.
+    is chosen. A single Deployment is accepted without that check, unless `always_confirm` is set. The check matters there,
+    too: in a cluster without Sigward, the only Deployment with these labels can be a tenant's.
 
     Raises:
         Undecided: The Deployments may not be read, or it is unknown which of them is Sigward.
@@ -76,11 +77,12 @@ async def _choose_called_deployment(
             raise
         if len(deployments) == 1 and not has_more:
             return next(iter(deployments.values()))
-        configurations = []
+        configurations = []  # no Deployment matches then, so the error at the end is raised
     hooks = [hook for configuration in configurations for hook in configuration.get("webhooks") or ()]
     sigward_hooks = [hook for hook in hooks if hook.get("name") == VALIDATING_WEBHOOK]
     services = [(hook.get("clientConfig") or {}).get("service") or {} for hook in sigward_hooks]
     called = {(service.get("namespace"), service.get("name")) for service in services}
+    # The chart gives the Service and the Deployment the same name.
     matching = [item for namespace, item in deployments.items() if (namespace, item["metadata"]["name"]) in called]
     if len(matching) == 1:
         return matching[0]

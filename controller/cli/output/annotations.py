@@ -40,7 +40,7 @@ def of_report(report: Report, workload: str = "", file: str = "", line: int = 1)
     """
     title = _image_title(report, workload)
     for level, finding in _findings_with_levels(report):
-        # A finding that `denies` is no error if the policy's mode is Warn or Audit. Say so in the message.
+        # `denies` means that the finding denies in mode Enforce. In mode Warn or Audit, its level is only warning or note.
         mode_remark = "Enforce would deny" if finding.denies and level != "error" else ""
         problem = ": ".join(text for text in (title, finding.policy_and_requirement, mode_remark, finding.why) if text)
         # The step's command is a template. Fill in the image, pinned to its digest.

@@ -6,6 +6,8 @@ the results for PolicyReports.
 A `Pod` may also be the template of a workload, which names the images of new Pods. So a Deployment can have two results for
 an image name: for `app:1@sha256:...`, which its Pods run, and for the tag `app:1`, which may have moved since. The result of
 the template is left out where it only repeats the result of the Pods.
+
+A workload *lacks Pods* (`Pod.waiting`) if its controller has Pods to create, or if it is a CronJob that is not suspended.
 """
 
 from collections import Counter, defaultdict
@@ -27,7 +29,11 @@ from controller.policy.compile.compiled import PolicyId, Snapshot
 from controller.report.status_models import FailingImage
 
 WorkloadImage = tuple[Regarding, str]
-"""A workload, and the name of an image that it runs."""
+"""A workload, and the name of an image that it runs.
+
+In the keys of stored results, the workload is the Pod's direct controller (`Pod.owner`), such as a ReplicaSet. The
+top-level workload, such as its Deployment, is in `WorkloadImageResult.workload`.
+"""
 
 _ONLY_TEMPLATE_FAILS: Final = " (the image that new Pods would get; the running Pods have another one)"
 _ONLY_PODS_FAIL: Final = " (the image that runs; new Pods would get another one, which is admitted)"
@@ -44,7 +50,7 @@ class _CountedPod(Struct, frozen=True):
 class Tally:
     """The results of all running Pods and templates. The Pods of a workload share a result per image.
 
-    `snapshot` has the policies with which the round begins.
+    A *round* verifies all Pods and templates, and fills a new `Tally`. `snapshot` has the policies at its start.
     """
 
     def __init__(self, snapshot: Snapshot | None = None) -> None:
@@ -66,7 +72,8 @@ class Tally:
     def add(self, pod: Pod, reports: Sequence[Report], workload: Regarding | None = None, owner: str = "") -> None:
         """Store the results of a Pod, in place of its earlier results.
 
-        They are listed under `workload` (by default the controller of the Pod), and failures with the responsible `owner`.
+        `workload` is the top-level workload under which they are listed; by default the Pod's controller, `pod.owner`.
+        The argument `owner` is unrelated to `pod.owner`: it is a label's value, such as a team, and is shown with failures.
         """
         self.remove(pod.key)
         workload = workload or pod.owner
@@ -207,9 +214,10 @@ class Tally:
         return worst
 
     def failing(self) -> dict[WorkloadImage, Report]:
-        """Return the images that would be refused today, without undecided images and templates of workloads that lack Pods.
+        """Return the images that would be refused today. The runner warns once about each of them.
 
-        The image of a template is left out if the Pods of its workload fail with the same digest.
+        Three kinds of results are left out: undecided images, templates of workloads that lack Pods, and the image of a
+        template if the Pods of its workload fail with the same digest.
         """
         failures: dict[WorkloadImage, Report] = {}
         failing_digests = set()
@@ -293,11 +301,15 @@ def _count_images(
 
 
 def _depends_on_status(pod: Pod, reports: Sequence[Report]) -> bool:
-    """Whether a change of the status alone may change a result: the kubelet has yet to report or to start a digest."""
+    """Whether the Pod must be verified again when only its status changes.
+
+    The verified digest comes from the status, where the kubelet reports the running image. That digest can still change if
+    the kubelet has not reported it yet, or has not yet restarted a container after an edit of its image.
+    """
     # A generation above 1 means that the spec was edited. The status may then still name the image from before the edit.
     was_changed = (pod.generation or 1) > 1
     for image, report in zip(pod.images, reports, strict=False):
-        if image is None or not report.policies:
+        if image is None or not report.policies:  # an image volume, or an image that no policy matches
             continue
         if pod.is_mirror:  # the spec of a static Pod proves nothing, so its result always rests on the status
             return True

@@ -1,8 +1,9 @@
 """Conversions between CEL's types (cel-spec, langdef.md, "Types and Conversions").
 
 `CONVERSIONS` at the end maps the names in CEL, such as `int`, to these functions. Like every operation, a conversion
-takes the budget as its first argument, and ignores it (`_`) if its work is constant. A `case bool()` comes before
-`case int()` because Python's bool is an int, and CEL's is not.
+takes a `StepBudget` as its first argument, which limits the work of an expression. A cheap conversion ignores it (`_`).
+
+A `case bool()` comes before `case int()` because Python's bool is an int, and CEL's is not.
 """
 
 import contextlib

@@ -106,8 +106,8 @@ class Scope(Struct, frozen=True):
 class CompiledRevocations(Struct, frozen=True):
     """Revoked images by digest, and revoked signers and certificates (`key:sha256:…`).
 
-    To compare an image with `digests`, Sigward must read it from the registry. With `requires_access`, the image also counts
-    as revoked if the registry rejects Sigward's login, so that withholding the pull secret cannot hide a revoked image.
+    An index that lists a revoked digest is revoked, too, so Sigward must read the image's manifest. With `requires_access`,
+    a rejected login also counts as a revocation, so that withholding the pull secret cannot hide a revoked image.
     """
 
     digests: frozenset[Digest] = frozenset()
@@ -166,8 +166,8 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         invalid_reason: The reason why the policy is invalid. It then fails for every image in `scope`.
         each_platform: Evaluate every platform of an index separately, and not the index itself.
         origin: File and line of the policy, if it comes from a file.
-        request_variables: Variables of the request (not of the evidence) that its validations use. Without any, results do
-            not depend on the request.
+        request_variables: Variables of the request (not of the evidence) that its *validations* use: the CEL expressions in
+            its requirements. Without any such variable, results do not depend on the request.
         request_cache_key: Part of the cache key of results. `for_request` sets it from the request's values that validations
             read.
         usage: The share of the limits of its namespace that the policy uses.
@@ -216,24 +216,26 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledPolicy":
         """Return a copy in which CEL validations see the variables of a request and an image.
 
-        `values` are these variables, and `hashes` hashes them. The copy's `request_cache_key` is equal for requests in which
-        the validations read the same values, so that cached results are shared only between such requests.
+        `values` are these variables. The copy's `request_cache_key` has the hashes of the values that the validations read.
+        So requests share cached results only if these values are equal. `hashes` avoids hashing a value twice.
         """
         requirements = tuple(requirement.for_request(values, hashes) for requirement in self.requirements)
         verifiers = content_verifiers(requirements)
         contexts = [verifier.context for verifier in verifiers if isinstance(verifier, ValidationAuthority)]
         contexts += [rules.fingerprint for rules in config_rules(requirements)]
-        # `dict.fromkeys` drops duplicates: all authorities of one requirement have the same context.
+        # A context is a rule's part of the key. All authorities of a requirement have the same, so duplicates are dropped.
         return replace(self, requirements=requirements, request_cache_key=repr(tuple(dict.fromkeys(contexts))))
 
     @cached_property
     def verifiers(self) -> tuple[EvidenceVerifier, ...]:
         """All verifiers that must read the evidence, with the checks of the content that the requirements need."""
+        # `rule.of` has indexes into `self.authorities`. A rule that checks the content of statements, such as an SBOM's
+        # licenses, wraps these authorities with its checks. The wrappers (`content_authorities`) then replace them.
         authorities: list[CompiledAuthority] = []
         for requirement in self.requirements:
             rule = requirement.rule
             if isinstance(rule, CompiledAttestation) and rule.wrapped_authorities:
-                authorities += rule.content_authorities  # these wrap the plain authorities, and so replace them
+                authorities += rule.content_authorities
             elif isinstance(rule, (CompiledSignature, CompiledAttestation)):
                 authorities += (self.authorities[index] for index in rule.of)
         return tuple(authority.verifier for authority in authorities)
@@ -247,6 +249,7 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
             if isinstance(rule, CompiledSignature):
                 kinds |= self._verifiable_kinds(rule.of) & _SIGNATURE_KINDS
             elif isinstance(rule, CompiledAttestation) and rule.reads_attestations:
+                # `authority_indexes` is `rule.of`, plus the authorities for OpenVEX statements in a vulnerability rule.
                 kinds |= self._verifiable_kinds(rule.authority_indexes) & {EvidenceKind.ATTESTATIONS}
         return frozenset(kinds)
 
@@ -285,7 +288,7 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
 
 
 class TrustException(Struct, frozen=True):
-    """A compiled TrustException. Its policies only warn about its images from `since` to `until` (POSIX seconds).
+    """A compiled TrustException. From `since` to `until` (POSIX seconds), `policies` warn about `images` and do not deny.
 
     None in `namespaces`, `policies` or `requirements` means all of them (`*`).
     """

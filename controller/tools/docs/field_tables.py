@@ -43,7 +43,10 @@ class Row(Struct, frozen=True):
 
 
 def tables() -> str:
-    """Return the Markdown tables of all fields of the resources, and of the effects of hidden evidence."""
+    """Return the Markdown tables of all fields of the resources, and of the effects of hidden evidence.
+
+    Evidence is *hidden* if a dishonest registry withholds it. That table is written by hand in `hidden_evidence.py`.
+    """
     hidden_evidence_table = table(("setting", "effect of hidden evidence"), HIDDEN_EVIDENCE_EFFECTS)
     sections = [
         f"{HEADING}\n\n{_policy_table()}",

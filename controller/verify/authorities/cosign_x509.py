@@ -37,11 +37,11 @@ from controller.verify.transparency.proofs import Proofs
 
 
 def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, log_required: bool) -> TrustResult:
-    """Verify a signature or an attestation about the image `digest` at `now`, except for revocation.
+    """Verify a signature or an attestation about the image `digest` at `now`. The caller checks OCSP and CRLs afterwards.
 
         1. Certificate  read the signing certificate (`leaf`), and further certificates that come with it (`supplied`)
         2. Signature    verify the signature with the key of the certificate
-        3. Chain        find chains to an anchor of store `ca`
+        3. Chain        find chains to an anchor of store `ca` that allow code signing, and that the policy does not revoke
         4. Identity     compare the subject of the certificate
         5. Proofs       verify log entries and timestamps; enforced at level Strict, and at every level with `log_required`
         6. Validity     check that a chain was valid at every proven time; only level Strict enforces this
@@ -138,6 +138,8 @@ def _filter_allowed_chains(chains: Iterable[Chain], trust: X509Trust) -> tuple[C
     refusal: Refused | None = None
     for chain in chains:
         try:
+            # `checks_revocation` permits a critical extension CRLDistributionPoints, because `X509Authority` reads it later.
+            # `purpose_optional` permits a certificate without extended key usages.
             certificate_chain.check(
                 chain, CODE_SIGNING, "a signing certificate", checks_revocation=True, purpose_optional=True
             )
@@ -165,4 +167,4 @@ def _find_valid_chain(chains: Iterable[Chain], verified_proofs: Proofs, now: flo
             refusal = merge_refusals(refusal, error)
         else:
             return chain
-    raise refusal or proofs.not_proven()
+    raise refusal or proofs.not_proven()  # `refusal` is None only without chains, and the caller passes at least one

@@ -51,7 +51,7 @@ def signature_entries(held: HeldDocuments, pieces: Iterable[Evidence]) -> list[t
     """Return, for each piece from `read`, where its signature was listed, and the ID of the piece.
 
     A `ListingEntryId` names an entry in a registry's list of attachments, such as a referrer. It is None if there is no such
-    entry.
+    entry. With these pairs, the caller drops a cached piece when its signature is deleted from the registry.
     """
     entries_by_origin = {attachment.origin: attachment.listed for attachment in held.signatures}
     entries = []
@@ -118,7 +118,8 @@ def _pair_with_signatures(held: HeldDocuments, layer: DocumentLayer, signatures:
     if layer.is_statement and not claimed_type:
         claimed_type = statement.claimed_predicate_type(content)
         if not claimed_type and _is_signed_envelope(content):
-            return
+            return  # it has its own signature, so it is an ordinary attestation and not an unsigned document
+    # BuildKit may store the SBOMs of build stages after the image's SBOM. `is_first_of_type` helps to tell them apart.
     earlier_types = {other.predicate_type for other in held.layers if other.number < layer.number}
     holder = Holder(
         place=held.place,

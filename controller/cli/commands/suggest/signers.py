@@ -3,6 +3,8 @@
 An admission verifies evidence under the authorities of a policy. `sigward suggest` has no policy yet. So it tries every
 candidate key, and for keyless evidence it builds an authority for exactly the identity that the certificate claims. The
 result identifies the signer, but does not show that it deserves trust: `sources.py` decides which signers to suggest.
+
+The *list of publishers* (`publishers.yaml`) names well-known projects, their images, and the signers that they document.
 """
 
 import hashlib
@@ -52,12 +54,12 @@ class CandidateSigner(Struct, frozen=True):
 
     Attributes:
         name: The key's fingerprint, or the subject without its ref.
-        key: The key.
-        root: The trusted root of an identity.
-        issuer: Its issuer.
+        key: The key; None for an identity.
+        root: The trusted root of an identity; None for a key.
+        issuer: The OIDC issuer of an identity.
         repository: The claim that names the repository of a CI run. The subject alone does not identify a signer:
             every repository may call a public reusable workflow, and then signs with that workflow's subject.
-        is_pull_request: Whether it ran code that was not merged.
+        is_pull_request: Whether the CI run used code that was not merged.
         is_user_key: Whether the user has named the key with `--key`. A key from the list of publishers is only a candidate.
     """
 

@@ -201,6 +201,8 @@ class _Verifier(Struct, frozen=True):
                 continue
             for authority in policy.authorities:
                 # `authority_results` adds the checks of an admission that follow the cryptography, such as revocation.
+                # It takes `Findings`: all evidence of an image, each piece with its results by verifier. Here there is one
+                # piece with one result.
                 piece = VerifiedPiece(
                     evidence, {authority.verifier.fingerprint: self._verify_signature(evidence, authority)}
                 )
@@ -226,7 +228,8 @@ def _failure_reason(result: VerificationResult) -> Reason | None:
     """Return why the authority does not accept the evidence; None if it does."""
     if not isinstance(result, tuple):
         return result.reason
-    # The signature is valid. A verified fact can still have a problem, such as a second opinion that disagrees.
+    # A tuple has the facts that the authority has verified. The signature is valid, but a fact can still have a
+    # problem, such as a second opinion that disagrees. The problem of the first fact is shown.
     first_fact = result[0]
     return first_fact.problem
 

@@ -1,4 +1,4 @@
-"""Compare provenance with the run of a workflow in the signer's certificate.
+"""Check that provenance describes the same CI run as the signer's Fulcio certificate.
 
 A workflow writes the predicate itself, so it can name any source. The extensions of the certificate come from the token of
 the CI system (https://github.com/sigstore/fulcio/blob/main/docs/oid-info.md). They describe the repository in which the run
@@ -34,6 +34,8 @@ _ADVICE: Final = (
 
 def find_contradiction(build: Build, claims: Mapping[str, str]) -> Reason | None:
     """Return the reason if the certificate's claims contradict the build. A value that either side lacks is skipped."""
+    # `claims` are the extensions of the certificate, and name the repository of the run. Some build types build another
+    # repository than that of the run. Their provenance may differ from the certificate, and is not compared.
     if not claims or not builds_own_repository(build):
         return None
     source = source_of(build)

@@ -37,12 +37,12 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
     Grype writes `sbom-file` or `unknown` (grype/presenter/models/source.go), and the scan is refused.
 
     Raises:
-        Refused: `Malformed` for a report without matches, and for a scan that is not of an image.
+        Refused: `Malformed` if `matches` is not a list, or the scan is not of an image. An empty list is valid.
     """
     kind = text(member(report, "source").get("type"))
     if kind != _IMAGE:
         raise not_an_image(_IMAGE, kind)
-    if report["matches"] is None:
+    if report["matches"] is None:  # the key exists: `reports.py` recognizes a report of Grype by it
         raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME}: matches must be a list", found="null")
     return (
         _finding(as_object(match, f"{DOCUMENT_NAME}: a match"))
@@ -55,6 +55,7 @@ def _finding(match: Mapping[str, Any]) -> ScanFinding:
     artifact, fix = member(match, "artifact"), member(vulnerability, "fix")
     versions, state = texts(fix.get("versions")), text(fix.get("state"))
     main_id = required_identifier(vulnerability.get("id"))
+    # Related IDs are aliases of this vulnerability, advisories about it, or the parts of an advisory about several CVEs.
     related = classify_related(main_id, texts_under(match.get("relatedVulnerabilities"), "id"))
     fixable = None  # the report does not say
     if versions or state == "fixed":

@@ -58,7 +58,8 @@ class IdentityServices:
     def __init__(self, settings: Settings) -> None:
         self._limits = settings.limits
         self._proxies = Proxies(settings.proxy or ProxySettings())
-        # All hosts here come from the configuration, so each gets its own share of the resolver's threads.
+        # The callback tells the resolver whether an administrator has configured a host, which holds for all hosts here.
+        # The resolver then limits its DNS threads per host, and not per domain.
         self._resolver = SystemResolver(self._limits, lambda _host: True)
         self._session: ClientSession | None = None
         self._tls_contexts: dict[tuple[bool, str | None], ssl.SSLContext] = {}
@@ -72,10 +73,10 @@ class IdentityServices:
         body: Mapping[str, str] | bytes | None = None,
         local: bool = False,
     ) -> bytes:
-        """Send a GET, or a POST of `body`, and return the body of a good answer.
+        """Send a GET, or a POST of `body`, and return the body of an answer with status 200.
 
         Raises:
-            Undecided: There is no good answer. After a refusal, the message has `advice`.
+            Undecided: There is no such answer. After a refusal, the message has `advice`: the permission that is needed.
         """
         return check(await self.ask(url, headers=headers, body=body, local=local), advice)
 
@@ -108,6 +109,8 @@ class IdentityServices:
         proxy = None if local else self._proxies.proxy_for(url)
         # The outcome of the last attempt that has ended. This value remains if the time runs out during the first attempt.
         answer: Answer | _NoAnswer = _NoAnswer("no answer in time; a NetworkPolicy or firewall must allow this address")
+        # Within a running lookup, such as a registry request that needs this login, the deadline of that lookup applies.
+        # Otherwise `cloud_login_timeout` applies.
         with current_lookup(limits.cloud_login_timeout) as lookup, suppress(TimeoutError):
             async with asyncio.timeout_at(lookup.deadline):
                 for attempt in range(limits.retries + 1):
@@ -141,7 +144,7 @@ class IdentityServices:
                 "POST" if body else "GET", url, headers=headers, data=body, proxy=proxy, ssl=tls, allow_redirects=False
             ) as response:
                 return Answer(response.status, response.headers, await read_body(response, self._limits.token_bytes), url)
-        except TimeoutError:  # a subclass of `OSError`, but `ask` handles it
+        except TimeoutError:  # it must not be caught as an `OSError` below: a timeout ends the attempts in `ask`
             raise
         except ClientHttpProxyError as error:
             return _NoAnswer(f"HTTP {error.status} from the proxy")
@@ -190,7 +193,7 @@ def _is_worth_repeating(answer: Answer, *, local: bool) -> bool:
 
 
 def check(answer: Answer, advice: str, what: str = WHAT) -> bytes:
-    """Return the body of a good answer.
+    """Return the body of an answer with status 200.
 
     For error messages, `advice` names the permission that the request needs, and `what` the purpose of the request.
 
