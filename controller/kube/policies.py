@@ -5,6 +5,8 @@ ConfigMaps that they name are compiled once, and the new snapshot replaces the o
 on the objects in the cluster, and are equal on every replica (ADR 0002).
 
 Namespaces are added to the snapshot without compiling: their labels select policies, but change none.
+
+A *tenant* is a user of a namespace. Changes of TrustPolicies, and of the objects that they name, count as a tenant's.
 """
 
 import asyncio
@@ -78,10 +80,13 @@ class PolicyWatch:
         self._telemetry = telemetry
         self._compile = compile
         self._use = use
+        # Every change sets `_any_change`, which wakes `_run`. Unless only a namespace has changed, it also sets
+        # `_needs_compilation`. If such a change is not a tenant's, it sets `_cluster_change` too, which shortens the pause.
+        # `_run` clears both events after its pause. The flag is cleared when a compilation starts, and set again on failure.
         self._needs_compilation = True
-        self._any_change = asyncio.Event()  # set after any change, also of a namespace
+        self._any_change = asyncio.Event()
         self._settle_time = Backoff(_SETTLE, _LONGEST_SETTLE)
-        self._cluster_change = asyncio.Event()  # set after a change that needs a compilation and is not a tenant's
+        self._cluster_change = asyncio.Event()
         self._cluster_settle_time = Backoff(_SETTLE, _LONGEST_SETTLE)
         self._reference_cache: ReferenceCache = {}
         failed = telemetry.count_disconnection
@@ -103,7 +108,8 @@ class PolicyWatch:
         """Start in the background. `current` is set after everything was listed."""
         self._telemetry.policy_age.set_function(self.age)
         for reflector in self._all_reflectors:
-            read_share = partial(getattr, reflector, "list_limit_usage")  # called at every scrape of the metrics
+            # Called at every scrape of the metrics. It returns the size of the listed objects, as a fraction of their limit.
+            read_share = partial(getattr, reflector, "list_limit_usage")
             self._telemetry.set_listing_share(reflector.watched.resource.plural, read_share)
             reflector.start()
         self._task = asyncio.create_task(run_with_restarts("policies", self._run), name="policies")
@@ -196,7 +202,7 @@ class PolicyWatch:
             self._namespaces_changed(created_or_deleted)
 
     async def _compile_snapshot(self) -> None:
-        self._needs_compilation = False
+        self._needs_compilation = False  # cleared first, so that a change during the compilation causes another one
         started = time.monotonic()
         documents = [document for reflector in self._policy_reflectors for document in (reflector.objects or {}).values()]
         references = await asyncio.to_thread(find_references, documents, self._limits, self._reference_cache)

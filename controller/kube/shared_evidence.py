@@ -24,7 +24,7 @@ Answers = dict[bytes, SharedAnswer]
 """The content of a Secret, by key."""
 
 EVIDENCE_SECRETS: Final = 32
-"""The number of Secrets with shared evidence. It is fixed, so that the roles can name them."""
+"""The number of Secrets with shared evidence. It is fixed, so that the RBAC roles can list them by name."""
 _ENTRY: Final = "answers.v1"
 _LABELS: Final = {"app.kubernetes.io/name": "sigward", "app.kubernetes.io/component": "evidence"}
 _READ_AGAIN: Final = 5.0
@@ -75,6 +75,9 @@ class EvidenceSecrets:
 
         This matters after a restart of the whole cluster. Registries in the cluster are still starting, so the new replicas
         need the shared evidence, and the API server is slow at the same time.
+
+        Every attempt has the client's default timeout. A failure is retried only if it comes within `object_timeout` of the
+        start. A missing permission is not retried, because the answer would be the same.
         """
         now = asyncio.get_running_loop().time
         retry_until = now() + self._limits.object_timeout

@@ -5,6 +5,8 @@ reason, with the policies that share it and the next step for the user. All outp
 
 A finding is "definite" if another attempt would have the same result, as for a wrong signature. It is not definite if the
 result is unknown, as for an unreachable registry. Both can deny an image.
+
+The `Effect` of a failed policy or requirement is what it does to the admission: ignore, audit, warn or deny.
 """
 
 import re
@@ -45,10 +47,10 @@ _UNDECIDED_CODES: Final = frozenset(
 )
 """Reasons for an unknown result. The next attempt may have another result."""
 _CODES_WITH_SPECIFIC_ADVICE: Final = frozenset({Code.NOT_INSTALLED, Code.INTERNAL, Code.REVOKED, Code.EXCEPTED})
-"""Reasons for which an invalid policy can fail, but for which "correct this policy" would be the wrong advice."""
+"""An invalid policy usually gets the advice "correct this policy". With these codes, it keeps the advice of the code."""
 
 OUTCOME_MESSAGES: Final = frozenset({"missing", NOT_MET})
-"""Messages that add nothing to the outcome."""
+"""Messages that only repeat that a requirement did not pass. `expected` and `found` of the reason have the details."""
 _LONG_DIGEST: Final = re.compile(r"(?<!key:)(?<!x509:)\b(sha(?:256|512):[0-9a-f]{12})[0-9a-f]{52,}\b")
 """A digest to shorten. The name of a signer stays whole, because users copy it into `knownSigners`."""
 
@@ -97,8 +99,9 @@ class Finding(Struct, frozen=True):
         cause = reason.cause or reason
         if cause.advice:
             return self.situation.adapt(Step(cause.advice))
-        # The step is chosen by words in `expected`. A definite finding needs the trusted signers, which the reason names.
-        # An unknown result needs details such as the name of a missing setting, which only the cause has.
+        # `choose_step` searches the text `expected` for keywords. For a definite finding, it looks for the kind of the
+        # trusted signers, such as "OpenPGP key", which is in the reason. For an unknown result, it looks for details such
+        # as the name of a missing setting, which are only in the cause.
         expected = reason.expected if self.is_definite else cause.expected
         authorities = "\n".join(self.authorities)
         predicate_type = next(iter(self.situation.demand.predicate_types), "")
@@ -142,6 +145,7 @@ def shown_outcome(result: RequirementResult) -> Outcome:
     """
     if result.outcome is not Outcome.MISSING:
         return result.outcome
+    # Without any evidence, the message is "missing". It is `NOT_MET` if the authorities have rejected the evidence.
     has_untrusted_evidence = result.reason is not None and result.reason.message == NOT_MET and bool(result.checks)
     return Outcome.FAILED if has_untrusted_evidence else Outcome.MISSING
 

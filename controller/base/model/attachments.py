@@ -3,6 +3,9 @@
 A search in a registry returns a `Discovery`. An `Attachment` is a signature or attestation as raw bytes, before it is
 parsed into `Evidence`. A `Gap` records a failed read, so that "not read" is never mistaken for "does not exist".
 
+Evidence is listed in three places: a cosign tag (`sha256-….sig`), a "listing" of the image's referrers, or a "signature
+store", which is a web server with OpenPGP signatures. An "entry" is a layer of a tag, a referrer, or a stored signature.
+
 Anyone who can push may attach thousands of entries to an image. So they are read in "rounds" of a limited size, and a gap
 keeps the rest as `UnreadEntry`.
 

@@ -1,4 +1,8 @@
-"""Read the images that `verify` and `explain` evaluate: from arguments, manifests and image lists."""
+"""Read the images that `verify` and `explain` evaluate: from arguments, manifests and image lists.
+
+An *image list* is a file that has only image names, and no Kubernetes objects. A *placeholder* is a value in an image field
+of a manifest that a program replaces later, so it cannot be checked.
+"""
 
 import argparse
 import contextlib
@@ -98,7 +102,7 @@ def _read_manifests(
             )
     groups = tuple((workload, workload.subjects) for workload in parsed.workloads if workload.subjects)
     if not groups:  # nothing would be checked, and that must not look like a pass
-        # A placeholder is a value in an image field that a program replaces later.
+        # There is at least one workload, because `manifests.read` raises otherwise.
         if all(workload.placeholders for workload in parsed.workloads):
             found = "only workloads whose images are set later; the webhook admits them"
         else:

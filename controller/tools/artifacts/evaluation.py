@@ -2,6 +2,9 @@
 
 An artifact is a file, a package or a Git object. Its signatures (`Piece`s) were read before. `evaluate` lets every
 authority try every piece, and then uses the same evaluation of requirements as for images.
+
+An authority that accepts a piece returns *facts*: the signer, and whether the piece is a plain signature or an attestation.
+`Findings` holds the facts and errors of all pieces, and is the input for the evaluation of requirements.
 """
 
 import asyncio
@@ -155,7 +158,8 @@ def _facts_about_artifact(facts: Facts, piece: Piece, signed: SignedArtifact) ->
     The subject may be other bytes, such as a list of checksums. The reader of the format has then checked that they contain
     the artifact's hash.
     """
-    # A signature over a list of hashes covers the listed files. The SBOM or scan of that list says nothing about them.
+    # A signature over a list of checksums covers the listed files. An attestation about that list, such as an SBOM, says
+    # nothing about the files. So if the subject is not the artifact itself, only plain signatures count.
     if piece.subject not in signed.digests and any(fact.claim is not Claim.SIGNATURE for fact in facts):
         return Refused(Code.WRONG_DIGEST, "the attestation is about the list of checksums, not about the file")
     return tuple(replace(fact, digest=signed.digests[0]) for fact in facts)

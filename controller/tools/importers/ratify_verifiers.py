@@ -3,6 +3,10 @@
 A verifier has trust policies, which name scopes (image patterns) and trusted signers. Its keys and certificates are in
 files or in *providers*: resources of the kinds KeyManagementProvider and CertificateStore.
 
+`run` is the state of the import. It collects a `Draft` per future policy. A check that cannot be translated *blocks* its
+draft: that policy refuses its images until a person completes it. Inside `run.attempt(node, draft)`, an
+`UntranslatableError` has this effect. A `Node` is a value in Ratify's YAML. It is false if the field is absent.
+
 The meaning of the fields is from https://github.com/ratify-project/ratify (pkg/verifier).
 """
 
@@ -26,6 +30,7 @@ def add_notation_drafts(run: Translation, providers: Providers, parameters: Node
 
     covered = notary.add_statements(run, parameters["trustPolicyDoc"], "ratify", read_store)
     for draft in run.drafts[first_draft:]:
+        # The translation of Notation's level `skip` is the requirement named "allowed", which admits unsigned images.
         if "allowed" in draft.requirements:
             problem = "with the level skip, Ratify still demands that a signature exists"
             run.block([draft], draft.node, problem, "to admit unsigned images, delete the requirement `untranslated`")
@@ -68,6 +73,7 @@ def add_cosign_drafts(run: Translation, providers: Providers, parameters: Node) 
             )
             draft.require_signature(key, [draft.trust("cosign", authority)])
         return [scopes.EVERYTHING]
+    # Read all scopes first: the draft for the scope `*` must exclude the scopes of the other trust policies.
     scopes_of: dict[Node, list[scopes.ImportedScope]] = {}
     for node in parameters["trustPolicies"]:
         scopes_of[node] = [_scope(run, item) for item in node["scopes"].required()]
@@ -79,6 +85,7 @@ def add_cosign_drafts(run: Translation, providers: Providers, parameters: Node) 
 
 
 def _scope(run: Translation, node: Node) -> scopes.ImportedScope:
+    """Translate an item of `scopes`. The only wildcard that it may have is a `*` at the end, which also matches `/`."""
     if scopes.literal_prefix(node.text()) != node.text().removesuffix("*"):
         raise node.invalid("an image, or a prefix with * at the end", repr(node.text()[:80]))
     return scopes.glob_scope(
@@ -87,14 +94,14 @@ def _scope(run: Translation, node: Node) -> scopes.ImportedScope:
 
 
 def _require_cosign_signature(run: Translation, providers: Providers, draft: Draft, node: Node) -> None:
-    node["version"].choice("1.0.0")
+    node["version"].choice("1.0.0")  # raises for any other version
     keyless = node["keyless"]
     log, sct = node["tLogVerify"].flag(default=True), keyless["ctLogVerify"].flag(default=True)
     instance = sigstore.Instance(node["rekorURL"], log=log, sct=sct)
     if node["keys"].value:
         keys = []
         for key in node["keys"]:
-            with run.attempt(key):
+            with run.attempt(key):  # blocks no draft: leaving out one of the keys only makes the policy stricter
                 keys += _keys(run, providers, key)
         authority = signers.key_authority(run, node["keys"], keys, instance.log_root(run, draft, node))
     else:

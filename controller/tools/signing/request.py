@@ -1,4 +1,8 @@
-"""A SigningRequest as the service reads it: only the values that are immutable after its creation."""
+"""A SigningRequest as the signing service reads it: only the values that are immutable after its creation.
+
+A SigningRequest is a Kubernetes resource that asks the service to sign an image. People approve the request by signing the
+image themselves, with the annotation `APPROVES`. After enough approvals, the service signs the image with its key.
+"""
 
 from collections.abc import Mapping
 from datetime import datetime
@@ -54,8 +58,10 @@ class ParsedRequest(Struct, frozen=True):
     """The values that were read from a SigningRequest. Times are POSIX seconds.
 
     `signer` names the Signer: the resource with the signing key and the required approvals. `policy_version` is the hash of
-    the Signer when the request was created. `expires_with_approvals` is set if `expires` was shortened to the end of the
-    Signer's approvalLifetime, after which the needed approvals cannot count.
+    the Signer when the request was created.
+
+    Once the request is older than the Signer's `approvalLifetime`, only keyless approvals count. If these cannot suffice,
+    the service shortens `expires` to that moment, and sets `expires_with_approvals`.
     """
 
     namespace: str

@@ -186,7 +186,7 @@ def read(certificate: Certificate) -> CertifiedIdentity:
 
     Raises:
         Refused: `WrongSubject` for no name, several names or an unsupported kind; `WrongIssuer` for no issuer;
-            `CertificateInvalid` if the two issuer extensions (.1.8, .1.1) differ.
+            `CertificateInvalid` if Fulcio's current and deprecated extensions for the issuer differ.
     """
     # Fulcio writes the issuer into two extensions. Equal values count once.
     issuers = list(dict.fromkeys(certificate.oidc_issuers))

@@ -98,7 +98,11 @@ def verify(signer: Certificate, algorithm: der.Element, signature: bytes, signed
 
 
 def without_null(algorithm: der.Element) -> bytes:
-    """Encode an AlgorithmIdentifier. ECDSA loses its parameters, because `cryptography` rejects NULL there."""
+    """Return the DER of an AlgorithmIdentifier, without its parameters if the algorithm is ECDSA.
+
+    `cryptography` cannot load an answer with NULL as the parameters of ECDSA. Callers encode such an answer again with
+    this identifier, and load that copy.
+    """
     identifier = algorithm.inside().take(der.OBJECT_IDENTIFIER)
     return der.encode(der.SEQUENCE, identifier.raw) if identifier.oid() in _ECDSA else algorithm.raw
 

@@ -8,7 +8,7 @@ find no problem. So this module changes only the time of a check, and never its 
 2. `choose` cuts the list into tables (`ComponentRows`), and calls back the reader to turn a table into `Columns`.
 3. `choose` searches the columns for components that may violate a rule, and yields only these components.
 
-A *position* is the index of a component in its table.
+To *read* a component is to parse it and check it against every rule. A *position* is the index of a component in its table.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -121,7 +121,8 @@ class ComponentFilter:
             components that it gets, and refuses the document.
 
     Attributes:
-        has_skipped_package: Whether a skipped component is a package of the image, and not only a file.
+        has_skipped_package: Whether a skipped component is a package of the image, and not only a file. The caller
+            refuses a document that lists no software, and cannot see the skipped components.
         skipped: The number of skipped components.
     """
 
@@ -169,7 +170,8 @@ class ComponentFilter:
         # A package without a name is an error.
         if "" in columns.names:
             positions |= _positions_of(columns.names, {""}) - columns.non_packages
-        # An entry without a version may be the operating system, which must not set `has_skipped_package`.
+        # A package without a version may be the entry for the operating system. Skipping it would set `has_skipped_package`,
+        # and a document that lists nothing else would seem to list software.
         if "" in columns.versions:
             positions |= _positions_of(columns.versions, {""}) - columns.non_packages
         if self._denied:

@@ -4,7 +4,8 @@ An entry has an SPDX expression, an identifier or a name. An entry with a name m
 `text`.
 
 `read_licences` also repairs two habits of generators: they split an expression into its words, and they list the same
-licence under an exact and an inexact name.
+licence under an exact and an inexact name. A name is *exact* if it is certain which licence it means: `Apache License 2.0`
+is exact, `BSD License` is not.
 """
 
 import base64
@@ -155,7 +156,7 @@ def _link_inexact_names(licences: Iterable[License]) -> Iterator[License]:
     """Yield the distinct licences of a component. An inexact name gets the exact names as `sibling_identifiers`.
 
     cyclonedx-py writes both the identifier `Apache-2.0` and the classifier `Apache Software License`, which has no version.
-    With `also=("Apache-2.0",)`, the evaluation can tell that the classifier means the same licence.
+    With `sibling_identifiers=("Apache-2.0",)`, the evaluation can tell that the classifier means the same licence.
     """
     distinct_licences = tuple(dict.fromkeys(licences))
     exact_names = [name for name in map(_name, distinct_licences) if is_exact(name)]

@@ -9,6 +9,10 @@ different vulnerabilities, even if they share an advisory among their aliases.
 1. `_statements_about` finds the statements about the finding's vulnerability, by its names.
 2. `match` compares their products with the `Occurrence`: the vulnerable package within a program that contains it.
 3. `_decide` takes the newest match. It *suppresses* the finding (`fixed`, `not_affected`) or not (`affected`).
+
+Of a `VexStatement`, `name` is the main name of its vulnerability, and `names` adds the aliases. `source` identifies its
+document. `images` are the digests by which it names its product, if any. A `flaw` is a defect that keeps it from
+suppressing.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -94,7 +98,7 @@ class TrustedVex:
         """
         identifiers = frozenset(name.lower() for name in (finding.id, *finding.aliases))
         advisories = frozenset(name.lower() for name in finding.advisories)
-        if not finding.parts:
+        if not finding.parts:  # only a finding that is itself an advisory has `parts`: the vulnerabilities that it covers
             return self._decide(self._statements_about(identifiers, advisories), occurrence) is _VexOutcome.SUPPRESSED
         parts = frozenset(name.lower() for name in finding.parts)
         advisory_result = self._decide(self._statements_about_advisory(identifiers, parts), occurrence)
@@ -174,8 +178,9 @@ class TrustedVex:
         cves = frozenset(filter(is_cve, identifiers))
         if not cves:  # the scanner reported another name, such as a GHSA identifier; the statements may know its CVE
             cves = frozenset(cve for statement in direct for cve in statement.cves)
-        # It also applies if any chain of aliases leads to it. A statement that suppresses needs more: it must name this very
-        # vulnerability, or have no names except `identifiers` and `advisories`.
+        # Among the statements that a chain of aliases leads to, each one that does not suppress applies too. One that
+        # suppresses needs more: it must name this very vulnerability, or have no names except `identifiers` and
+        # `advisories`. `certain_aliases` are the names that mean this vulnerability and no other.
         linked_statements = self._follow_aliases(identifiers | advisories, cves).statements
         single_identifiers = filter(_is_single_vulnerability, identifiers)
         certain_aliases = self._follow_aliases(single_identifiers, cves, skip_advisories=True).names
@@ -276,10 +281,12 @@ def _match_packages_loosely(statement: VexStatement, occurrence: Occurrence) -> 
         return ProductMatch.NO
     if statement.packages is None:  # it covers the whole image
         return ProductMatch.YES
-    if statement.program and occurrence.package:  # its packages are libraries in the program, and contain no packages
+    # With a program, the statement's packages are libraries in that program. A library cannot contain the vulnerable
+    # package under another name, so the answer is never `PERHAPS`.
+    if statement.program and occurrence.package:
         is_listed = any(may_be_same_package(library, occurrence.package) for library in statement.packages)
         return ProductMatch.YES if is_listed else ProductMatch.NO
-    return max(match_package(package, occurrence) for package in statement.packages)
+    return max(match_package(package, occurrence) for package in statement.packages)  # NO < PERHAPS < YES
 
 
 def _is_other_program(stated_program: PackageUrl, occurrence: Occurrence) -> bool:
