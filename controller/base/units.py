@@ -43,7 +43,7 @@ def duration(value: object) -> object:
 
 
 def size(value: object) -> object:
-    """Return a size with a unit (`128Mi`, `500k`) in bytes. A number is returned unchanged.
+    """Return a size with a unit (`128Mi`, `500k`) in bytes. A number, even as text, is left to pydantic.
 
     Raises:
         ValueError: The text is not a size.

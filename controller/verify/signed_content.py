@@ -83,6 +83,8 @@ class SignedContent(Struct, frozen=True):
     ) -> Verified:
         """Return the fact that `signer` stated this about the image `digest`.
 
+        `depends_on` has the IDs of the keys and certificates that the verification used. Revoking any voids the fact.
+
         Raises:
             Refused: The evidence has a defect, or the statement is unreadable (`UnreadableStatement`).
         """
@@ -131,6 +133,7 @@ def signed_message(content: Content, digest: Digest) -> Message:
             return Message(raw=None, digests={digest.algorithm: bytes.fromhex(digest.hex)})
         case MessageSignature():
             digest.check(content.artifact or b"", "image manifest")
+            # `by_file_tool` is never set for an image. It allows further hashes for a file signed outside Sigstore.
             return Message(content.artifact, any_hash=content.by_file_tool)
         case OpenPgpMessage() | NotationEnvelope():
             raise _wrong_format()
@@ -231,7 +234,8 @@ def _read_malformed_statement(payload: bytes, digest: Digest, problem: Reason) -
     """Return an unreadable statement as an attestation with a `problem`, if its type and its subject are certain.
 
     An attacker can copy the statement of another image. So a statement with an uncertain type or subject is only refused,
-    like a statement about another image.
+    like a statement about another image. The type `COSIGN_SIGN_PREDICATE` is refused, too: it is a signature, and not an
+    attestation.
     """
     head = statement_head.read(payload)
     if head.predicate_type in {"", COSIGN_SIGN_PREDICATE} or not head.is_about(digest):
@@ -248,7 +252,8 @@ def _refusal(reason: Reason, predicate_type: str) -> Refused:
 class OtherImage(Struct, frozen=True):
     """A message signature names another image than the image that is being verified.
 
-    `message` is the hash of that other image's manifest. `expected` and `found` are the two digests, for error messages.
+    `message` is the hash of that other image's manifest, against which callers can verify the signature. `expected` and
+    `found` are the two digests, for error messages.
     """
 
     message: Message

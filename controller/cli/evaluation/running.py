@@ -1,4 +1,8 @@
-"""`--running`: evaluate the workloads of a cluster as if every mode were Enforce. Nothing is written to the cluster."""
+"""`--running`: evaluate the workloads of a cluster as if every mode were Enforce. Nothing is written to the cluster.
+
+The *subjects* of a workload or Pod are its images. Each subject gets a report.
+Imports marked "an extra" need optional dependencies, and so are inside the functions that use them.
+"""
 
 import argparse
 import asyncio
@@ -104,13 +108,13 @@ async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
         policies = await _compile_flag_policies(arguments, cluster, workloads)
         if policies is None:
             policies = await cluster.policies(namespaces)
-            uses_cluster_setting = cluster.has_settings  # the setting `unmatchedImages`
+            uses_cluster_unmatched_setting = cluster.has_settings
         else:
             # Only the policies of the flags are evaluated. In the cluster, another policy may match an image that they do
-            # not, so the cluster's setting `unmatchedImages` need not apply to it.
-            uses_cluster_setting = False
-    # An image that no policy matches is admitted, unless a flag or the cluster's settings say otherwise.
-    if not (uses_cluster_setting or arguments.unmatched or arguments.config):
+            # not, so the cluster's setting `unmatchedImages` is not applied.
+            uses_cluster_unmatched_setting = False
+    # An image that no policy matches is admitted, unless the cluster's setting, `--unmatched` or `--config` decides.
+    if not (uses_cluster_unmatched_setting or arguments.unmatched or arguments.config):
         settings = settings.model_copy(update={"unmatched_images": Unmatched.ALLOW})
     for name, reason in policies.invalid_exceptions:
         note(f"exception {name} is invalid and has no effect: {reason}")
@@ -206,4 +210,5 @@ async def compile_for_cluster(paths: Sequence[Path], cluster: LiveCluster, workl
     # Policy files may contain Namespaces as examples for tests. Replace them with the cluster's, whose labels decide.
     documents = [document for document in combined.documents if document.kind != "Namespace"]
     documents += workloads.namespaces
+    # Only the documents from the files (`given`) must be valid.
     return session.compile_all(documents, limits, only=given, roots=CommandRoots(cluster.settings))

@@ -120,7 +120,8 @@ def next_step(
         needed_cas = other_cas if newest_is_unused else unexpired_cas
         return CreateCa(_limit_older_cas(needed_cas, last_signer), renewal_reason, last_signer)
 
-    # Steps 2 and 5: the old CAs stay trusted until no replica can serve one of their certificates any more.
+    # Steps 2 and 5: the old CAs stay trusted until the newest CA's certificate is `overlap` seconds old. By then, every
+    # replica serves it. A changed list of CAs is stored first, and a later call writes it into `caBundle`.
     is_rotated = serving is not None and serving.signed_by(newest_ca) and now - serving.valid_from > settings.overlap
     older_cas = () if is_rotated else _limit_older_cas(other_cas, last_signer)
     trusted = (newest_ca, *older_cas)
@@ -134,9 +135,10 @@ def next_step(
         return Wait(max(_next_due(trusted, serving, settings.overlap) - now, 0.0) + 1.0)
 
     # Steps 3 and 4: wait until every `caBundle` has contained the newest CA for `propagation` seconds, then sign.
-    if not _why_unusable(serving, trusted, names, now):
+    is_serving_usable = not _why_unusable(serving, trusted, names, now)
+    if is_serving_usable:
         seconds_left = settings.propagation - seconds_trusted
-    elif older_cas:  # admission may be failing already, so wait only briefly
+    elif older_cas:  # replicas may still serve a certificate of an older CA, or admission is failing: wait only briefly
         seconds_left = min(_SHORT_PROPAGATION, settings.propagation) - seconds_trusted
     else:  # as in a first installation: there is no working certificate that could be replaced too early
         seconds_left = 0.0

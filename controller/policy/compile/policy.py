@@ -4,7 +4,7 @@ The three entry points differ in their handling of errors:
 
 - `compile_policy` raises for an invalid policy, and for a missing trusted root.
 - `compile_new_policy` raises only for an invalid policy.
-- `compile_or_refuse` never raises. The snapshot uses it.
+- `compile_or_refuse` never raises. It is for the policies by which requests are evaluated (the `Snapshot`).
 
 `_validate` checks the document against the models, and `_compile` parses keys, patterns and expressions. Both collect errors
 in `Problems`, so that an author sees all at once. `with problems.at(field)` catches and records an error, and
@@ -116,7 +116,7 @@ def policy_id(document: Document) -> PolicyId:
 
 
 def measure_usage(document: Document, limits: Limits) -> NamespaceUsage:
-    """Measure how much of the limits of its namespace a policy uses.
+    """Measure a policy's bytes, expressions and referenced objects. The policies of a namespace share limits for these.
 
     A policy that exceeds the size limit for a single policy counts as 0 bytes. It is invalid anyway, and counting it could
     make the other policies of its namespace exceed their shared limit.
@@ -185,7 +185,7 @@ def _compile(
         mode=spec.mode,
         scope=scope,
         on_unavailable=min(ceiling, unavailable_effect),
-        enforced_unavailable=unavailable_effect,
+        enforced_unavailable=unavailable_effect,  # `on_unavailable` if the mode were Enforce
         authorities=compiled_authorities,
         requirements=requirements,
         revoked=revoked,
@@ -217,7 +217,7 @@ def _compile_authority(authority: Authority, field: str, context: AuthorityConte
         return keyless.compile_keyless(authority, authority.keyless, f"{field}.keyless", context)
     # For the other kinds, a trusted root is optional. It supplies transparency logs and timestamp authorities.
     root = context.roots.find(authority.trust_root) if authority.trust_root else None
-    if isinstance(root, Reason):
+    if isinstance(root, Reason):  # the root is named, but unavailable: this authority's result is always unknown
         return compile_without_root(authority, authority.trust_root or "", root)
     if authority.x509:
         return certificates.compile_x509(authority, authority.x509, f"{field}.x509", context, root)

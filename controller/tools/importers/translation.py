@@ -73,8 +73,9 @@ class UntranslatableError(Exception):
 class ImageSet(Struct, frozen=True):
     """The images that match any of the `patterns` and also the optional CEL `condition`.
 
-    A condition always selects the set by itself, and the `patterns` only preselect. So a policy excludes a set with a
-    condition by `!(condition)` alone.
+    A condition must be false for every image outside the `patterns`. Example: the pattern `*.acme.example/**` with a
+    condition that the registry is `acme.example` with exactly one label in front. So a policy can exclude such a set with
+    `!(condition)` alone, without the patterns.
     """
 
     patterns: tuple[str, ...]
@@ -102,7 +103,8 @@ class Draft:
         repositories: Further repositories of signatures.
         message: The text that users see when the policy refuses an image.
         blockers: The untranslated checks. If there are any, the policy refuses every image that it matches.
-        origin: Tells originals with the same `name` apart, such as by their kind: `("ClusterImagePolicy",)`.
+        origin: Further texts that identify the original, such as its kind: `("ClusterImagePolicy",)`. Two originals may
+            have the same `name`.
         is_for_unmatched: Whether this is the policy that refuses a tool's unmatched images. It keeps its name, without
             a hash suffix, even if a second draft has the same name.
         keep_tag_reason: The reason of `unsafeKeepTag`; empty if Pods are pinned.
@@ -237,7 +239,8 @@ class Translation:
     def attempt(self, node: Node, *drafts: Draft) -> Iterator[None]:
         """Wrap the translation of `node`: catch an `UntranslatableError`, report it, and block `drafts`.
 
-        Pass no draft if the node has alternatives: leaving it out only makes the policy stricter.
+        Pass no draft if `node` is one of several ways to admit an image, such as one of several trusted keys. Leaving it
+        out only makes the policy stricter.
         """
         try:
             yield

@@ -66,7 +66,8 @@ class FilteredVerifier(Struct, frozen=True):
         def verify_unfiltered() -> Facts:
             return self._verify_and_report_refusal(evidence, lambda: self.inner.verify(evidence, subject, now))
 
-        # Like `filter_facts(evidence, verify_unfiltered())`, but it also filters facts that arrive only after a pause.
+        # Like `filter_facts(evidence, verify_unfiltered())`, but if the verification raises `NeedsStatus` to wait for OCSP
+        # responses or CRLs, the facts of the resumed verification are filtered, too.
         return map_facts(verify_unfiltered, partial(self.filter_facts, evidence))
 
     def _verify_and_report_refusal(self, evidence: Evidence, verify: Callable[[], Facts]) -> Facts:
@@ -110,6 +111,7 @@ class ApprovalRule:
     """
 
     def __init__(self, request: ParsedRequest, signer: ValidSigner, clock: Callable[[], float]) -> None:
+        """`signer` is the Signer resource with the rules for approvals. The maker of a signature is `fact.signer`."""
         self._request, self._clock, self._lifetime = request, clock, signer.approval_lifetime
         self._keyless_authorities = {authority.name for authority in signer.spec.authorities if authority.keyless}
         self._people = People(signer.spec)

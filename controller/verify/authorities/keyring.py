@@ -78,6 +78,7 @@ class KeyRing:
             for key_fingerprint, state in certificate.keys.items():
                 for issuer in (key_fingerprint, key_id(key_fingerprint)):
                     self._keys_by_issuer.setdefault(issuer, []).append((certificate, state))
+        # Not an OpenPGP fingerprint: it changes with the key ring, so that cached verification results are not reused.
         self.fingerprint = _hash_key_ring(certificates, library_certificates)
 
     @classmethod
@@ -110,6 +111,7 @@ class KeyRing:
         # Sigward and the library have each read the key ring. Both must see the same keys.
         if {certificate.fingerprint for certificate in certificates} != set(library_certificates):
             raise _invalid(field, "keys that can be read in two ways")
+        # `problem` says why a key cannot be used. One certificate with a usable primary key is enough.
         if all(certificate.primary.problem for certificate in certificates):
             raise Invalid(Code.INVALID_KEY, f"{certificates[0].name} {certificates[0].primary.problem}", field=field)
         return cls(library, certificates, library_certificates)
@@ -127,6 +129,7 @@ class KeyRing:
         """
         content, signature = self._read_message(message)
         refusal: Refused | None = None
+        # Several keys may have the same key ID, and a subkey may be in several certificates. Try each of them.
         for signer, state in self._keys_by_issuer.get(signature.issuer, ()):
             try:
                 _check_validity(signature, signer, state, now, skew)
@@ -175,7 +178,8 @@ class KeyRing:
         if not signature.is_understood:
             raise _invalid_signature(signer, "a critical notation, an unknown critical subpacket, or no creation time")
         if state.key.is_post_quantum or signer.primary.key.is_post_quantum:
-            spend_work(len(signer.keys))  # a signature may name every subkey, and the library tries them all
+            # A signature can name every subkey, and the library tries them all. Count each against the verification limit.
+            spend_work(len(signer.keys))
             try:
                 result = self._library.verify(message, store=lambda _: [self._library_certificates[signer.fingerprint]])
             except (RuntimeError, ValueError) as error:
@@ -213,7 +217,7 @@ def _normalize_armor(data: bytes, field: str) -> bytes:
         return data
     text = text.replace(codecs.BOM_UTF8, b"")  # each of several joined files may have one
     expected = "complete blocks in one encoding, as gpg --armor --export prints them"
-    was_utf16 = b"\0" in data
+    was_utf16 = b"\0" in data  # in UTF-16, every ASCII character has a zero byte
     has_mixed_encodings = was_utf16 and _MISDECODED_UTF16.search(text) is not None
     if _CONTROL_BYTES.search(text) or has_mixed_encodings:
         raise _invalid(field, "binary data or another encoding beside an armored block", expected)

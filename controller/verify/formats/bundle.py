@@ -157,7 +157,8 @@ def _read_material(document: dict[str, Any], limits: Limits, *, proofs_required:
 def _log_entry(value: Any, limits: Limits) -> LogEntry | Reason:
     """Parse a log entry, or return why it is unreadable.
 
-    The reason is not raised, because an authority that uses no log can still verify the signature.
+    The reason is not raised, because an authority that uses no log can still verify the signature. An entry that is
+    no object or has an unknown member does raise: the structure of the bundle itself is then malformed.
     """
     if not isinstance(value, dict):
         raise Refused(Code.MALFORMED, f"{_MATERIAL}.tlogEntries must contain objects", found=json_type(value))

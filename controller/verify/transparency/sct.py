@@ -74,6 +74,7 @@ def _check_sct(
 ) -> Log | None:
     """Check an SCT; return its log, or None if the root does not list it."""
     # A root may list the same log for several periods. All these listings have the same key.
+    # `key` is None if its type is not supported. Such a log proves nothing, and counts as not listed.
     listings = [log for log in root.find_ct_log(sct.log_id) if log.key is not None]
     key = listings[0].key if listings else None
     if key is None:
@@ -81,7 +82,7 @@ def _check_sct(
     if not key.verifies(sct.signature, Message(_signed_bytes(sct, certificate, issuer))):
         raise _invalid("is not a signature of the log over this certificate", f"log {listings[0].url}")
     time = Time(sct.timestamp.replace(tzinfo=dt.UTC).timestamp(), "signed certificate timestamp")
-    log = select_listing(listings, time.seconds)
+    log = select_listing(listings, time.seconds)  # valid at that time; if there is none, the next line refuses
     validity.check((time,), (period(log),))
     return log
 

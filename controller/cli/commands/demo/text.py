@@ -29,7 +29,8 @@ def as_text(
 ) -> str:
     """Return the scenarios and a table of their verdicts.
 
-    With `brief`, only the introductory scenarios (`STORY`) and scenarios with an unexpected result are described.
+    `release_outcome` is the result of a last scenario, which verifies a demo release with `sigward batch`; None if it did
+    not run. With `brief`, only the introductory scenarios (`STORY`) and those with an unexpected result are described.
     """
     parts = ["\n".join(textwrap.wrap(_INTRODUCTION, WIDTH))]
     for number, outcome in enumerate(outcomes, 1):

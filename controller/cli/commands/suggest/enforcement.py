@@ -49,9 +49,9 @@ def enforcement_of(images: Sequence[ObservedImage], policies: Snapshot, now: flo
 
 
 def _match_containers(image: ObservedImage, policies: Snapshot, now: float) -> Iterator[MatchedPolicies]:
-    """Yield the matching policies for every container that runs an image of this repository."""
+    """Yield the matching policies for every container in `image.workloads` whose image is in the repository of `image`."""
     for workload in image.workloads:
-        for subject in workload.subjects:
+        for subject in workload.subjects:  # a subject is the image of a container or of an image volume
             with suppress(Invalid):  # an invalid image name, which `survey.py` has already reported
                 reference = Reference.parse(subject.image)
                 if reference.repository == image.reference.repository:

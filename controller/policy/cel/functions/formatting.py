@@ -1,8 +1,8 @@
 """`text.format(values)` (cel-spec, doc/extensions/strings.md).
 
 `'%s has %.1f'.format(['app', 9.75])` gives `app has 9.8`. A *clause* is `%`, an optional precision, and a letter, the
-*verb*. The result is built from *pieces*, and the budget is checked after every piece, so that a huge result is refused
-before it exists.
+*verb*. The result is built from *pieces*. The `StepBudget` limits the work of an expression, counted in *steps*, and the
+length of its texts. It is checked after every piece, so that a huge result is refused before it exists.
 """
 
 import math
@@ -20,9 +20,9 @@ from controller.policy.cel.values import EvaluationError, TypeValue, UInt, check
 
 _PIECE: Final = re.compile(r"[^%]+|%%|%(?:\.(?P<precision>[0-9]{1,3}))?(?P<verb>.?)", re.DOTALL)
 """Plain text, `%%` for a percent sign, or a clause. Only a clause has the group `verb`."""
-_PIECE_STEPS: Final = 6
+_PIECE_STEPS: Final = 6  # the cost of every piece, in addition to the cost of its length
 _DEFAULT_PRECISION: Final = 6
-_DIGITS_PER_STEP: Final = 4
+_DIGITS_PER_STEP: Final = 4  # formatting a number costs a further step for this many digits
 _NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 
 

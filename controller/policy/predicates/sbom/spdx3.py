@@ -18,6 +18,7 @@ _AI_AND_DATASET_KINDS: Final = frozenset({"ai_AIPackage", "dataset_DatasetPackag
 _PACKAGES: Final = _AI_AND_DATASET_KINDS | {"software_Package"}
 _FILE: Final = "software_File"
 _OTHER_PROFILES: Final = ("security_", "build_")
+"""Prefixes of the types that describe vulnerabilities and builds. SPDX calls such a group of types a profile."""
 _CONCLUDED: Final = "hasconcludedlicense"
 _DECLARED: Final = "hasdeclaredlicense"
 """The types of relationships between a package and its licences, in the spelling of `vocabulary_term`."""
@@ -60,6 +61,7 @@ def _check_is_sbom(graph: Graph, packages: list[Node]) -> None:
         raise Refused(
             Code.SBOM_INCOMPLETE, f"{graph.label} lacks required members", expected="an SpdxDocument", found="none"
         )
+    # A `software_Sbom` object declares the document an SBOM. Without it, objects of other profiles make the kind uncertain.
     if not graph.of_kind("software_Sbom"):
         for node in graph.nodes:
             if kind(node).startswith(_OTHER_PROFILES):
@@ -148,8 +150,10 @@ class _Reader:
         return self._targets_by_origin_and_type.get((self._graph.identifier(origin), relationship_type), ())
 
     def _purls(self, node: Node) -> Iterator[str]:
+        """Yield the package URLs of an object: its own member, and its external identifiers of that type."""
         if purl := self._strict_text(node, "software_packageUrl"):
             yield purl
+        # Any object may have external identifiers. They must not turn a tool or an organization into a package.
         if kind(node).startswith(("software_", *_AI_AND_DATASET_KINDS)):
             for external in map(self._graph.resolve, values(node, "externalIdentifier")):
                 if vocabulary_term(external.get("externalIdentifierType")) in {"packageurl", "purl"}:

@@ -46,7 +46,10 @@ class Graph:
                 self._add_node(node)
 
     def _add_node(self, node: Node) -> None:
-        """Add an object. An equal repetition of an object is skipped, and a different object with its identifier refused."""
+        """Add an object. If its identifier is already in use, skip an equal object, and refuse a different object.
+
+        An object of the `_REPEATABLE_KINDS` is always added. References resolve to the first object with the identifier.
+        """
         identifier = self.identifier(node)
         if not identifier:
             self.nodes.append(node)
@@ -70,7 +73,10 @@ class Graph:
         return identifier
 
     def resolve(self, value: Any) -> Node:
-        """Return the object that a value is, or refers to. It is empty if the document does not contain it."""
+        """Return the object that a value is, or refers to.
+
+        If the document does not contain the object, return `value` if it is a JSON object, and otherwise an empty object.
+        """
         if isinstance(value, dict) and kind(value):
             return value
         if referenced_node := self._by_id.get(self.identifier(value)):
@@ -115,6 +121,7 @@ def _walk_objects(top_nodes: list[Node], label: str) -> Iterator[Node]:
             for name in (*value, kind(value)):  # the names of the members, and the type
                 if ":" in name and _SPDX_NAMESPACE in name:
                     raise _unsupported_form(name, label)
+            # A document without `@graph` is itself the only top node. `_read_prefixes` has checked its `@context`.
             is_whole_document = len(top_nodes) == 1 and value is top_nodes[0] and kind(value) == "SpdxDocument"
             if "@context" in value and not is_whole_document:
                 raise _unsupported_form("@context", label)
