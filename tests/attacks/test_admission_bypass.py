@@ -1,4 +1,4 @@
-"""Attacks 14, 19, 26 and 27 on admission, each through the running webhook."""
+"""Attacks 14, 19, 26 and 27 on admission, sent to the running webhook."""
 
 import copy
 from collections.abc import AsyncIterator
@@ -99,7 +99,7 @@ class TestForgedAnnotations:
 
 
 class TestHiddenImages:
-    """Attack 26, CVE-2023-2727: the only unsigned image is in one field, for each field that can name an image."""
+    """Attack 26, CVE-2023-2727: the only unsigned image is placed in turn in all fields that can name an image."""
 
     @pytest.mark.parametrize("kind", [*KINDS, "Rollout"])
     @pytest.mark.parametrize(

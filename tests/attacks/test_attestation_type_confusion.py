@@ -1,4 +1,4 @@
-"""Attacks 36 and 1: an attestation counts as an image signature, or the reverse, or one attestation type as another."""
+"""Attacks 36 and 1: an attestation counts as an image signature, or the reverse, or an attestation as a different type."""
 
 import json
 from typing import Any

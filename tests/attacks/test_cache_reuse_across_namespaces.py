@@ -1,4 +1,4 @@
-"""Attacks 16 and 33: a cached verdict for one namespace is never used in another, where other policies apply or fail."""
+"""Attacks 16 and 33: a cached verdict is never used in a second namespace, where different policies apply or fail."""
 
 from datetime import UTC, datetime
 from typing import Any
@@ -147,7 +147,7 @@ async def test_a_signer_name_of_a_tenant_is_not_cached_for_cluster_policies(
 async def test_a_validation_that_reads_the_image_name_is_evaluated_for_each_name(
     registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
 ) -> None:
-    """One digest has two tags and one statement. A validation of the tag passes for one of them."""
+    """One digest has two tags and one statement. A validation of the tag passes for a single tag."""
     image = images.image("shop/web", "1", content=b"same")
     also = images.image("shop/web", "2", content=b"same")
     assert image.digest == also.digest

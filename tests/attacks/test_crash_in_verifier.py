@@ -1,6 +1,6 @@
 """Attack 28: a panic or an unusual exception in a verifier reads as success (CVE-2026-44310).
 
-The tests make every function of the product that a verification calls fail, one at a time, in every format.
+The tests make every function of the product that a verification calls fail, in turn, in every format.
 """
 
 import os

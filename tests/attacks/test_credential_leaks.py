@@ -225,7 +225,7 @@ async def test_a_registry_gets_only_its_own_credential() -> None:
 
 @pytest.mark.parametrize("known", [True, False])
 async def test_a_registry_that_names_the_realm_of_another_registry_gets_no_token_of_it(*, known: bool) -> None:
-    """Realm, service and scope are equal, but the token of one registry must not be sent to another."""
+    """Realm, service and scope are equal, but a registry's token must not be sent to a different registry."""
     shared = TokenAuthentication(ALICE, Account("", "", pull=("*",)))
     async with FaultyRegistry(authentication=shared) as registry, Recorder() as foreign:
         image = ImageBuilder(registry).image("shop/web", "1.4")

@@ -1,4 +1,4 @@
-"""A denied package or licence is in the SBOM, in a spelling that one tool writes."""
+"""A denied package or licence is in the SBOM, in a spelling that a particular tool writes."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ EPL, LGPL = "http://www.eclipse.org/legal/epl-v10.html", "http://www.gnu.org/lic
 
 
 def of_package(denied: str, purl: str, name: str = "x", version: str = "") -> str:
-    """The result for one package among many, which is the same in both formats."""
+    """The result for a package in a long list, which is the same in both formats."""
     rule = {"sbom": {"packages": {"deny": [denied]}}}
     version = version or purl.partition("@")[2].partition("?")[0] or "1"
     references = [{"referenceType": "purl", "referenceLocator": purl}]

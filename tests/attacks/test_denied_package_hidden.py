@@ -206,7 +206,7 @@ def test_a_licence_is_denied_in_every_spelling(spelt: str, denied: str) -> None:
     ids=lambda name: name[:24].strip(),
 )
 def test_an_allowed_licence_with_a_restriction_is_denied(name: str) -> None:
-    """Words in other scripts were ignored, and any text after WITH was read as an additional permission."""
+    """Words in non-Latin scripts were ignored, and any text after WITH was read as an additional permission."""
     document = {**bill(CYCLONEDX), "components": [part("pkg:npm/a@1", name="a", licenses=[{"license": {"name": name}}])]}
     found = report_for(document, CYCLONEDX, licenses={"allow": ["MIT"]})
     assert (found.verdict, reason_codes(found)) == (Verdict.DENY, {Code.LICENSE_DENIED})
@@ -225,7 +225,7 @@ def admits(document: Any) -> bool:
 
 
 def _mutations(document: dict[str, Any]) -> Iterator[Any]:
-    """The document with each element replaced by an unusual value or removed, and with many changed characters."""
+    """Copies of the document with an element removed or replaced by an unusual value, and with many changed characters."""
     for path in paths(document):
         for odd in (*ODD_JSON, ...):
             if odd is not ... or path:

@@ -119,7 +119,7 @@ OTHER_KINDS: dict[str, dict[str, Any]] = {
 
 @pytest.mark.parametrize("kind", OTHER_KINDS)
 def test_a_document_that_lists_no_software_is_not_an_sbom(kind: str) -> None:
-    """It contains no denied package, and one passing document is enough, even next to the real SBOM."""
+    """It contains no denied package, and a single passing document is enough, even next to the real SBOM."""
     document = {"bomFormat": "CycloneDX", "specVersion": "1.6", **OTHER_KINDS[kind]}
     found = report_for(document, CYCLONEDX)
     assert found.verdict is Verdict.DENY

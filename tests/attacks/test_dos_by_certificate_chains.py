@@ -43,7 +43,7 @@ def test_a_thousand_certificates_are_rejected_before_any_is_parsed(monkeypatch: 
 
 
 def test_the_path_search_ends_if_every_certificate_seems_to_have_issued_every_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Sixteen authorities have one name and one key, so all seem to issue all certificates. The anchor issued none."""
+    """Sixteen authorities share a name and a key, so all seem to issue all certificates. The anchor issued none."""
     key = signing_key("maze")
     seed = certify(SigstoreCertificateSpec("maze"), key, None)
     maze = [certify(SigstoreCertificateSpec("maze", path_length=number), key, seed) for number in range(LIMIT)]

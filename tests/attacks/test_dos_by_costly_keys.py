@@ -1,4 +1,4 @@
-"""Attack 22: evidence contains keys of its author that are so slow to verify with that other requests get no answer.
+"""Attack 22: evidence contains keys of its author that are so slow to verify with that concurrent requests get no answer.
 
 A small bundle with worthless timestamps stopped the event loop for half a minute: its certificates were compared with one
 another, with an RSA key of 16384 bits. The tests count the verifications (`keys.effort`) and never measure time.
@@ -101,7 +101,7 @@ def with_timestamps(stamps: int, embedded: tuple[bytes, ...], key: SigningKey) -
 
 
 def interchangeable_certificates(key: SigningKey, count: int) -> tuple[bytes, ...]:
-    """Certificates with one name, one key and one identifier: every certificate seems to be the issuer of all."""
+    """Certificates with the same name, key and identifier: every certificate seems to be the issuer of all."""
     private = private_key("maze")
     point = key.private.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
     identifier = x509.SubjectKeyIdentifier(hashlib.sha1(point).digest())  # noqa: S324 - an identifier
@@ -241,7 +241,7 @@ def test_a_checkpoint_that_repeats_its_signature_is_verified_once() -> None:
 
 
 class RecordingAuthority:
-    """An authority that records the thread of each call, and how much was verified until the interruption."""
+    """An authority that records the threads of its calls, and how much was verified until the interruption."""
 
     def __init__(self, verifier: EvidenceVerifier, name: str = "asked") -> None:
         self.name = self.fingerprint = self.description = name

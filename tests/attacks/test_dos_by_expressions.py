@@ -43,7 +43,7 @@ async def test_a_policy_with_a_costly_expression_is_rejected(tmp_path: Path, kin
 
 @pytest.mark.parametrize("text", [CUBE, REGEX, "true && nope"])
 def test_a_stored_policy_with_a_costly_expression_denies_matching_images(text: str) -> None:
-    """An invalid condition excludes nothing: the policy matches every image that its other fields match."""
+    """An invalid condition excludes nothing: the policy matches every image that its remaining fields match."""
     match = {"images": ["registry.example.com/shop/**"], "matchConditions": [{"name": "c", "expression": text}]}
     report = verdict(written(spec(match=match)))
     assert (report.verdict, reason_codes(report)) == ("Deny", {Code.INVALID_POLICY})

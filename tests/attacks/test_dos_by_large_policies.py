@@ -122,7 +122,7 @@ def test_a_failed_compilation_is_not_cached(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_a_policy_is_compiled_again_if_its_dependencies_change() -> None:
-    """A key in a Secret, a trust root, and the ConfigMap of the root: each change takes effect and in the fingerprint."""
+    """A key in a Secret, a trust root, and its ConfigMap: each change takes effect and alters the fingerprint."""
     memory = CompilationCache()
     root = json.dumps(PrivateSigstore().document())
     by_secret = policy_document(
@@ -153,7 +153,7 @@ def test_a_policy_is_compiled_again_if_its_dependencies_change() -> None:
 async def test_many_policy_reviews_of_one_namespace_do_not_block_others(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One review runs at a time. A namespace over its share of waiting reviews is told to try again."""
+    """Reviews run in sequence. A namespace over its share of waiting reviews is told to try again."""
     begun, released = asyncio.Event(), threading.Event()
     loop = asyncio.get_running_loop()
 

@@ -1,4 +1,4 @@
-"""Attack 9: thousands of log entries or timestamps in one bundle (CVE-2024-45395)."""
+"""Attack 9: thousands of log entries or timestamps in a single bundle (CVE-2024-45395)."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A tenant creates many SigningRequests for a silent registry, so that no other namespace can create a request."""
+"""A tenant creates many SigningRequests for a silent registry, so that only its own namespace can create requests."""
 
 import asyncio
 from unittest.mock import create_autospec

@@ -36,7 +36,7 @@ BURST = 4
 
 
 def keys(namespace: str, *names: str, kind: str = "TrustPolicy") -> dict[str, Any]:
-    """A policy whose keys are in the Secrets of these names."""
+    """A policy with keys in the Secrets of these names."""
     written = [{"secretKeyRef": {"namespace": namespace, "name": name, "key": "pub"}} for name in names]
     own = {} if kind == "ClusterTrustPolicy" else {"kind": kind, "namespace": namespace}
     return policy("keys", **own, authorities=[{"name": "release", "keys": written}])

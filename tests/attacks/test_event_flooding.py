@@ -84,7 +84,7 @@ async def test_denials_in_very_many_namespaces_hide_no_break_glass(api: ApiServe
 async def test_each_namespace_gets_an_event_for_its_break_glass(
     api: ApiServer, tmp_path: Path, images: ImageBuilder, registry: EmbeddedRegistry, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One Event for each exception and namespace, with a count and the last image. The first Event has a reserved place."""
+    """An Event per exception and namespace, with a count and the last image. The first Event has a reserved place."""
     now = [0.0]
     monkeypatch.setattr("controller.webhook.cluster_state.EventRecorder", partial(EventRecorder, clock=lambda: now[0]))
     match = {"images": ["*/**"], "namespaces": ["evil", "shop", "night"]}

@@ -1,4 +1,4 @@
-"""Attacks 13, 24 and 37 by a registry: other bytes, another subject, a document with two readings."""
+"""Attacks 13, 24 and 37 by a registry: changed bytes, a wrong subject, a document with two readings."""
 
 import json
 from collections.abc import AsyncIterator
@@ -60,7 +60,7 @@ def _codes(found: Discovery) -> list[tuple[Code, bool]]:
 
 
 async def test_a_wrong_digest_header_is_rejected(registry: FaultyRegistry, image: Image) -> None:
-    """The registry serves Sigward one image under the tag, and names another digest to the runtime (CVE-2022-47633)."""
+    """The registry serves Sigward an image under the tag, and names a different digest to the runtime (CVE-2022-47633)."""
     other = ImageBuilder(registry).image("shop/web", "evil")
     for algorithm in ("sha256", "sha512"):
         lie = str(Digest.of(b"other", algorithm)) if algorithm == "sha512" else str(other.digest)

@@ -190,7 +190,7 @@ def test_an_authority_with_an_expired_certificate_is_rejected() -> None:
 
 
 def test_a_changed_byte_is_rejected_unless_no_signature_covers_it() -> None:
-    """Each byte is flipped. Only a few bytes are not signed."""
+    """All bytes are flipped in turn. Only a few bytes are not signed."""
     document = SIGSTORE.sign_statement(["hashedrekord 2"], stamps=1)
     raw = bundle_evidence(document).material.timestamps[0]
     verifier, accepted = SIGSTORE.authority(), []

@@ -1,4 +1,4 @@
-"""The attacks of README.md on an authority with keys. Each test checks the reason as well as the failure."""
+"""The attacks of README.md on an authority with keys. The tests check the reason as well as the failure."""
 
 import json
 from collections.abc import Callable
@@ -144,7 +144,7 @@ def test_attack_06_a_valid_signature_over_another_kind_of_payload_is_rejected() 
 
 
 def test_attack_06_a_signature_moved_between_formats_is_rejected() -> None:
-    """DSSE also signs type and length, so a signature for one format is invalid in a second format."""
+    """DSSE also signs type and length, so a signature is valid only in its own format."""
     statement_bytes = about(COSIGN_SIGN)
     as_claim = signature(KEY, payload=statement_bytes)
     assert refusal(keyed_verifier(KEY), as_claim).reason.code is Code.MALFORMED

@@ -205,7 +205,7 @@ def test_the_log_annotation_of_another_signature_is_rejected() -> None:
 
 
 def test_an_attestation_stored_with_other_bytes_than_logged_is_rejected() -> None:
-    """The envelope has one more space, but entry and timestamp are for the logged bytes."""
+    """The envelope has an extra space, but entry and timestamp are for the logged bytes."""
     sigstore = PrivateSigstore()
     stored, annotations = sigstore.attest_layer(statement("https://example.com/x"))
     assert sigstore.authority().verify(attestation_layer(stored, annotations), IMAGE, NOW)

@@ -1,7 +1,7 @@
-"""Attack 34: a registry never answers, or a namespace names hundreds of images there, and all other lookups wait.
+"""Attack 34: a registry never answers, or a namespace names hundreds of images there, and unrelated lookups wait.
 
-Each registry and each namespace has a share of the lookups, payload bytes and resolver threads. Lookups beyond the share are
-unknown, and the reason names the share that is used up. Other images are admitted in time.
+Registries and namespaces have shares of the lookups, payload bytes and resolver threads. Lookups beyond the share are
+unknown, and the reason names the share that is used up. Unrelated images are admitted in time.
 """
 
 import asyncio
@@ -67,7 +67,7 @@ def _assert_admitted(report: Report) -> None:
 
 
 async def test_one_namespace_cannot_use_up_the_lookups(faulty_registry: FaultyRegistry, registry: EmbeddedRegistry) -> None:
-    """An image is looked up for another namespace, even if the first one requested it without any share left."""
+    """An image is looked up for a second namespace, even if the first namespace requested it without any share left."""
     silent = faulty_registry.inject(faults.hang())
     image = _signed(registry)
     evil = [f"{faulty_registry.host}/x:{number}" for number in range(20)]
@@ -111,7 +111,7 @@ async def test_a_registry_that_never_answers_cannot_use_up_the_lookups(
 async def test_payloads_that_never_arrive_cannot_use_up_the_payload_bytes(
     faulty_registry: FaultyRegistry, registry: EmbeddedRegistry
 ) -> None:
-    """The limit allows the evidence of four images. A registry and a namespace each have a share of it."""
+    """The limit allows the evidence of four images. Registries and namespaces have shares of it."""
     images = [_attested(faulty_registry, f"shop/slow{number}") for number in range(4)]
     image = _attested(registry, "shop/web")
     silent = faulty_registry.inject(faults.hang(), Kind.BLOB)
@@ -209,7 +209,7 @@ async def test_silent_dns_servers_cannot_use_up_the_resolver_threads(monkeypatch
 async def test_long_envelopes_are_parsed_in_another_thread(
     registry: EmbeddedRegistry, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Decoding 60 MB of base64 takes most of a second. Other requests are answered meanwhile."""
+    """Decoding 60 MB of base64 takes most of a second. Concurrent requests are answered meanwhile."""
     where: dict[str, str] = {}
 
     def read(attachment: Attachment, limits: Limits) -> tuple[Evidence, ...]:
@@ -257,7 +257,7 @@ async def test_a_pod_with_hundreds_of_images_does_not_block_other_reviews(
 
 
 async def test_one_namespace_cannot_use_up_the_requests_to_a_shared_registry(faulty_registry: FaultyRegistry) -> None:
-    """Each namespace has a share of the requests to one host. Without it, 32 names of one namespace used all of them."""
+    """A namespace has a share of the requests to a host. Without it, 32 names of a namespace used all of them."""
     good = _signed(faulty_registry)
     bad = ImageBuilder(faulty_registry).image("shop/unsigned", "1")
     silent = faulty_registry.inject(faults.hang(), path="/proxy/")

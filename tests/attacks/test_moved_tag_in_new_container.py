@@ -91,7 +91,7 @@ async def test_a_moved_tag_does_not_block_unchanged_containers(
 async def test_mutation_pins_exactly_what_validation_evaluates(
     webhook: Webhook, images: ImageBuilder, signed: Image
 ) -> None:
-    """The running container keeps its pinned digest; the new one gets the digest that the tag names now."""
+    """The running container keeps its pinned digest; the new container gets the digest that the tag names now."""
     text = str(signed.reference)
     moved = images.image("shop/web", "1", content=b"another image, unsigned")
     for running in (f"{text}@{signed.digest}", text):

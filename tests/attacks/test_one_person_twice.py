@@ -1,4 +1,4 @@
-"""One person approves through two authorities, or approves the own request under a user name with a prefix."""
+"""The same person approves through two authorities, or approves their own request under a user name with a prefix."""
 
 from collections.abc import AsyncIterator
 from itertools import combinations

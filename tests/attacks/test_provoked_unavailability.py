@@ -81,7 +81,7 @@ async def test_an_internal_address_is_denied(registry: EmbeddedRegistry, images:
 
 
 class SlowAuthority:
-    """An authority whose verification ends only when the test allows it."""
+    """An authority that ends its verification only when the test allows it."""
 
     name = fingerprint = description = "slow"
 

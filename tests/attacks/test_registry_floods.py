@@ -167,7 +167,7 @@ async def test_endless_layers_of_one_referrer_are_limited() -> None:
 
 
 async def test_evidence_of_one_image_shares_one_limit() -> None:
-    """Each piece is within its own limit. Pieces within the shared limit still count."""
+    """No piece exceeds its own limit. Pieces within the shared limit still count."""
     async with FaultyRegistry() as registry:
         image = ImageBuilder(registry).image("shop/web", "1.4")
         blobs = [registry.put_blob("shop/web", bytes([number]) * 200_000) for number in range(5)]

@@ -56,7 +56,7 @@ def rounds(operator: OperatorProcess) -> float:
 
 @contextlib.asynccontextmanager
 async def churning(api: ApiServer, image: str, pause: float) -> AsyncIterator[None]:
-    """Every `pause` seconds a Pod is created and the previous one deleted."""
+    """Every `pause` seconds a Pod is created and the previous Pod deleted."""
 
     async def churn() -> None:
         for number in range(100_000):

@@ -65,7 +65,7 @@ async def test_both_digests_are_revoked(
 async def test_a_platform_listed_by_its_other_digest_is_revoked(
     registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
 ) -> None:
-    """If each platform is evaluated separately, the index needs no signature, so an attacker can write it."""
+    """If the platforms are evaluated separately, the index needs no signature, so an attacker can write it."""
     image = images.image("shop/web", "1")
     signer.sign(image, RELEASE, style=Style.MESSAGE)
     entry = {**image.descriptor(), "digest": str(push_as_sha512(registry, image).digest), "platform": AMD64.document()}

@@ -1,7 +1,7 @@
 """Attacks 11 and 25: a revoked log, timestamp authority or certificate log still proves a signature's time or signer.
 
 A revoked key counts for nothing, not even as proof that a signature was in a log or when it was made. Its holder could
-otherwise sign today with an expired certificate, or with a key whose validity period is over.
+otherwise sign today with an expired certificate, or with a key after its validity period.
 """
 
 import hashlib

@@ -1,6 +1,6 @@
 """A faulty answer "revoked" counted as no answer: with `revocation: Soft` the revoked signer's signature passed.
 
-Each fault is tried in an answer about a revoked certificate and in one about a good certificate. No fault hides a
+All faults are tried in answers about a revoked and about a good certificate. No fault hides a
 revocation. The tables list the faults with which an answer may still mean "good".
 """
 

@@ -33,7 +33,7 @@ def twice_timed(by: PrivateSigstore, **holder: Any) -> Evidence:
 
 
 def of_member(name: str, span: Span) -> tuple[Evidence, EvidenceVerifier]:
-    """A trusted root in which one kind of member is valid only during `span`."""
+    """A trusted root in which a chosen kind of member is valid only during `span`."""
     by = PrivateSigstore()
     document = copy.deepcopy(by.document())
     for entry in document[name]:

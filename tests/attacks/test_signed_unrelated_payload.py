@@ -70,7 +70,7 @@ def test_an_unrelated_payload_by_an_openpgp_key_is_rejected(content: bytes) -> N
 
 
 def test_a_signed_document_in_the_format_of_another_is_rejected() -> None:
-    """A claim in an envelope, a statement as a claim, a Notary Project payload as both. Each signature is valid."""
+    """A claim in an envelope, a statement as a claim, a Notary Project payload as both. All signatures are valid."""
     by = signer()
     beside = company.beside(by, *by.chain[1:])
     documents: list[Any] = [

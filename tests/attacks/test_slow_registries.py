@@ -26,7 +26,7 @@ _PATIENT = QUICK.model_copy(update={**PATIENT, "retry_after_longest": 3600.0})
 
 
 async def _undecided(pending: Awaitable[object], host: str) -> Undecided:
-    """The error of a lookup whose deadline passes while it waits for `host`."""
+    """The error of a lookup that reaches its deadline while it waits for `host`."""
     with pytest.raises(Undecided) as caught, begin_lookup(_TIME) as under_way:
         await timed_out(pending, _TIME, lambda: under_way.waiting_for == (host,))
     assert caught.value.reason.code is Code.UNREACHABLE

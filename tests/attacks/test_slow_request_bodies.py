@@ -1,4 +1,4 @@
-"""Slowloris: a client announces reviews and does not send them. Other requests must still get an answer."""
+"""Slowloris: a client announces reviews and does not send them. Complete requests must still get an answer."""
 
 import asyncio
 from collections.abc import AsyncIterator
@@ -20,7 +20,7 @@ LONGEST = b"Content-Length: %d" % Limits().review_bytes
 
 @asynccontextmanager
 async def webhook_with_idle_requests(folder: Path, header: bytes, **limits: Any) -> AsyncIterator[Webhook]:
-    """A webhook with `IDLE` open POST requests whose bodies never arrive."""
+    """A webhook with `IDLE` open POST requests that never send their bodies."""
     webhook = Webhook(folder / "app", {}, Settings(limits=Limits(lame_duck=0, drain=5, **_LONG, **limits)))
     async with webhook:
         writers = []

@@ -22,7 +22,7 @@ from tests.support.signers.pki import signer as issue
 
 
 def certificate_with_status_url(place: str, url: str) -> Issued:
-    """A certificate whose status is at `url`."""
+    """A certificate with the status address `url`."""
     return issue(ocsp=(url,)) if place == "ocsp" else issue(lists=(url,))
 
 

@@ -87,7 +87,7 @@ async def test_an_unpinned_pod_under_an_enforcing_policy_gets_a_warning(
 async def test_pinning_resolves_only_images_that_a_policy_matches(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signed: Image
 ) -> None:
-    """A dry run of one Pod with many slow registries would otherwise use up all lookups."""
+    """A dry run of a single Pod with many slow registries would otherwise use up all lookups."""
     other = images.image("elsewhere/web", "1")
     about = policy("corp", authorities=[authority("release", RELEASE)], match={"images": ["*/shop/**"]})
     async with Webhook(tmp_path / "app", {"corp": about}, local(registry.host)) as webhook:

@@ -1,4 +1,4 @@
-"""Attack 10: a key that signs both as a bare key and with its certificate is one signer.
+"""Attack 10: a key that signs both as a bare key and with its certificate counts as a single signer.
 
 If a policy revokes a key, the certificates of this key and the certificates that it issued are revoked, too.
 """
@@ -71,7 +71,7 @@ def test_two_certificates_of_one_key_are_one_signer() -> None:
 
 @pytest.mark.parametrize("which", range(3))
 def test_a_revoked_key_anywhere_in_the_chain_revokes_the_certificate(which: int) -> None:
-    """One cluster policy trusts the chain, and another one revokes the key."""
+    """A cluster policy trusts the chain, and a second policy revokes the key."""
     x509 = {"stores": {"ca": {"pem": root().pem.decode()}}, "identities": [ACME]}
     trusting = policy_document(spec({"name": "pki", "x509": x509}))
     revoking = policy_document(

@@ -1,4 +1,4 @@
-"""Attack 10: one key or log meets a threshold by counting several times (CVE-2026-49834)."""
+"""Attack 10: a single key or log meets a threshold by counting several times (CVE-2026-49834)."""
 
 from typing import Any
 
@@ -80,7 +80,7 @@ def test_an_envelope_signed_twice_by_one_key_counts_once() -> None:
 
 @pytest.mark.parametrize("beside", ["in one bundle", "in two bundles"])
 def test_the_same_log_twice_counts_once(beside: str) -> None:
-    """CVE-2026-49834 counted each entry of one log as another witness. Entries prove a time, never a signer."""
+    """CVE-2026-49834 counted entries of the same log as separate witnesses. Entries prove a time, never a signer."""
     by = PrivateSigstore("private")
     holder, content = by.holder(), statement(COSIGN_SIGN)
     pieces = [["dsse", "dsse"]] if beside == "in one bundle" else [["dsse"], ["dsse"]]

@@ -1,4 +1,4 @@
-"""Attack 10: a key in OpenPGP and in PEM form is one signer. A revocation applies to both forms."""
+"""Attack 10: a key in OpenPGP and in PEM form counts as a single signer. A revocation applies to both forms."""
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ed25519

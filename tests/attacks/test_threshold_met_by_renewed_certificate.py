@@ -1,4 +1,4 @@
-"""A person whose certificate was renewed with another key is one signer, whichever trust anchor the chain leads to.
+"""A certificate and its renewal with a new key are the same signer, whichever trust anchor the chain leads to.
 
 The anchor depends on the chain that the signature contains. A signer must not become two signers by leaving out the chain.
 """

@@ -1,4 +1,4 @@
-"""Attacks 2, 3 and 24: a signature combined from parts that are each genuine elsewhere.
+"""Attacks 2, 3 and 24: a signature combined from parts that are genuine elsewhere.
 
 There are three signatures: by a signer trusted for this image, by a signer trusted for another image, and by an untrusted
 signer with a complete Sigstore instance on this image. Of all combinations of their parts, only the first signature itself
@@ -56,12 +56,12 @@ class Shape:
 
 
 def held(by: PrivateSigstore, digest: Digest) -> CertifiedKey:
-    """A certificate for a key that makes no other signature."""
+    """A certificate for a key that signs nothing else."""
     return by.ca.certify(signing_key(f"ephemeral for {digest}"))
 
 
 def as_parts(payload: bytes, annotations: Mapping[str, str]) -> Parts:
-    """A layer's parts. Certificate and chain are one part."""
+    """A layer's parts. Certificate and chain form a single part."""
     hints = {name: text for name, text in annotations.items() if name not in {CERTIFICATE, CHAIN}}
     return {"payload": payload, **hints, CERTIFICATE: (annotations[CERTIFICATE], annotations[CHAIN])}
 

@@ -1,4 +1,4 @@
-"""Attack 21: a TrustPolicy reads the Secrets of other namespaces or makes calls (CVE-2026-22039 and similar).
+"""Attack 21: a TrustPolicy reads the Secrets of foreign namespaces or makes calls (CVE-2026-22039 and similar).
 
 Such a policy is rejected when it is written. If it is stored anyway (by an older version, or while the webhook was
 unavailable), it causes no request and its keys are not trusted.
@@ -126,7 +126,7 @@ async def test_an_internal_host_that_only_a_tenant_names_is_not_contacted(
 async def test_expressions_of_a_tenant_are_evaluated_only_in_its_own_namespace(
     api: ApiServer, tmp_path: Path, registry: EmbeddedRegistry
 ) -> None:
-    """They reveal nothing about other namespaces, and no labels of other namespaces are fetched for them."""
+    """They reveal nothing about foreign namespaces, and no labels of such namespaces are fetched for them."""
     spy = {"images": ["*/**"], "matchConditions": [{"name": "spy", "expression": "namespace.labels['secret'] == 'yes'"}]}
     spying = policy("own", kind="TrustPolicy", namespace="shop", authorities=[authority("release", RELEASE)], match=spy)
     put(api, spying, {**named("shop"), "metadata": {"name": "shop", "labels": {"secret": "yes"}}})
@@ -145,7 +145,7 @@ async def test_expressions_of_a_tenant_are_evaluated_only_in_its_own_namespace(
 async def test_a_trust_policy_causes_no_lookup_and_no_pinning_in_other_namespaces(
     tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder
 ) -> None:
-    """The policy matches every image, but only in its own namespace. Pods of other namespaces stay unchanged."""
+    """The policy matches every image, but only in its own namespace. Pods outside it stay unchanged."""
     own = policy("own", kind="TrustPolicy", namespace="shop", match=MATCH, authorities=[authority("release", RELEASE)])
     image = str(images.image("shop/web", "1").reference)
     registry.requests.clear()

@@ -1,4 +1,4 @@
-"""A platform whose manifest could not be fetched hides behind a platform whose failure an exception lifts.
+"""An exception lifts the failure of a platform, and so hides a second platform with an unavailable manifest.
 
 Only an exception that names the requirement lifts the result of an unchecked platform. A report that depends on it is not
 cached.

@@ -25,7 +25,7 @@ EXPIRED = 601
 
 
 class Site:
-    """An image in a registry, and a gate that reads two entries of a tag in each round."""
+    """An image in a registry, and a gate that reads two entries of a tag per round."""
 
     def __init__(self, registry: FaultyRegistry, gate: RunningGate) -> None:
         self.registry, self.gate, self.signer = registry, gate, Signer(registry)

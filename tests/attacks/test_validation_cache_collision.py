@@ -1,4 +1,4 @@
-"""Attacks 21 and 33: the validations of one policy get the cached results of another policy."""
+"""Attacks 21 and 33: the validations of a policy get the cached results of a different policy."""
 
 import asyncio
 import threading
@@ -118,7 +118,7 @@ async def test_nothing_is_verified_after_the_deadline() -> None:
 
 
 async def test_slow_validations_of_one_namespace_do_not_delay_another() -> None:
-    """The validations of all TrustPolicies share one thread, and the namespaces take turns."""
+    """The validations of all TrustPolicies share a thread, and the namespaces take turns."""
     order: list[str] = []
     waits = threading.Event()
     name_of: dict[str, str] = {}

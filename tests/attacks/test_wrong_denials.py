@@ -104,7 +104,7 @@ def _sign_with(registry: FaultyRegistry, image: Image, form: str) -> None:
 
 
 async def test_an_image_that_is_signed_every_night_is_admitted(registry: FaultyRegistry, image: Image) -> None:
-    """Each new signature is added at the end. The current key did not make the old signatures."""
+    """New signatures are added at the end. The current key did not make the old signatures."""
     nights = [signing_key(f"night {number}") for number in range(70)]
     Signer(registry).sign(image, *nights)
     report = await _evaluate(image, _SIGNED)
@@ -132,7 +132,7 @@ def _spdx(*packages: dict[str, Any]) -> dict[str, Any]:
 
 
 def _by_apko(kind: str) -> dict[str, Any]:
-    """An image or one of its layers. They differ only in the URL's `mediaType`."""
+    """An image or a layer of it. They differ only in the URL's `mediaType`."""
     digest = f"sha256:{64 * 'a'}"
     purl = f"pkg:oci/image@{digest}?mediaType=application%2Fvnd.oci.image.{kind}&os=linux"
     return {"name": digest, "versionInfo": digest, "externalRefs": [{"referenceType": "purl", "referenceLocator": purl}]}
@@ -169,7 +169,7 @@ async def test_an_operating_system_in_cyclonedx_needs_no_licence(registry: Fault
 
 
 async def test_layers_without_a_version_are_accepted(registry: FaultyRegistry, image: Image) -> None:
-    """Kubernetes' `bom` lists each layer only by its digest."""
+    """Kubernetes' `bom` lists layers only by their digests."""
     layer = {"name": f"sha256:{64 * 'b'}", "versionInfo": "", "checksums": []}
     Signer(registry).attest(image, signing_key(), predicate_type=_SPDX, predicate=_spdx(_MUSL, layer))
     assert (await _evaluate(image, {"name": "listed", "sbom": {}})).verdict is Verdict.ALLOW

@@ -40,7 +40,7 @@ def corp(*require: dict[str, Any]) -> dict[str, Any]:
 
 
 def for_the_tenants_login(behaviour: Behaviour) -> Behaviour:
-    """The registry answers the tenant's login with `behaviour`, and other requests normally."""
+    """The registry answers the tenant's login with `behaviour`, and the remaining requests normally."""
 
     async def behave(call: Call) -> web.StreamResponse:
         tenant = call.request.headers.get("Authorization") == HEADER
@@ -64,7 +64,7 @@ async def closed() -> AsyncIterator[FaultyRegistry]:
 
 @pytest.fixture
 def settings(closed: FaultyRegistry, tmp_path: Path) -> Settings:
-    """A controller whose own login reads the registry."""
+    """A controller with its own login for the registry."""
     return local(closed.host, limits=LIMITS, docker_config=own_config(tmp_path, closed.host))
 
 
@@ -138,7 +138,7 @@ async def test_a_login_that_reads_the_image_but_not_its_evidence_hides_none(
 async def test_many_wrong_logins_do_not_make_the_registry_unavailable(
     api: ApiServer, tmp_path: Path, closed: FaultyRegistry, settings: Settings
 ) -> None:
-    """Each rejection takes 50 seconds, so the request reaches its deadline. The registry answered, so it is available."""
+    """A rejection takes 50 seconds, so the request reaches its deadline. The registry answered, so it is available."""
     names = [f"wrong{number}" for number in range(8)]
     for name in names:
         put(api, pull_secret(name, closed.host, Account(name, "wrong")))

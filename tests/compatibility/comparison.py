@@ -1,6 +1,6 @@
 """Find the differences between two versions that break a user of the older version.
 
-A later version may add items, accept more and write more. Each difference that breaks a user is one line of text:
+A later version may add items, accept more and write more. A difference that breaks a user becomes a line of text:
 `settings: cache.tagTtl: default: released 60, present 30`.
 """
 
@@ -28,7 +28,7 @@ _LAST_WORD: Final = re.compile(r"\|[a-z]+(?=\))")
 
 
 def differences(section: str, released: Items, present: Items, *, written: bool = False) -> Iterator[str]:
-    """Yield each difference that breaks a user of `released`.
+    """Yield the differences that break a user of `released`.
 
     Args:
         section: Name of this part of the interface.
@@ -76,7 +76,7 @@ def _may_be_written(key: str, before: Any, after: Any) -> bool:
 
 
 def _contains(whole: Any, part: Any) -> bool:
-    """Whether `whole` has every member of `part`, both lists or both mappings. Different texts do not contain each other."""
+    """Whether `whole` has every member of `part`, both lists or both mappings. Different texts never match."""
     if isinstance(whole, str) or isinstance(part, str):
         return False
     if isinstance(part, dict):

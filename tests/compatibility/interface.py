@@ -237,6 +237,6 @@ SECTIONS: Final[Mapping[str, Callable[[], Items]]] = {
 
 
 def text(items: Items) -> str:
-    """Return `items` as JSON with one item on each line."""
+    """Return `items` as JSON with an item per line."""
     lines = [f" {json.dumps(name)}: {json.dumps(item, sort_keys=True, default=str)}" for name, item in sorted(items.items())]
     return "{\n" + ",\n".join(lines) + "\n}\n"

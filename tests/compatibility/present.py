@@ -1,6 +1,6 @@
 """Everything that the compatibility tests take from the Python modules of the product.
 
-Python modules are internal and may be renamed: then this file changes, and no other file of these tests.
+Python modules are internal and may be renamed: of these tests, only this file then changes.
 """
 
 from typing import Any
@@ -17,7 +17,7 @@ def codes() -> list[str]:
 
 
 def lint_rules() -> dict[str, str]:
-    """Return the severity of each lint rule by its name."""
+    """Return the severities of the lint rules by name."""
     return {name: rule.severity.value for name, rule in RULES.items()}
 
 

@@ -30,7 +30,7 @@ _KUBERNETES: Final = ("x-kubernetes-int-or-string", "x-kubernetes-list-map-keys"
 
 
 def fields(schema: Mapping[str, Any], name: str = "") -> Items:
-    """Return each field of `schema` by its path: `spec.authorities[].keys[].pem`; `*` stands for any key of a mapping."""
+    """Return the fields of `schema` by path: `spec.authorities[].keys[].pem`; `*` stands for any key of a mapping."""
     found: Items = {}
     for path, item in _walk(schema, schema.get("$defs", {}), name):
         merged = found.setdefault(path, {})

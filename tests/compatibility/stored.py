@@ -69,7 +69,7 @@ async def _by_the_operator(folder: Path, corp: dict[str, Any], images: list[str]
 
 
 async def cached_verdicts(server: CacheServer, now: float, corp: dict[str, Any], images: list[str]) -> list[bool]:
-    """Return whether a new replica with this shared cache admits each image."""
+    """Return per image whether a new replica with this shared cache admits it."""
     own = {
         "registries": {HOST: {"insecure": True, "privateAddress": True}},
         "roots": {"refresh": "0s"},
@@ -92,7 +92,7 @@ async def _shared_cache(corp: dict[str, Any], images: list[str]) -> dict[str, An
 
 
 async def _signing(registry: EmbeddedRegistry) -> dict[str, Any]:
-    """A Signer, and its request with one of two approvals and after the signature."""
+    """A Signer, and its request after the first of two approvals and after the signature."""
     release = Release(registry)
     await release.request()
     release.approve("alice")

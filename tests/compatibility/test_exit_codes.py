@@ -1,4 +1,4 @@
-"""Commands end with the exit codes of the released version: `exits.json` has a command line and its code on each line."""
+"""Commands end with the exit codes of the released version: `exits.json` has a command line and its code per line."""
 
 import json
 import os

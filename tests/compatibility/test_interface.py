@@ -1,4 +1,4 @@
-"""The interface of each released version is still there: see `docs/reference/compatibility.md`."""
+"""The interfaces of all released versions are still there: see `docs/reference/compatibility.md`."""
 
 import json
 from typing import Final

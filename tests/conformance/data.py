@@ -1,4 +1,4 @@
-"""Test data of other projects.
+"""Test data of third-party projects.
 
 If the environment variable `SIGWARD_CONFORMANCE` names a folder, tests fail where its data is missing. Without the
 variable, they use the data that `make conformance-data` has fetched, and are skipped without it.

@@ -15,7 +15,7 @@ _SECONDS: Final = 600
 
 
 class Source(msgspec.Struct, forbid_unknown_fields=True):
-    """Files and folders of one commit. `paths` lists their names by the folder that contains them."""
+    """Files and folders of a commit. `paths` lists their names by the folder that contains them."""
 
     repository: str
     commit: str
@@ -27,7 +27,7 @@ class FetchError(Exception):
 
 
 def read_sources(path: Path) -> dict[str, list[Source]]:
-    """Return the sources of each project."""
+    """Return the sources by project."""
     return msgspec.yaml.decode(path.read_bytes(), type=dict[str, list[Source]])
 
 

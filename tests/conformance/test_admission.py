@@ -73,7 +73,7 @@ def no_names(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 async def webhook(tmp_path: Path, registry: EmbeddedRegistry) -> AsyncIterator[Webhook]:
-    """A webhook with one policy for every image. It reaches only loopback addresses."""
+    """A webhook with a policy that matches every image. It reaches only loopback addresses."""
     settings = local(registry.host, limits=Limits(lame_duck=0))
     async with Webhook(
         tmp_path / "app", {"all": policy("all", authorities=[authority("release", KEY)])}, settings

@@ -1,6 +1,6 @@
 """Compare Sigward with an independent verifier, sigstore-python, on bundles of the tests' private Sigstore.
 
-Without a second verifier, the fakes and Sigward could share a mistake. sigstore-python supports one shape: an EC leaf
+Without a second verifier, the fakes and Sigward could share a mistake. sigstore-python supports a single shape: an EC leaf
 certificate and exactly one log entry with an inclusion proof (hashedrekord and dsse of Rekor 1, hashedrekord of Rekor 2).
 Sigward never accepts a bundle that sigstore-python refuses.
 """
@@ -166,7 +166,7 @@ LEAF_CERTIFICATES: dict[str, Any] = {
 
 
 def generated(shape: str, choose: random.Random) -> tuple[dict[str, Any], str]:
-    """A bundle whose certificate, log, timestamp or content may be unusual, and a description of the differences."""
+    """A bundle with a possibly unusual certificate, log, timestamp or content, and a description of the differences."""
     message, logs, stamps = SHAPES[shape]
     odd = choose.choice((*LEAF_CERTIFICATES, *[""] * 8))
     holder = LEAF_CERTIFICATES[odd]() if odd else SIGSTORE.holder()

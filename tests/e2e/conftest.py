@@ -1,4 +1,4 @@
-"""One cluster for the suite and one installation in it, a namespace for each test.
+"""The suite shares a cluster and an installation. Tests have their own namespaces.
 
 Without the required programs the tests are skipped, or fail if the suite is required.
 """
@@ -130,6 +130,6 @@ def replica(installation: Installation) -> Iterator[Replica]:
 
 @pytest.fixture
 def shop(cluster: Cluster, registry: FaultyRegistry, namespace: str, replica: Replica) -> Iterator[Shop]:
-    """A namespace whose Pods are verified. Its policies are deleted afterwards."""
+    """A namespace in which Pods are verified. Its policies are deleted afterwards."""
     with namespace_shop(cluster, registry, namespace, "sigward-system", replica) as shop:
         yield shop

@@ -50,7 +50,7 @@ def honest(shop: Shop, path: str) -> Image:
 
 
 def documents(shop: Shop, chart: Path, folder: Path) -> list[Document]:
-    """Return the objects for the release of `chart`. Together they use each field of each kind, or this fails."""
+    """Return the objects for the release of `chart`. Together they use all fields of all kinds, or this fails."""
     images, namespace = {"images": [f"{shop.registry.host}/shop/*"]}, shop.namespace
     complete = _policy(shop)
     own = {key: value for key, value in complete.items() if key not in _CLUSTER_ONLY}
@@ -90,7 +90,7 @@ def _below(path: str, key: str, known: set[str]) -> str:
 
 
 def _only(value: Any, known: set[str], path: str = "") -> Any:
-    """Return `value` without the fields whose paths are not `known`."""
+    """Return `value` with only the fields at `known` paths."""
     if isinstance(value, Mapping):
         return {key: _only(each, known, own) for key, each in value.items() if (own := _below(path, key, known)) in known}
     return [_only(each, known, f"{path}[]") for each in value] if isinstance(value, list) else value

@@ -15,7 +15,7 @@ from tests.e2e.replicas import MUTATING, NO_CHECK, VALIDATING, Installation, Rep
 
 @dataclass
 class Fresh(Installation):
-    """A release with the operator and the default values, which verifies Pods of one namespace.
+    """A release with the operator and the default values, which verifies the Pods of a single namespace.
 
     Attributes:
         namespace: The verified namespace.

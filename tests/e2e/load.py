@@ -17,7 +17,7 @@ class Load:
     Attributes:
         pause: Seconds that a worker waits before each Pod.
         admitted: The number of admitted Pods.
-        failed: The error messages of the other Pods.
+        failed: The error messages of the remaining Pods.
     """
 
     own: Own
@@ -29,7 +29,7 @@ class Load:
 
     @property
     def answers(self) -> int:
-        """The number of admitted and of other Pods."""
+        """The number of Pods that were admitted, and that were not."""
         return self.admitted + len(self.failed)
 
     async def run(self) -> None:

@@ -1,6 +1,6 @@
 """A TCP proxy between the processes: a connection that tests can cut, and the address of a Service with several replicas.
 
-No kube-proxy runs, so `Network` replaces it: each new connection goes to a ready endpoint, and a change of readiness
+No kube-proxy runs, so `Network` replaces it: a new connection goes to a ready endpoint, and a change of readiness
 does not affect existing connections. As for the kubelet, a replica is ready if its `/readyz` answers so.
 """
 
@@ -25,7 +25,7 @@ class Network:
     Args:
         loop: The event loop of the proxy.
         listen: The address for incoming connections.
-        targets: Returns the possible targets; called for each connection.
+        targets: Returns the possible targets; called per connection.
 
     Attributes:
         place: The address of the proxy.

@@ -35,7 +35,7 @@ def named(image: Image | str) -> str:
 
 
 def pod(name: str, namespace: str, image: Image | str, **more: Any) -> Document:
-    """A Pod of one container."""
+    """A Pod with a single container."""
     return _with_name(workload("Pod", pod_spec(named(image), **more), namespace=namespace, labels=dict(_LABELS)), name)
 
 
@@ -50,7 +50,7 @@ def spec_with(place: str, image: Image | str, other: Image | str) -> Document:
 
 
 def every_kind(namespace: str, spec: Document) -> list[Document]:
-    """One object of each kind, named after the kind."""
+    """An object per kind, named after the kind."""
     return [workload_object(kind, namespace, spec) for kind in KINDS]
 
 

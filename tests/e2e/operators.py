@@ -1,4 +1,4 @@
-"""A release whose operator manages the serving certificate, as by default in the chart."""
+"""A release in which the operator manages the serving certificate, as by default in the chart."""
 
 import sys
 from collections.abc import Iterator

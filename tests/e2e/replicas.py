@@ -1,4 +1,4 @@
-"""Sigward in the cluster: Helm's own code installs the chart, and the tests start each process as its pod would.
+"""Sigward in the cluster: Helm's own code installs the chart, and the tests start the processes as their Pods would.
 
 No kubelet runs. A replica is a process on this machine, with the arguments and the settings file of the chart's
 Deployment and the token of the chart's ServiceAccount; the chart's webhook configuration reaches it through its Service.
@@ -62,7 +62,7 @@ class Replica:
         return self.metric("sigward_policy_snapshot_hash") != int(snapshot_of().fingerprint[:_FINGERPRINT_DIGITS], 16)
 
     def audit(self, namespace: str = "") -> list[dict[str, Any]]:
-        """The audit lines so far, of one namespace or of all."""
+        """The audit lines so far, of a namespace or of the whole cluster."""
         lines = [json.loads(line) for line in complete_lines(self.log) if '"sigward.audit"' in line]
         return [line for line in lines if not namespace or line.get("namespace") == namespace]
 

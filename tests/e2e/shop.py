@@ -45,7 +45,7 @@ class Shop:
         return ImageBuilder(self.registry).image(path, tag)
 
     def corp(self, *keys: Any, name: str = "corp", **fields: Any) -> Document:
-        """A cluster policy that matches the registry's images and trusts one authority."""
+        """A cluster policy that matches the registry's images and trusts a single authority."""
         match = {"images": [f"{self.registry.host}/**"]}
         trusted = [authority("release", *(keys or (RELEASE,)))]
         return policy(name, **{"match": match, "authorities": trusted, **fields})

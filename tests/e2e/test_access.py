@@ -1,4 +1,4 @@
-"""The roles of docs/guides/operations/access.md allow each kind of user its work, and no more."""
+"""The roles of docs/guides/operations/access.md allow users the work of their role, and no more."""
 
 import re
 from collections.abc import Iterator

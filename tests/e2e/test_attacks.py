@@ -1,4 +1,4 @@
-"""Attacks on a replica in a cluster (rows 27, 30, 34, 39 and 40); other attack tests are in the file of their feature."""
+"""Attacks on a replica in a cluster (rows 27, 30, 34, 39 and 40); further attack tests are in the file of their feature."""
 
 import json
 from collections.abc import Iterator
@@ -102,7 +102,7 @@ def test_a_registry_cannot_redirect_to_an_internal_service(
 def test_a_reference_to_an_internal_address_is_not_requested(
     shop: Shop, replica: Replica, internal_service: Recorder, host: str
 ) -> None:
-    """Row 40: a service on the node. `tests/unit/registry/test_addresses.py` covers the other internal addresses."""
+    """Row 40: a service on the node. `tests/unit/registry/test_addresses.py` covers the remaining internal addresses."""
     shop.enforce(policy("all", authorities=[authority("release", signing_key("release"))]))
     done = shop.create("inside", f"{internal_service.host.replace('127.0.0.1', host)}/shop/web:1")
     assert done.returncode != 0

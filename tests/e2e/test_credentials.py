@@ -37,7 +37,7 @@ def private_installation(
     open_registry: FaultyRegistry,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[Installation]:
-    """An installation whose settings have both registries."""
+    """An installation with both registries in its settings."""
     folder = tmp_path_factory.mktemp("guarded")
     made = Installation(cluster, folder, "sigward-guarded", settings(closed_registry.host, open_registry.host))
     made.install()
@@ -60,7 +60,7 @@ def private(
     private_installation: Installation,
     private_replica: Replica,
 ) -> Iterator[Shop]:
-    """A namespace whose images are in the closed registry, under an enforced policy."""
+    """A namespace with images in the closed registry, under an enforced policy."""
     closed_registry.requests.clear()
     with namespace_shop(cluster, closed_registry, namespace, private_installation.name, private_replica) as shop:
         shop.enforce()

@@ -49,7 +49,7 @@ def deployment(team: str, name: str, image: Image) -> Document:
 
 
 def going_live() -> Iterator[tuple[str, str]]:
-    """Each command with its output. `…` stands for any text."""
+    """The commands with their outputs. `…` stands for any text."""
     page = (REPOSITORY / "docs/guides/operations/installation.md").read_text(encoding="utf-8")
     section = page.partition("## Going live")[2].partition("\n## ")[0]
     return iter(re.findall(r"^ +\$ (.+)\n((?: +[^$ ].*\n)+)", section, re.MULTILINE))
@@ -104,7 +104,7 @@ class Week:
 
 @pytest.fixture
 def week(cluster: Cluster, loop: Loop, tmp_path: Path) -> Iterator[Week]:
-    """Workloads that run before Sigward is installed. Their registry is not that of other tests."""
+    """Workloads that run before Sigward is installed. They have their own registry."""
     registry = FaultyRegistry()
     loop.run(registry.start())
     places = [(team, f"app-{number}") for number in range(10) for team in TEAMS]

@@ -48,7 +48,7 @@ def release(cluster: Cluster, open_registry: FaultyRegistry, tmp_path_factory: p
 
 @pytest.fixture
 def shop(cluster: Cluster, registry: FaultyRegistry, namespace: str, release: Installation) -> Iterator[Shop]:
-    """A namespace whose Pods the release verifies."""
+    """A namespace in which the release verifies Pods."""
     with namespace_shop(cluster, registry, namespace, release.name) as shop:
         yield shop
 

@@ -1,4 +1,4 @@
-"""The chart under Helm 3, which deletes webhook configurations after everything else. All other tests use Helm 4.
+"""The chart under Helm 3, which deletes webhook configurations after everything else. The remaining tests use Helm 4.
 
 They are skipped where no program `helm3` (`helm.sh/helm/v3/cmd/helm`) is in .build/tools or on PATH.
 """

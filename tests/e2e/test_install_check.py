@@ -33,7 +33,7 @@ FAILED = (HelmError, AssertionError)
 
 @pytest.fixture(scope="module", autouse=True)
 def _only_release(installation: Installation, replica: Replica) -> Iterator[None]:
-    """Remove the webhooks of the suite's own release. They would answer the check of every other release."""
+    """Remove the webhooks of the suite's own release. They would answer the check of a test's release."""
     installation.pause()
     yield
     installation.configure()

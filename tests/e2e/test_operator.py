@@ -294,7 +294,7 @@ def test_status_requests_each_replica_through_the_api_server(release: Operated, 
 
 
 def test_a_weakened_webhook_configuration_is_reported(release: Operated, shop: Shop, operator: Operator) -> None:
-    """The validating configuration is replaced by one without webhooks."""
+    """The validating configuration is replaced by a configuration without webhooks."""
     cluster = release.cluster
     missing = 'sigward_webhook_gaps{webhook="validate.sigward.dev",what="missing"}'
     until(lambda: "sigward_webhook_gaps{" not in operator.page(), "nothing is let past")

@@ -1,4 +1,4 @@
-"""Installations and upgrades whose result depends on the state of the cluster, under Helm 3 and Helm 4."""
+"""Installations and upgrades that depend on the state of the cluster, under Helm 3 and Helm 4."""
 
 import itertools
 from collections.abc import Iterator

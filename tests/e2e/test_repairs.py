@@ -71,7 +71,7 @@ def differences(cluster: Cluster) -> dict[str, str]:
 
 
 def run_in_shell(command: str) -> None:
-    """Run a printed line in a shell, where `kubectl` is the one of this suite."""
+    """Run a printed line in a shell, where `kubectl` names this suite's program."""
     path = f"{tools.find('kubectl').parent}{os.pathsep}{os.environ['PATH']}"
     with tempfile.TemporaryDirectory() as home:  # kubectl keeps a cache there
         environment = {"PATH": path, "HOME": home}

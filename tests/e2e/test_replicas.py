@@ -98,7 +98,7 @@ def test_a_new_replica_receives_requests(shop: Shop, loop: Loop, own: Own, pair:
 
 
 def test_a_certificate_rotation_fails_no_admission(shop: Shop, loop: Loop, own: Own, pair: Pair) -> None:
-    """The new CA is trusted beside the old one before the new leaf is served. Open connections continue."""
+    """The new CA is trusted beside the old CA before the new leaf is served. Open connections continue."""
 
     def rotate() -> None:
         expiry = "sigward_certificate_expiry_timestamp_seconds"

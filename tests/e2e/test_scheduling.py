@@ -22,7 +22,7 @@ ROLLOUTS = 3
 
 @contextmanager
 def nodes(cluster: Cluster, *zones: str) -> Iterator[None]:
-    """Create a node for each zone. Empty text stands for a node without the label."""
+    """Create a node per zone. Empty text stands for a node without the label."""
     names = [f"scheduled-{number}" for number in range(len(zones))]
     for name, zone in zip(names, zones, strict=True):
         labels = {"kubernetes.io/hostname": name, "kubernetes.io/os": "linux", **({ZONE: zone} if zone else {})}
@@ -37,13 +37,13 @@ def nodes(cluster: Cluster, *zones: str) -> Iterator[None]:
 
 
 class Replicas:
-    """The chart's Deployment, for a scheduler that leaves the Pods of other tests alone."""
+    """The chart's Deployment, for a scheduler that handles only this test's Pods."""
 
     def __init__(self, cluster: Cluster, namespace: str) -> None:
         self._cluster, self._namespace, self._revision = cluster, namespace, 0
 
     def roll_out(self, values: dict[str, Any], kube: str) -> Counter[str]:
-        """Replace all Pods, and return their number on each node."""
+        """Replace all Pods, and return their number per node."""
         self._revision += 1
         made = chart.one("Deployment", values={**values, "podLabels": {"revision": str(self._revision)}}, kube=kube)
         made["metadata"]["namespace"] = self._namespace

@@ -1,4 +1,4 @@
-"""An upgrade from each released commit and a rollback, under load, with policies that use every field of that release."""
+"""An upgrade from the released commits and a rollback, under load, with policies that use every field of the release."""
 
 import base64
 import io
@@ -95,7 +95,7 @@ def specs(cluster: Cluster) -> dict[str, Any]:
 
 
 def wait_until_ready(cluster: Cluster, operator: Replica) -> None:
-    """Wait until each object has the condition `Ready` for its present `spec`."""
+    """Wait until all objects have the condition `Ready` for their present `spec`."""
 
     def is_ready(found: Any) -> bool:
         conditions = found.get("status", {}).get("conditions", [])
@@ -109,7 +109,7 @@ def wait_until_ready(cluster: Cluster, operator: Replica) -> None:
 
 
 def edit_and_wait(shop: Shop, operator: Replica, word: str) -> None:
-    """Change an object of each kind of policy and the exception. The replicas must accept it, and the operator report it."""
+    """Change a policy per kind, and the exception. The replicas must accept it, and the operator report it."""
     match = {"match": {"excludeImages": [f"{shop.registry.host}/shop/{word}"]}}
     for name, change in {"ctp/complete": match, "tp/complete": match, "tx/night": {"owner": word}}.items():
         shop.cluster.kubectl("-n", shop.namespace, "patch", name, "--type=merge", "-p", json.dumps({"spec": change}))
@@ -141,7 +141,7 @@ def stop(process: Replica) -> None:
 
 @dataclass(frozen=True)
 class Traffic:
-    """Pods that are created all the time. Each field has its own image."""
+    """Pods that are created all the time. There is an image per field."""
 
     signed: Load
     unsigned: Load
@@ -154,7 +154,7 @@ class Traffic:
             yield
 
     def check(self) -> None:
-        """Wait for 10 further answers to each kind of Pod. All answers so far must be correct."""
+        """Wait for 10 further answers per kind of Pod. All answers so far must be correct."""
         loads = (self.signed, self.unsigned, self.excepted)
         enough = [load.answers + 10 for load in loads]
         until(lambda: all(load.answers >= least for load, least in zip(loads, enough, strict=True)), "more answers")
@@ -169,7 +169,7 @@ class Traffic:
 
 
 class Processes:
-    """One replica behind the Service, and one operator. A replacement runs the present `code` of the release."""
+    """A replica behind the Service, and an operator. A replacement runs the present `code` of the release."""
 
     def __init__(self, release: Fresh, stack: ExitStack, loop: Loop) -> None:
         self._release, self._stack, self._pair = release, stack, Pair(release, stack)

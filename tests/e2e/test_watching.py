@@ -154,7 +154,7 @@ def test_a_changed_trust_root_takes_effect(shop: Shop) -> None:
 
 
 def test_the_labels_of_a_new_namespace_apply_to_its_first_pod(shop: Shop) -> None:
-    """One kubectl command creates both. The Pod's webhook call may arrive before the watch event of the namespace."""
+    """A single kubectl command creates both. The Pod's webhook call may arrive before the watch event of the namespace."""
     bad = shop.unsigned()
     selector = {"matchLabels": {"tier": "prod"}}
     shop.kubectl("label", "namespace", shop.namespace, "tier=prod")

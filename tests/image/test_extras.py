@@ -1,4 +1,4 @@
-"""One operation of every extra and of the worker process in the image, whose dependencies are trimmed."""
+"""An operation of every extra and of the worker process in the image, which has trimmed dependencies."""
 
 import asyncio
 import base64

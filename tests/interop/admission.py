@@ -25,7 +25,7 @@ _COUNTER: Final = count()
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The webhook's answer, with the reason code and text of each failed requirement from the audit line."""
+    """The webhook's answer, with the reason code and text of the failed requirements from the audit line."""
 
     allowed: bool
     codes: Mapping[str, str]
@@ -85,7 +85,7 @@ def authority(name: str, *keys: KeyFiles) -> dict[str, Any]:
 async def validate(
     folder: Path, image: PushedImage, trusted: KeyFiles | Sequence[dict[str, Any]], *require: dict[str, Any]
 ) -> Verdict:
-    """Start a webhook with one policy that trusts a key or these authorities. Send it a Pod with the image by tag."""
+    """Start a webhook with a policy that trusts a key or these authorities. Send it a Pod with the image by tag."""
     authorities = trusted if isinstance(trusted, Sequence) else [authority("release", trusted)]
     document = policy(authorities=list(authorities), require=list(require or (SIGNED,)))
     settings = local(image.repository.host, limits=Limits(lame_duck=0, drain=5))

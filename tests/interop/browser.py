@@ -108,7 +108,7 @@ class Page:
 
 @asynccontextmanager
 async def tab(proxy: str) -> AsyncIterator[Page]:
-    """Start a browser with one empty tab. All requests of the page go through `proxy`.
+    """Start a browser with an empty tab. All requests of the page go through `proxy`.
 
     The browser's own background requests are blocked.
     """

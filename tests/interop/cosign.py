@@ -49,7 +49,7 @@ class Outcome:
 
 
 class Cosign:
-    """One major version of cosign.
+    """A major version of cosign.
 
     Args:
         major: 2 or 3.

@@ -29,7 +29,7 @@ _TAGS: Final = ("sig", "att")
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """One signature or statement: a layer of a cosign tag, or a Sigstore bundle."""
+    """A signature or statement: a layer of a cosign tag, or a Sigstore bundle."""
 
     media_type: str
     content: bytes
@@ -106,7 +106,7 @@ def copy(source: PushedImage, target: PushedImage, edit: Edit = as_it_is, *, sub
     Args:
         source: An image with signatures and attestations.
         target: An image with the same digest in another repository, or another image.
-        edit: The change of each piece.
+        edit: The change to apply to the pieces.
         subject: The subject of the referrers, by default `target`.
     """
     for suffix in _TAGS:
@@ -134,7 +134,7 @@ def pieces(image: PushedImage) -> Iterator[Piece]:
 
 
 def attach(image: PushedImage, artifact_type: str, layer_type: str, content: bytes, **changes: object) -> None:
-    """Attach a file as ORAS does: a manifest of that artifact type, an empty config, one layer with a title.
+    """Attach a file as ORAS does: a manifest of that artifact type, an empty config, a layer with a title.
 
     `changes` replace members of the manifest.
     """
@@ -164,7 +164,7 @@ def _copy_tag(source: PushedImage, target: PushedImage, suffix: str, edit: Edit)
 
 
 def put_tag(image: PushedImage, suffix: str, kept: Sequence[Piece], like: Mapping[str, Any] | None = None) -> None:
-    """Store pieces under a cosign tag of the image. `like` is a manifest to copy other members from."""
+    """Store pieces under a cosign tag of the image. `like` is a manifest to copy the remaining members from."""
     manifest = dict(like or {"schemaVersion": 2, "mediaType": OCI_MANIFEST})
     config = json.dumps({"rootfs": {"type": "layers", "diff_ids": [sha256(piece.content) for piece in kept]}}).encode()
     manifest["config"] = _stored(image.repository, Piece(OCI_CONFIG, config, {}))

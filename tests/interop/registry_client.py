@@ -109,7 +109,7 @@ class PushedImage:
 
 
 def push_image(repository: Repository, tag: str = "1", *, content: str = "") -> PushedImage:
-    """Push an image of one layer; another `content` (by default the reference) gives another digest."""
+    """Push an image with a single layer; a different `content` (by default the reference) gives a different digest."""
     layer = (content or repository.named(tag)).encode()
     config = {
         "architecture": "amd64",

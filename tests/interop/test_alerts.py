@@ -1,4 +1,4 @@
-"""Prometheus' promtool tests the alerts of the chart: each fires exactly when expected."""
+"""Prometheus' promtool tests the alerts of the chart: they fire exactly when expected."""
 
 import json
 import re

@@ -42,7 +42,7 @@ def clock() -> Iterator[TimeService]:
 
 
 class AuthorityWithoutCertificate(TimestampAuthority):
-    """Leaves its certificate out of each timestamp, as if the signer had not requested it."""
+    """Leaves its certificate out of its timestamps, as if the signer had not requested it."""
 
     def _token(self, digest: bytes, time: float, stamp_spec: TimestampSpec) -> bytes:
         return super()._token(digest, time, TimestampSpec(nonce=stamp_spec.nonce))

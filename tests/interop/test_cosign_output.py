@@ -59,7 +59,7 @@ def statement_of(envelope: dict[str, Any]) -> dict[str, Any]:
 
 
 def bundles(image: PushedImage) -> list[tuple[dict[str, Any], dict[str, Any], dict[str, Any]]]:
-    """Descriptor, manifest and bundle of each referrer."""
+    """Descriptor, manifest and bundle per referrer."""
     found = []
     for descriptor in image.repository.referrers(image.digest):
         manifest = json.loads(image.repository.manifest(descriptor["digest"]).content)

@@ -1,4 +1,4 @@
-"""Real cosign accepts signatures of the fake Sigstore and the fake company, and refuses them after one change."""
+"""Real cosign accepts signatures of the fake Sigstore and the fake company, and refuses them after a single change."""
 
 import json
 from collections.abc import Mapping

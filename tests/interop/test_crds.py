@@ -105,7 +105,7 @@ class Server:
         self._program, self._folder = program, folder
 
     def create(self, objects: Sequence[Any], *definitions: Path) -> tuple[dict[str, list[str]], list[Answer]]:
-        """Return the errors of each definition and the result for each object."""
+        """Return the errors per definition and the result per object."""
         files = definitions or tuple(self._folder / definition.file_name for definition in DEFINITIONS)
         run = subprocess.run(
             [self._program, *files], input=json.dumps(objects), capture_output=True, text=True, timeout=60, check=False

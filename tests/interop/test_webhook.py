@@ -143,7 +143,7 @@ async def test_a_signature_is_no_attestation(signed: SignedImage, tmp_path: Path
 
 
 async def test_referrers_of_other_tools_are_ignored(signed: SignedImage, tmp_path: Path) -> None:
-    """The other artifacts are attached before and after signing. They prove nothing by themselves."""
+    """The unrelated artifacts are attached before and after signing. They prove nothing by themselves."""
     image = signed.copy_without_evidence()
     empty = {"mediaType": "application/vnd.oci.empty.v1+json", "digest": evidence_copy.EMPTY, "size": 2}
     evidence_copy.attach(image, "application/vnd.example.sbom", "application/json", b'{"spdxVersion": "SPDX-2.3"}')

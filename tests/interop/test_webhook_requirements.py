@@ -98,7 +98,7 @@ def storage(request: pytest.FixtureRequest) -> Storage:
 
 @pytest.fixture(scope="module")
 def registry(storage: Storage, registries: dict[Product, RunningRegistry]) -> RunningRegistry:
-    """A registry, with the referrers API for bundles. `test_webhook.py` tests the other registries."""
+    """A registry, with the referrers API for bundles. `test_webhook.py` tests the remaining registries."""
     return registries[Product.DISTRIBUTION if storage is Storage.TAG else Product.REFERRERS]
 
 

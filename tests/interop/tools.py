@@ -27,7 +27,7 @@ class ToolMissingError(Exception):
 
 
 def find(name: str) -> Path:
-    """Return the program built by `make tools`, else the one on PATH."""
+    """Return the program built by `make tools`, else the program on PATH."""
     built = BUILT / name
     if os.access(built, os.X_OK):
         return built

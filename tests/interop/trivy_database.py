@@ -1,6 +1,6 @@
 """Writes a vulnerability database for real Trivy, so that it scans without a network.
 
-The file is a bbolt database with one leaf page per bucket. The buckets follow aquasecurity/trivy-db, schema 2.
+The file is a bbolt database with a leaf page per bucket. The buckets follow aquasecurity/trivy-db, schema 2.
 """
 
 import json

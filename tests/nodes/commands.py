@@ -23,7 +23,7 @@ class CommandError(Exception):
 
 
 def program(name: str) -> Path:
-    """Return the program of `make tools`, else the one on PATH. `cosign` is version 3."""
+    """Return the program of `make tools`, else the program on PATH. `cosign` is version 3."""
     if name == "cosign":
         with suppress(tools.ToolMissingError):
             return tools.find("cosign3")
@@ -99,7 +99,7 @@ class Shell:
 
 
 def children(parent: int) -> list[int]:
-    """Return the processes whose parent has this PID (Linux only)."""
+    """Return the child processes of this PID (Linux only)."""
     found = []
     for status in Path("/proc").glob("[0-9]*/stat"):
         with suppress(OSError):  # the process has ended

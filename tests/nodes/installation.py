@@ -53,7 +53,7 @@ class Installation:
         return [pod for pod in found if "deletionTimestamp" not in pod["metadata"]]
 
     def nodes(self) -> list[str]:
-        """Return the node of each ready replica."""
+        """Return the nodes of the ready replicas."""
         return sorted(pod["spec"]["nodeName"] for pod in self.pods() if is_ready(pod))
 
     def load(self) -> AbstractContextManager[load.Load]:

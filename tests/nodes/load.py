@@ -20,12 +20,12 @@ _PAUSE: Final = 0.1
 
 @dataclass
 class Answers:
-    """The answers for one image.
+    """The answers for an image.
 
     Attributes:
-        admitted: The image of each admitted Pod.
+        admitted: The images of the admitted Pods.
         denied: Sigward's messages.
-        errors: All other answers.
+        errors: The remaining answers.
     """
 
     image: Image

@@ -24,7 +24,7 @@ class Image:
     Attributes:
         name: Registry, repository and tag, as a Pod names them.
         source: Registry, repository and digest, as the clients name them.
-        greeting: The line that its container prints. No other image prints it.
+        greeting: The line that its container prints. It is unique to this image.
     """
 
     name: str

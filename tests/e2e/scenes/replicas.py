@@ -1,4 +1,4 @@
-"""Several running replicas that stand behind one Service."""
+"""Several running replicas behind a Service."""
 
 from contextlib import ExitStack
 

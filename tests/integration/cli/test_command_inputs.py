@@ -1,4 +1,4 @@
-"""The commands with inputs from other tools, and with resources that are not applied yet."""
+"""The commands with inputs from third-party tools, and with resources that are not applied yet."""
 
 import json
 import time

@@ -13,7 +13,7 @@ from tests.support.scenes.cluster_policies import world as world  # noqa: PLC041
 
 
 def other_kubeconfig(folder: Path) -> Path:
-    """Write a kubeconfig whose current context has no server."""
+    """Write a kubeconfig without a server in its current context."""
     document = {
         "current-context": "gone",
         "contexts": [{"name": "gone", "context": {"cluster": "gone"}}],

@@ -1,4 +1,4 @@
-"""`sigward report`: the state of each workload, and the sums, from a cluster and from files."""
+"""`sigward report`: the states of the workloads, and the sums, from a cluster and from files."""
 
 import csv
 import io

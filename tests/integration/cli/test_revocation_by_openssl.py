@@ -1,6 +1,6 @@
 """`sigward verify` with OCSP answers and CRLs from openssl: revoked signers are refused, and good signers admitted.
 
-Each situation is checked four times: revoked and good, with `revocation: Soft` and `Strict`.
+A situation is checked four times: revoked and good, with `revocation: Soft` and `Strict`.
 """
 
 import time
@@ -116,7 +116,7 @@ def listed(*options: str) -> Situation:
 
 
 def first_point_fails(company: Company) -> Iterator[Issued]:
-    """openssl writes each URI into a separate distribution point. The first fails."""
+    """openssl writes the URIs into separate distribution points. The first fails."""
     places = (f"URI:{company.responder.url(path)}" for path in ("/away", "/crl"))
     yield company.signer(f"crlDistributionPoints = {', '.join(places)}")
     company.responder.answers["/crl"] = company.ca.revocation_list()

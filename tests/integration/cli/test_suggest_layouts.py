@@ -24,7 +24,7 @@ def world(faulty_registry: FaultyRegistry, tmp_path: Path) -> SuggestScene:
 
 
 def requirements(ran: CommandResult) -> list[tuple[str | None, list[str] | None]]:
-    """`platforms` and `storedAs` of each requirement of the last policy."""
+    """`platforms` and `storedAs` of the requirements of the last policy."""
     require: list[dict[str, Any]] = list(yaml.safe_load_all(ran.out))[-1]["spec"]["require"]
     return [(each.get("platforms"), each.get("attestation", {}).get("storedAs")) for each in require]
 

@@ -72,7 +72,7 @@ def spdx(**package: Any) -> dict[str, Any]:
 
 
 def documents_naming(digest: Digest) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Documents that name a digest, once in each field that the gate reads."""
+    """Documents that name a digest, once per field that the gate reads."""
     purl = f"pkg:oci/other@sha256%3A{digest.hex}?repository_url=registry.example.com%2Fother"
     yield CYCLONEDX, cyclonedx(purl=purl)
     yield CYCLONEDX, cyclonedx(**{"bom-ref": f"pkg:oci/other@{digest}"})

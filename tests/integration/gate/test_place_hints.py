@@ -31,7 +31,7 @@ DENIED = "pkg:npm/express@4.21.2"
 
 
 def requiring(*requirements: dict[str, Any], **fields: Any) -> dict[str, Any]:
-    """A policy whose requirements trust all its authorities, unless they say otherwise."""
+    """A policy with requirements that trust all its authorities by default."""
     fields.setdefault("authorities", TRUSTED)
     names = [each["name"] for each in fields["authorities"]]
     require = []

@@ -1,4 +1,4 @@
-"""`platforms: Each` in the whole gate: verdicts for each platform, number of requests, and indexes that try to evade it."""
+"""`platforms: Each` in the whole gate: verdicts per platform, number of requests, and indexes that try to evade it."""
 
 import json
 from collections.abc import AsyncIterator
@@ -104,7 +104,7 @@ class TestVerdicts:
     async def test_a_platforms_sbom_may_name_the_index_that_was_scanned(
         self, gate: RunningGate, index: Image, signer: Signer, expected: list[str], *, its_own: bool
     ) -> None:
-        """Scanners name the index if they scan one of its platforms. The digest of another index contradicts."""
+        """Scanners name the index if they scan a platform of it. The digest of a different index is a contradiction."""
         scanned = index.digest if its_own else OTHER
         root = {"type": "container", "name": "web", "purl": f"pkg:oci/web@sha256%3A{scanned.hex}"}
         written = {**bill(CYCLONEDX), "metadata": {"component": root}}
@@ -209,7 +209,7 @@ class TestRequests:
     async def test_each_platform_needs_four_requests(
         self, gate: RunningGate, registry: EmbeddedRegistry, index: Image, signer: Signer
     ) -> None:
-        """One request for the index. For each platform: manifest, `.sig` tag, referrers and fallback tag."""
+        """A request for the index, and four per platform: manifest, `.sig` tag, referrers and fallback tag."""
         sign_each(signer, index)
         registry.requests.clear()
         await gate.evaluate(index.reference, EACH)

@@ -29,7 +29,7 @@ NAMED = {"signedName": "Repository"}
 
 
 class Shop:
-    """An unsigned image, and a gate whose clock shows `T0`."""
+    """An unsigned image, and a gate with its clock at `T0`."""
 
     def __init__(self, registry: FaultyRegistry, gate: RunningGate) -> None:
         self.registry, self.gate, self.signer = registry, gate, Signer(registry)

@@ -112,7 +112,7 @@ async def test_a_verified_image_stays_verified_while_the_other_registry_is_unava
 
 
 class SingleRegistryLogin:
-    """A credential for one registry."""
+    """A credential for a single registry."""
 
     scope = "test"
 

@@ -1,4 +1,4 @@
-"""Keys, certificates and identities of policies are parsed at compile time, not for each request."""
+"""Keys, certificates and identities of policies are parsed at compile time, not per request."""
 
 import sys
 import threading

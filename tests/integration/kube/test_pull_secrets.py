@@ -36,7 +36,7 @@ async def api() -> AsyncIterator[ApiServer]:
 
 @pytest.fixture
 async def closed() -> AsyncIterator[EmbeddedRegistry]:
-    """A registry that requires a credential for each read."""
+    """A registry that requires a credential for reading."""
     async with EmbeddedRegistry(authentication=TokenAuthentication(SHOP, BANK)) as running:
         yield running
 

@@ -49,7 +49,7 @@ def of_kopf(request: web.Request) -> bool:
 async def test_watches_continue_after_token_rotation_and_disconnects(
     api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """At the first HTTP 401, kopf would close the connections of its other watchers and stop them."""
+    """At the first HTTP 401, kopf would close the connections of its remaining watchers and stop them."""
     monkeypatch.setattr(client, "_RENEWAL", 0.1)
     token = tmp_path / "token"
     token.write_text("one")

@@ -58,7 +58,7 @@ def image(faulty_registry: FaultyRegistry) -> Image:
 
 @dataclass
 class TokenFor(Anonymous):
-    """A token for one host."""
+    """A token for a single host."""
 
     host: str
 

@@ -28,7 +28,7 @@ POLICIES = {"corp": policy(authorities=[authority("release", KEY)])}
 
 @pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
 async def test_two_replicas_need_two_pulls_in_six_hours(tmp_path: Path, style: Style) -> None:
-    """Every admission finds the tag expired, and every second one the evidence."""
+    """Every admission finds the tag expired, and every second admission also the evidence."""
     clock = Clock(time.time())
     async with (
         ZooRegistry(DOCKER_HUB) as hub,

@@ -49,7 +49,7 @@ async def api() -> AsyncIterator[ApiServer]:
 
 @pytest.fixture
 async def closed() -> AsyncIterator[FaultyRegistry]:
-    """A registry with a robot account for each team."""
+    """A registry with a robot account per team."""
     async with FaultyRegistry(authentication=TokenAuthentication(SHOP, BANK, EVERYBODY)) as running:
         yield running
 
@@ -61,7 +61,7 @@ def signed(registry: EmbeddedRegistry, path: str = "shop/web", tag: str = "1") -
 
 
 def of_accounts(registry: EmbeddedRegistry, *accounts: Account) -> PullSecrets:
-    """One pull secret for each account."""
+    """A pull secret per account."""
     secrets = []
     for each in accounts:
         raw = json.dumps({"auths": {registry.host: {"username": each.name, "password": each.password}}}).encode()
@@ -163,7 +163,7 @@ async def test_a_login_search_ends_when_its_lookup_is_cancelled(closed: FaultyRe
 
 
 async def test_lookups_that_wait_for_each_others_login_search_end_at_the_deadline(closed: FaultyRegistry) -> None:
-    """Each lookup searches a login for one repository and waits for the other's search. Both end at their deadline."""
+    """A lookup searches a login for a repository and waits for a second lookup's search, and vice versa. Both time out."""
     repositories = [Repository(closed.host, f"shop/{name}") for name in ("a", "b")]
     closed.inject(faults.hang(), before_authentication=True)
     async with transport(closed, limits=PATIENTLY) as connections:

@@ -1,4 +1,4 @@
-"""A repository with its own token service does not affect the other repositories of its registry."""
+"""A repository with its own token service does not affect the remaining repositories of its registry."""
 
 from pathlib import Path
 

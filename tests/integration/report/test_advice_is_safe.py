@@ -90,7 +90,7 @@ async def test_the_advice_for_another_reason_does_not_admit_a_bad_image(row: Adv
 
 @pytest.mark.parametrize("platforms", ["Index", "IndexOrEach", "Each"])
 async def test_no_command_names_a_part_of_an_index_with_a_bad_platform(platforms: str, scenario: Scenario) -> None:
-    """The other platform has no SBOM, and the index has no signature."""
+    """The second platform has no SBOM, and the index has no signature."""
     scenario.image = index = scenario.images.index("shop/web", "1")
     scenario.spec["require"] = [{"name": "a", "signature": {}}, {"name": "b", "sbom": DENIED.rule, "onMissing": "Deny"}]
     scenario.spec["platforms"], bad = platforms, index.platforms[1]

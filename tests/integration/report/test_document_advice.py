@@ -31,7 +31,7 @@ _CREATES: Final = re.compile(r'f=\$\(mktemp\) && (?:syft|trivy) [^&]*"\$f" (\S+)
 
 
 def attested(texts: Mapping[str, str]) -> set[str]:
-    """Return the images for which the outputs attest a document. Each command must create it from the same image."""
+    """Return the images for which the outputs attest a document. The command must create it from the same image."""
     for name, text in texts.items():
         assert len(_CREATES.findall(text)) == text.count("cosign attest "), name
     return {image for text in texts.values() for image in _CREATES.findall(text)}

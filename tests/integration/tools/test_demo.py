@@ -106,7 +106,7 @@ def test_the_message_of_the_webhook_gives_the_reason(outcomes: dict[str, Scenari
 
 
 def test_only_a_missing_sbom_causes_an_sbom_warning(outcomes: dict[str, ScenarioOutcome]) -> None:
-    """Other warnings are for images that are named by tag."""
+    """The remaining warnings are for images that are named by tag."""
     warned = [name for name, outcome in outcomes.items() if any("bill-of-materials" in text for text in outcome.warnings)]
     assert warned == ["no SBOM", "an SBOM without a signature"]
 

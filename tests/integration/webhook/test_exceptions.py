@@ -1,4 +1,4 @@
-"""Exceptions (break-glass) in the webhook: they start and expire on time, and each use is reported."""
+"""Exceptions (break-glass) in the webhook: they start and expire on time, and all uses are reported."""
 
 from pathlib import Path
 

@@ -37,7 +37,7 @@ def with_logs_of(other: PrivateSigstore) -> PrivateSigstore:
 
 @dataclass
 class Cluster:
-    """A registry, and webhooks whose policy requires the evidence of the last image: a signature or an SBOM."""
+    """A registry, and webhooks with a policy that requires the evidence of the last image: a signature or an SBOM."""
 
     registry: EmbeddedRegistry
     images: ImageBuilder

@@ -34,7 +34,7 @@ _NUMBERS: Final = count()
 
 
 def push_platform(repository: Repository, architecture: str) -> dict[str, Any]:
-    """Push an image with one npm package, and return its entry for an index."""
+    """Push an image with an npm package, and return its entry for an index."""
 
     def blob(media_type: str, content: bytes) -> dict[str, Any]:
         return {"mediaType": media_type, "size": len(content), "digest": repository.put_blob(content)}
@@ -57,7 +57,7 @@ def push_platform(repository: Repository, architecture: str) -> dict[str, Any]:
 
 
 def push_index(repository: Repository) -> dict[str, str]:
-    """Return the references of `index` and of each architecture. The digests are equal in every repository."""
+    """Return the references of `index` and of its architectures. The digests are equal in every repository."""
     entries = [push_platform(repository, architecture) for architecture in PACKAGES]
     index = repository.put_manifest(json.dumps({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": entries}).encode())
     digests = {"index": index, **{each["platform"]["architecture"]: each["digest"] for each in entries}}

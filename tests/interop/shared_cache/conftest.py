@@ -1,4 +1,4 @@
-"""A registry, a cache server and replicas for each test."""
+"""A registry, a cache server and replicas per test."""
 
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack

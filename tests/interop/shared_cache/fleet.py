@@ -1,4 +1,4 @@
-"""The engines of several replicas in one process, with a common clock."""
+"""The engines of several replicas in the same process, with a common clock."""
 
 import asyncio
 from contextlib import AsyncExitStack

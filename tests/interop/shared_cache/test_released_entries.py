@@ -1,4 +1,4 @@
-"""During an upgrade, two versions use one server. The name of an entry covers the version, so they do not interfere."""
+"""During an upgrade, two versions share a server. The name of an entry covers the version, so they do not interfere."""
 
 import base64
 

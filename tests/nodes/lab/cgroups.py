@@ -1,4 +1,4 @@
-"""The cgroups of a lab: one per hierarchy, with a child per node. The kubelet sees this child as the root.
+"""The cgroups of a lab: a cgroup per hierarchy, with a child per node. The kubelet sees this child as the root.
 
 The code for a machine with only cgroup v2 has not been run.
 """

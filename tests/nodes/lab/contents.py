@@ -26,7 +26,7 @@ def push_basics(cluster: Cluster) -> None:
 
 
 def push_sigward(cluster: Cluster, archive: Path, registry_ca: Path) -> None:
-    """Push Sigward's image with one more layer, which trusts the lab's CA in place of the public CAs.
+    """Push Sigward's image with an extra layer, which trusts the lab's CA in place of the public CAs.
 
     The chart then needs no value for the registry, as with a public registry.
     """

@@ -69,7 +69,7 @@ def _remove(files: Files) -> None:
 
 
 def _remove_abandoned() -> None:
-    """Remove this user's labs whose keeper is gone."""
+    """Remove this user's labs that have lost their keeper."""
     for folder in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*"):
         with suppress(OSError):  # It is locked, or another keeper was faster.
             if folder.lstat().st_uid == os.geteuid() and Files(folder).cgroups.exists():

@@ -58,7 +58,7 @@ def test_the_chart_has_the_products_version_and_passes_lint() -> None:
 
 
 def test_the_rendered_objects_depend_on_values_alone() -> None:
-    """GitOps tools render without a cluster, and get the same objects each time. Only `_cluster.tpl` reads a cluster."""
+    """GitOps tools render without a cluster, and always get the same objects. Only `_cluster.tpl` reads a cluster."""
     paths = (path for path in (chart.CHART / "templates").rglob("*.*") if path.name != "_cluster.tpl")
     sources = "".join(path.read_text(encoding="utf-8") for path in paths)
     called = r"(?:\(|\{\{-?|\||:=)\s*(lookup|gen[A-Z]\w+|rand[A-Z]\w+|uuidv4|now|date\w*|env|getHostByName)\b"
@@ -457,7 +457,7 @@ OPEN = {"resources", "podSecurityContext", "securityContext", "labels"}
 
 
 def groups_of(values: dict[str, Any], path: tuple[str, ...] = ()) -> list[tuple[str, ...]]:
-    """Return the groups of values whose names the chart defines."""
+    """Return the groups of values with names that the chart defines."""
     found: list[tuple[str, ...]] = []
     for key, value in values.items():
         if isinstance(value, dict) and value and key not in OPEN:

@@ -21,7 +21,7 @@ _UNSEEN: Final = frozenset({"crds.yaml", "monitoring.yaml"})
 
 
 def templates(name: str) -> dict[str, str]:
-    """Return the rendered text of each template that renders any."""
+    """Return the rendered text per template, unless it is empty."""
     values, kube = SETS[name]
     made = chart.texts({**values, "crds": {"install": False}}, kube)
     told = {path: text.strip().replace(__version__, "VERSION") for path, text in sorted(made.items())}

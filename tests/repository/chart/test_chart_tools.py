@@ -1,7 +1,7 @@
 """Every deployment tool applies both webhook configurations of the rendered chart, with their webhooks.
 
-Each function below follows the rules by which one tool chooses among the rendered documents. All of them start from the
-output of `helm template`, in which hooks follow the other objects.
+The functions below imitate how deployment tools choose among the rendered documents. All of them start from the
+output of `helm template`, in which hooks follow the ordinary objects.
 """
 
 from collections.abc import Callable, Sequence
@@ -46,7 +46,7 @@ def by_helm(documents: Documents) -> Documents:
 
 
 def by_argo_cd(documents: Documents) -> Documents:
-    """Argo CD keeps the last document of each identity, hooks included, and then syncs all except hooks.
+    """Argo CD keeps the last document per identity, hooks included, and then syncs all except hooks.
 
     `NormalizeTargetObjects` in https://github.com/argoproj/argo-cd/blob/master/controller/state.go; older versions call it
     `DeduplicateTargetObjects`.
@@ -55,7 +55,7 @@ def by_argo_cd(documents: Documents) -> Documents:
 
 
 def by_kustomize(documents: Documents) -> Documents:
-    """Kustomize (`helmCharts`) applies hooks like other objects, and refuses two documents of one identity.
+    """Kustomize (`helmCharts`) applies hooks like ordinary objects, and refuses two documents with the same identity.
 
     `Append` in https://github.com/kubernetes-sigs/kustomize/blob/master/api/resmap/reswrangler.go.
     """
@@ -78,7 +78,7 @@ TOOLS: Final = (by_helm, by_argo_cd, by_flux, by_kustomize)
 
 
 def webhooks(documents: Documents) -> dict[str, list[str]]:
-    """Return the names of the webhooks in each webhook configuration, by its kind."""
+    """Return the names of the webhooks by the kind of their configuration."""
     found = [each for each in documents if each["kind"].endswith("WebhookConfiguration")]
     return {each["kind"]: [webhook["name"] for webhook in each["webhooks"]] for each in found}
 

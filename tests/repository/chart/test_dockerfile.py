@@ -17,7 +17,7 @@ Instruction = tuple[str, str]
 
 
 def stages() -> list[list[Instruction]]:
-    """Return the instructions of each stage, with the arguments on one line and without lines before the first stage."""
+    """Return the instructions per stage, with the arguments on a single line and without lines before the first stage."""
     text = re.sub(r"^#.*\n", "", (ROOT / "Dockerfile").read_text(encoding="utf-8"), flags=re.MULTILINE)
     found: list[list[Instruction]] = []
     for line in re.sub(r"\s*\\\n\s*", " ", text).splitlines():

@@ -1,6 +1,6 @@
 """policies/: every example admits and denies images offline, for the reasons that its tests name.
 
-`refusals.md` has the reviewed text of each refusal. `SIGWARD_SNAPSHOTS=write` writes the file
+`refusals.md` has the reviewed texts of the refusals. `SIGWARD_SNAPSHOTS=write` writes the file
 again: review the difference before you commit it.
 """
 
@@ -79,7 +79,7 @@ def test_a_replaced_trust_root_is_reported(ran: Run) -> None:
 
 
 def answered(ran: Run) -> Iterator[tuple[str, ReviewAnswer]]:
-    """Yield each refusal and warning, with the image in a Pod's container."""
+    """Yield the refusals and warnings, with the image in a Pod's container."""
     for one in ran.results:
         if one.case.expect.verdict != "Allow":
             reports = [

@@ -1,4 +1,4 @@
-"""docs/tutorial/first-policy.md: the policy beside each diagram leads to the results in the diagram."""
+"""docs/tutorial/first-policy.md: the policy beside a diagram leads to the results in the diagram."""
 
 import re
 from pathlib import Path

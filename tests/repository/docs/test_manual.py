@@ -54,7 +54,7 @@ def exists(file: Path, anchor: str) -> bool:
 
 
 def manual_paths(content: str) -> list[tuple[str, str]]:
-    """Return each path below the folder `docs` with its anchor, except in web addresses and relative links."""
+    """Return the paths below the folder `docs` with their anchors, except in web addresses and relative links."""
     found = re.findall(r"(?<![\w/.-])docs/([\w./-]*[\w/])(?:#([\w-]+))?", content)
     return [(path, anchor) for path, anchor in found if path not in OTHER_PROJECTS_PAGES]
 

@@ -179,7 +179,7 @@ def reviewed(*, approved: bool, days: int) -> Evidence:
 
 
 class TestRegistryThatHidesEvidence:
-    """The effect of hiding a failing statement, for each value of `onMissing` and `select`."""
+    """The effect of hiding a failing statement, for all values of `onMissing` and `select`."""
 
     KIND = "https://acme.example/review/v1"
 

@@ -1,4 +1,4 @@
-"""`python -m bench.compare` prints figures only for a peer whose verdicts are right."""
+"""`python -m bench.compare` prints figures only for a peer with correct verdicts."""
 
 import argparse
 import asyncio

@@ -1,4 +1,4 @@
-"""Cases as JSON files: one image in a registry, its evidence, one policy, and the expected result of `sigward verify`.
+"""Cases as JSON files: an image in a registry, its evidence, a policy, and the expected result of `sigward verify`.
 
 `tests/data/cases/README.md` describes the members of a file.
 """
@@ -28,7 +28,7 @@ _STYLES: Final = {"att": Style.TAG, "referrers": Style.BUNDLE}
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One file of `tests/data/cases/`."""
+    """A file of `tests/data/cases/`."""
 
     name: str
     document: Mapping[str, Any]

@@ -1,4 +1,4 @@
-"""The result of one requirement for attested documents, and scans in forms that `scans` does not have."""
+"""The result of a requirement for attested documents, and scans in forms that `scans` does not have."""
 
 from typing import Any, Final
 

@@ -15,7 +15,7 @@ DENIED: Final = "event-stream"
 
 
 def platform_cyclonedx(package: str, names: Digest | None = None, *, image_id: Digest | None = None) -> dict[str, Any]:
-    """An SBOM with one package. Trivy adds the `image_id`."""
+    """An SBOM with a single package. Trivy adds the `image_id`."""
     root: dict[str, Any] = {"type": "container", "name": "web", "version": str(names or "1.4")}
     if image_id:
         root["properties"] = [{"name": "aquasecurity:trivy:ImageID", "value": str(image_id)}]
@@ -53,7 +53,7 @@ def list_of_images(index: Image, *more: dict[str, Any]) -> dict[str, Any]:
 
 
 def trivy_scan(index: Digest, config: Digest, *vulnerabilities: str) -> dict[str, Any]:
-    """A scan of one platform of an index, in cosign's predicate."""
+    """A scan of a platform of an index, in cosign's predicate."""
     found = [
         {"VulnerabilityID": name, "Severity": "CRITICAL", "PkgName": "a", "InstalledVersion": "1"}
         for name in vulnerabilities

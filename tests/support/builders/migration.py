@@ -99,7 +99,7 @@ class Signers:
             (folder / name).write_text(text, encoding="utf-8")
 
     def write(self, documents: list[Any]) -> list[Path]:
-        """Write a file for each document."""
+        """Write a file per document."""
         escaped = {name: json.dumps(value)[1:-1] for name, value in self.values.items()}
         paths = [self.folder / f"input-{number}.json" for number in range(len(documents))]
         for path, document in zip(paths, documents, strict=True):

@@ -47,7 +47,7 @@ def leaves(value: Any, path: Place = ()) -> Iterator[Place]:
 
 
 def replaced(document: dict[str, Any], path: Place, change: random.Random) -> dict[str, Any]:
-    """A copy with one change at `path`: a changed letter or number, another value, or the member removed."""
+    """A copy with a single change at `path`: a changed letter or number, another value, or the member removed."""
     copied = copy.deepcopy(document)
     place: Any = copied
     for step in path[:-1]:
@@ -80,7 +80,7 @@ def paths(value: Any, at: Path = ()) -> Iterator[Path]:
 
 
 def changed(value: Any, path: Path, change: Callable[[Any], Any]) -> Any:
-    """A copy with one changed element. The new value `...` removes it."""
+    """A copy with a single changed element. The new value `...` removes it."""
     if not path:
         return change(value)
     key, *rest = path
@@ -116,7 +116,7 @@ def dumped(value: Value) -> bytes:
 
 
 def elements(raw: bytes, start: int = 0) -> Iterator[tuple[int, int]]:
-    """The start of each DER element in `raw` and of its contents, including elements inside OCTET STRINGs."""
+    """The offsets of the DER elements in `raw` and of their contents, including elements inside OCTET STRINGs."""
     reader, position = der.Reader(raw, "fixture"), start
     while reader.has_more:
         element = reader.next()
@@ -135,7 +135,7 @@ def flipped(raw: bytes, at: int, bit: int) -> bytes:
 
 
 def spoilt(raw: bytes) -> Iterator[bytes]:
-    """Copies with a changed tag, length or first content octet of each element, one change at a time."""
+    """Copies with a changed tag, length or first content octet of an element, for all elements in turn."""
     for start, content in elements(raw):
         for at in dict.fromkeys((start, start + 1, content)):
             if at < len(raw):
@@ -158,7 +158,7 @@ def _of_document(
 
 
 def letter(choose: random.Random) -> Callable[[Any], Any]:
-    """Return a function that changes one letter or octet, or changes a number slightly."""
+    """Return a function that changes a letter or octet, or changes a number slightly."""
 
     def change(old: Any) -> Any:
         if isinstance(old, bool) or old is None:
@@ -202,7 +202,7 @@ def of_der(original: bytes, choose: random.Random) -> Iterator[tuple[int, bytes]
 
 
 def of_octets(original: bytes, choose: random.Random) -> Iterator[tuple[int, bytes]]:
-    """Endless mutations of any other format. Each octet is an element."""
+    """Endless mutations of any other format. Its elements are the octets."""
     while True:
         for number in range(len(original)):
             ways = (

@@ -1,4 +1,4 @@
-"""An image that collects attestations, and a gate whose rounds read four entries."""
+"""An image that collects attestations, and a gate that reads four entries per round."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

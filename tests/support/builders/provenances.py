@@ -1,4 +1,4 @@
-"""Provenance of a build of `SHOP` at `MAIN` in the format of each build tool, with the members that policies read."""
+"""Provenance of a build of `SHOP` at `MAIN` in the formats of the build tools, with the members that policies read."""
 
 import copy
 from collections.abc import Mapping

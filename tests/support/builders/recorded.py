@@ -79,7 +79,7 @@ class Suite:
 
 
 def case(name: str, image: object, verdict: str, *because: str, **more: Any) -> dict[str, Any]:
-    """A test case. Each reason is `policy/requirement/Code` without empty parts."""
+    """A test case. A reason is `policy/requirement/Code` without empty parts."""
     reasons = [dict(zip(("policy", "requirement", "code"), text.split("/"), strict=True)) for text in because]
     named = [{name: value for name, value in reason.items() if value} for reason in reasons]
     expect = {"verdict": verdict, **({"because": named} if named else {})}

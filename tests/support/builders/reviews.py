@@ -22,12 +22,12 @@ KINDS: dict[str, tuple[str, str, tuple[str, ...]]] = {
 
 
 def pod_spec(*images: str, **more: Any) -> Document:
-    """A pod spec with a container for each image, named c0, c1…. `more` are further members."""
+    """A pod spec with a container per image, named c0, c1…. `more` are further members."""
     return {"containers": [{"name": f"c{number}", "image": image} for number, image in enumerate(images)], **more}
 
 
 def workload(kind: str, spec: Document, *, labels: dict[str, str] | None = None, namespace: str = "shop") -> Document:
-    """An object of `kind` whose pods have `spec` and `labels`."""
+    """An object of `kind` for Pods with `spec` and `labels`."""
     group, version, path = KINDS[kind]
     inner: Document = {"metadata": {"labels": labels or {}}, "spec": spec}
     for name in reversed(path):
@@ -38,7 +38,7 @@ def workload(kind: str, spec: Document, *, labels: dict[str, str] | None = None,
 
 
 def pod(*images: str, **more: Any) -> Document:
-    """A Pod with one container for each image."""
+    """A Pod with a container per image."""
     return workload("Pod", pod_spec(*images, **more))
 
 

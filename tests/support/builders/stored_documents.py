@@ -30,7 +30,7 @@ Statement = Mapping[str, Any]
 
 
 def scanned(package: str, name: str = "sbom") -> dict[str, Any]:
-    """An SBOM with one package, as BuildKit's scanner writes it for the folder `name`. It names no digest."""
+    """An SBOM with a single package, as BuildKit's scanner writes it for the folder `name`. It names no digest."""
     root = f"SPDXRef-DocumentRoot-Directory-{name}"
     purl = {"referenceCategory": "PACKAGE-MANAGER", "referenceType": "purl", "referenceLocator": f"pkg:npm/{package}@1.0.0"}
     return {
@@ -61,7 +61,7 @@ def stored_statement(about: Image | None, predicate: object, predicate_type: str
 
 
 class DocumentBuilder:
-    """Pushes indexes with attestation manifests, and referrers with documents, into one repository."""
+    """Pushes indexes with attestation manifests, and referrers with documents, into a repository."""
 
     def __init__(self, registry: EmbeddedRegistry, path: str = "shop/web") -> None:
         self._registry = registry
@@ -86,7 +86,7 @@ class DocumentBuilder:
         return self.put(manifest)
 
     def index(self, platforms: Sequence[Image], attestations: Sequence[Image], tag: str = "") -> Image:
-        """Push an index. Each attestation manifest is listed for the platform at its position."""
+        """Push an index. An attestation manifest is listed for the platform at its position."""
         entries = [
             {**image.descriptor(), "platform": platform.document()}
             for image, platform in zip(platforms, (AMD64, ARM64), strict=False)

@@ -1,4 +1,4 @@
-"""Transports whose settings allow the registries of a test."""
+"""Transports with settings that allow the registries of a test."""
 
 from typing import Any, Protocol
 
@@ -20,7 +20,7 @@ class Hosted(Protocol):
 def transport(
     *servers: Hosted, limits: Limits = QUICK, own: dict[str, dict[str, Any]] | None = None, **more: Any
 ) -> RegistryTransport:
-    """A transport whose settings allow plain HTTP and private addresses for `servers`. `own`: further settings by host."""
+    """A transport that allows plain HTTP and private addresses for `servers`. `own`: further settings by host."""
     registries = {server.host: {"insecure": True, "private_address": True} for server in servers}
     for host, entry in (own or {}).items():
         registries[host] = {**registries.get(host, {}), **entry}

@@ -41,7 +41,7 @@ def replica_pod(name: str, node: str = "node-1", **status: Any) -> dict[str, Any
 
 
 def put_installation(api: ApiServer) -> None:
-    """Store the objects of an intact installation with one replica."""
+    """Store the objects of an intact installation with a single replica."""
     api.put("deployments", {"metadata": {"name": "sigward", "namespace": NAMESPACE}})
     api.put("validatingwebhookconfigurations", webhook_configuration("validate.sigward.dev"))
     api.put("pods", replica_pod("sigward-1"))

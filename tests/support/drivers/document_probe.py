@@ -1,7 +1,7 @@
 """A separate process that evaluates an image by its SBOM and reports the memory use.
 
 Arguments of this program: the registry's host, an image to warm up with, the image, and the public
-key that signed the documents, in PEM. Prints a JSON object for each evaluation: verdict, codes, and the growth in MiB since
+key that signed the documents, in PEM. Prints a JSON object per evaluation: verdict, codes, and the growth in MiB since
 the warm-up.
 """
 

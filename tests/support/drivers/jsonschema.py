@@ -1,6 +1,6 @@
 """Validates JSON against the part of JSON Schema that docs/reference/output.schema.json uses; any other keyword is an error.
 
-It is stricter than the schema in one point: it refuses unknown members. The schema allows future members, but a test must
+It is stricter than the schema because it refuses unknown members. The schema allows future members, but a test must
 find a new member that is not documented.
 """
 

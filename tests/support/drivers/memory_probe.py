@@ -4,7 +4,7 @@ The peak resident memory of a process never decreases. The test's own process al
 usable for the measurement.
 
 Arguments of this program: the registry's host, a case to warm up with, then cases: `manifest PATH`,
-`blob PATH DIGEST SIZE`, `image PATH DIGEST`. Prints a JSON object for each case: the reasons (code and text), and the
+`blob PATH DIGEST SIZE`, `image PATH DIGEST`. Prints a JSON object per case: the reasons (code and text), and the
 growth in MiB since the warm-up.
 """
 

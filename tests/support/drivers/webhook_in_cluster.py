@@ -98,7 +98,7 @@ async def confirmed_since(webhook: Webhook, since: float) -> None:
 
 
 async def until(condition: Callable[[], object], seconds: float = PATIENCE) -> None:
-    """Wait until the condition holds, while other tasks run."""
+    """Wait until the condition holds, without blocking the event loop."""
     pause = _FIRST_PAUSE
     async with asyncio.timeout(seconds):
         while not condition():
@@ -117,7 +117,7 @@ async def asked(webhook: Webhook, image: Image, namespace: str = "shop") -> tupl
 async def becomes(
     webhook: Webhook, image: Image, wanted: tuple[bool, list[str]], namespace: str = "shop", seconds: float = PATIENCE
 ) -> None:
-    """Wait until the verdict is `wanted`. Each kind has its own watch, so changes arrive at different times."""
+    """Wait until the verdict is `wanted`. There is a watch per kind, so changes arrive at different times."""
     found: Any = None
     try:
         async with asyncio.timeout(seconds):

@@ -51,7 +51,7 @@ async def bench(tmp_path: Path) -> AsyncIterator[Bench]:
 
 
 def results(ran: CommandResult) -> list[tuple[str, str]]:
-    """Each artifact's result and reason code."""
+    """The result and reason code per artifact."""
     return [(a["result"], (a["reason"] or {"code": ""})["code"]) for a in ran.document["artifacts"]]
 
 

@@ -43,7 +43,7 @@ class QuickstartCluster:
 
 
 def policy_with_key_reference(name: str, kind: str = "configMapKeyRef", **spec: Any) -> dict[str, Any]:
-    """The quickstart's policy, whose key is in a ConfigMap or Secret."""
+    """The quickstart's policy, with its key in a ConfigMap or Secret."""
     ref = {"namespace": NAMESPACE, "name": "keys", "key": "cosign.pub"}
     return gates.policy(name, authorities=[{"name": "me", "keys": [{kind: ref}]}], **spec)
 

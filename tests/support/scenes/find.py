@@ -24,7 +24,7 @@ OLD_LOG4J: Final = ("--package", "pkg:maven/org.apache.logging.log4j/log4j-core@
 
 
 def policy_trusting(*keys: str, name: str = "corp", **spec: Any) -> dict[str, Any]:
-    """A policy with an authority for each key. By default it requires a signature by the first."""
+    """A policy with an authority per key. By default it requires a signature by the first."""
     spec.setdefault("require", [{"name": "signed", "signature": {"of": [keys[0]]}}])
     return policy(name, authorities=[authority(key, signing_key(key)) for key in keys], **spec)
 

@@ -1,4 +1,4 @@
-"""A publisher whose images are on a local registry, and whose workflow signs with a private Sigstore."""
+"""A publisher with images on a local registry, and a workflow that signs with a private Sigstore."""
 
 from typing import Any
 

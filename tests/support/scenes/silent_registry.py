@@ -67,7 +67,7 @@ def with_settings(site: Installation, **changes: Any) -> None:
 
 @asynccontextmanager
 async def outage_after_admission(site: Installation, policy: Any = ATTESTED) -> AsyncIterator[Outage]:
-    """Admit `site.image`, whose statements must all be good. An hour later, the block begins."""
+    """Admit `site.image`, which must have only good statements. An hour later, the block begins."""
     put(site.api, policy)
     site.attest(good=True)
     with_settings(site, limits=site.settings.limits.model_copy(update=PATIENT | LATE))

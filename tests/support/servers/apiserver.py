@@ -52,9 +52,9 @@ class ApiServer:
     Attributes:
         requests: Every request so far.
         token: The required bearer token. Empty requires none.
-        faults: Faults by plural, or `*` for all resources. A callable chooses the fault for each request.
+        faults: Faults by plural, or `*` for all resources. A callable chooses the fault per request.
         unknown: Plurals with status 404, as without their CustomResourceDefinition.
-        held: Names of objects whose watch events are delayed, together with all later events.
+        held: Names of objects with delayed watch events, together with all later events.
         bookmarks: Seconds between bookmarks.
         largest_page: The maximum number of objects in a page, regardless of the requested limit.
         verbatim: JSON that replaces a string in lists and events. It can be deeper than Python's encoder allows.
@@ -325,7 +325,7 @@ class ApiServer:
                 await response.write(json.dumps({"type": "BOOKMARK", "object": bookmark}).encode() + b"\n")
 
     async def _news_since(self, since: int, due: float) -> bool:
-        """Wait for an event until the next bookmark is due. Other events do not delay the bookmark."""
+        """Wait for an event until the next bookmark is due. Unrelated events do not delay the bookmark."""
         try:
             async with asyncio.timeout_at(due), self._news:
                 await self._news.wait_for(lambda: self.version > since or self._oldest > since)

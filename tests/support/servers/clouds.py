@@ -1,6 +1,6 @@
 """The identity services of AWS, Google Cloud and Azure, and a registry that accepts their tokens, in a server on loopback.
 
-Each service checks the request as its documentation describes it.
+The services check requests as their documentation describes.
 """
 
 import base64

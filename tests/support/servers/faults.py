@@ -1,4 +1,4 @@
-"""Faults of a registry's answers. Each function makes a behaviour for `FaultyRegistry.inject`."""
+"""Faults of a registry's answers. The functions make behaviours for `FaultyRegistry.inject`."""
 
 import asyncio
 import gzip
@@ -242,7 +242,7 @@ def pages(*, same: bool = False, entries: int = 1) -> Behaviour:
 
 
 def huge_manifest(size: int) -> bytes:
-    """A well-formed image manifest of exactly `size` bytes, most of them one annotation."""
+    """A well-formed image manifest of exactly `size` bytes, most of them in an annotation."""
     head = {"schemaVersion": 2, "mediaType": OCI_MANIFEST, "config": _invented(), "layers": [], "annotations": {"pad": ""}}
     return json.dumps({**head, "annotations": {"pad": "x" * (size - len(json.dumps(head)))}}).encode()
 

@@ -147,7 +147,7 @@ async def _check_signature(request: web.BaseRequest, service: str) -> None:
 
 @asynccontextmanager
 async def key_services(folder: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[KeyServices]:
-    """Run the services, and give this process an identity in each cloud."""
+    """Run the services, and give this process an identity per cloud."""
     services, ca, proof = KeyServices(), Authority.create(folder), folder / "token"
     proof.write_text(_PROOF, encoding="utf-8")
     runner = web.ServerRunner(web.Server(services.answer))

@@ -1,4 +1,4 @@
-"""A DNS resolver with fixed answers, which can change from one query to the next."""
+"""A DNS resolver with fixed answers, which can change between queries."""
 
 import socket
 from collections import defaultdict

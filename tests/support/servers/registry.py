@@ -65,7 +65,7 @@ class FaultyRegistry(EmbeddedRegistry):
         skip: int = 0,
         before_authentication: bool = False,
     ) -> Fault:
-        """Add a fault. If several faults match a request, the first one applies.
+        """Add a fault. If several faults match a request, the first fault applies.
 
         Args:
             behaviour: The faulty behaviour (see `faults`).
@@ -110,7 +110,7 @@ class FaultyRegistry(EmbeddedRegistry):
 
 
 def sign_elsewhere(other: EmbeddedRegistry, image: Image, key: SigningKey, style: Style = Style.TAG) -> str:
-    """Store a signature of `image`, whose content is `web`, in another registry. Return the repository's name."""
+    """Store a signature of `image`, which has the content `web`, in a second registry. Return the repository's name."""
     place, signer = Repository(other.host, "sigs/all"), Signer(other)
     twin = ImageBuilder(other).image("scratch/web", "1", content=b"web")
     assert twin.digest == image.digest

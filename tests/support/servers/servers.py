@@ -1,4 +1,4 @@
-"""Servers other than registries: one records all requests, the other never answers."""
+"""A server that records all requests, and a server that never answers. Neither is a registry."""
 
 import select
 import socket

@@ -27,7 +27,7 @@ TOKEN: Final = ".".join(
 
 
 def trust_config(instance: PrivateSigstore, url: str) -> str:
-    """The ClientTrustConfig of an instance whose services are at `url`."""
+    """The ClientTrustConfig of an instance with services at `url`."""
     urls = [{"url": url, "majorApiVersion": 1, "validFor": {"start": "2020-01-01T00:00:00Z"}, "operator": "example.com"}]
     signing = {"mediaType": "application/vnd.dev.sigstore.signingconfig.v0.2+json", "caUrls": urls, "rekorTlogUrls": urls}
     kind = "application/vnd.dev.sigstore.clienttrustconfig.v0.1+json"

@@ -20,7 +20,7 @@ ROLES: Final = ("root", "timestamp", "snapshot", "targets")
 
 
 class TufRepository:
-    """A repository with four roles with separate keys, consistent snapshots and one target."""
+    """A repository with four roles with separate keys, consistent snapshots and a single target."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder

@@ -168,7 +168,7 @@ class CertificateLog:
         return hashlib.sha256(self.key.public_der).digest()
 
     def stamp(self, precertificate: x509.Certificate, issuer: CertifiedKey, time: float) -> bytes:
-        """One serialized SCT."""
+        """A serialized SCT."""
         issuer_key = hashlib.sha256(issuer.key.public_der).digest()
         tbs = precertificate.tbs_certificate_bytes
         milliseconds = struct.pack("!Q", int(time * 1000))

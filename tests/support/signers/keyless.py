@@ -1,4 +1,4 @@
-"""Keyless signatures of a private Sigstore, in each shape that signers store in a registry."""
+"""Keyless signatures of a private Sigstore, in all shapes that signers store in a registry."""
 
 import json
 from collections.abc import Callable, Mapping

@@ -47,7 +47,7 @@ def ring(*keys: Tsk | bytes) -> bytes:
 
 
 def armored(*keys: Tsk | bytes) -> str:
-    """Keys as in a policy: an armored block for each key."""
+    """Keys as in a policy: an armored block per key."""
     return "".join(armor(ring(entry), ArmorKind.PublicKey) for entry in keys)
 
 

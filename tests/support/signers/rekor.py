@@ -38,7 +38,7 @@ def audit_path(index: int, leaves: list[bytes]) -> list[bytes]:
 
 
 def note(body: str, *lines: tuple[str, bytes]) -> str:
-    """A signed note with `body` and signature lines. Each line has a name, and a key hint with a signature."""
+    """A signed note with `body` and signature lines. A line has a name, and a key hint with a signature."""
     return body + "\n" + "".join(f"\u2014 {name} {b64(raw)}\n" for name, raw in lines)
 
 
@@ -150,7 +150,7 @@ def hashedrekord(message: bytes, signature: bytes, verifier: bytes, algorithm: s
 
 
 def dsse(stored: bytes, envelope: Mapping[str, Any], verifier: bytes) -> dict[str, Any]:
-    """Rekor 1: an envelope whose stored bytes are `stored`."""
+    """Rekor 1: an envelope that is stored as the bytes `stored`."""
     payload = raw(envelope["payload"])
     return {
         "apiVersion": "0.0.1",

@@ -98,7 +98,7 @@ PRIVATE = trust_root_of(PrivateSigstore())
 
 
 def without_start(count: int = 1) -> dict[str, Any]:
-    """Return a TrustRoot whose first logs have no start of validity."""
+    """Return a TrustRoot without a start of validity for its first logs."""
     document = PrivateSigstore().document()
     for log in [*document["tlogs"], *document["ctlogs"]][:count]:
         del log["publicKey"]["validFor"]

@@ -45,7 +45,7 @@ def _models(annotation: Any) -> Iterator[type[BaseModel]]:
 
 
 def fields(model: type[BaseModel], path: str = "") -> Iterator[str]:
-    """Each field below `model` by its path without indexes."""
+    """The fields below `model` by their paths without indexes."""
     for name, info in model.model_fields.items():
         where = f"{path}.{info.alias or name}".lstrip(".")
         yield where

@@ -1,4 +1,4 @@
-"""`Budget`: requests wait in order of arrival, and each registry and namespace has a share."""
+"""`Budget`: requests wait in order of arrival, and registries and namespaces have shares."""
 
 import asyncio
 
@@ -173,7 +173,7 @@ class TestBudget:
         assert [(await budget.reserve(requesters=Requesters(""))).count for _ in range(8)] == [1] * 8
 
     async def test_a_shared_token_request_belongs_to_all_its_lookups(self) -> None:
-        """Two lookups wait for one token. A namespace that joins a lookup later adds its share."""
+        """Two lookups wait for the same token. A namespace that joins a lookup later adds its share."""
         budget = Budget(8, "places", namespace=Share(1, "limits.namespaceShare"))
         for name in ("greedy", "other"):
             await budget.reserve(requesters=Requesters(name))

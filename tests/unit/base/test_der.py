@@ -1,4 +1,4 @@
-"""DER has a single encoding of each value; every other encoding is refused."""
+"""DER has a single encoding per value; alternative encodings are refused."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""References have one canonical form, patterns match whole names, and a malformed text raises only `Invalid`."""
+"""References have a single canonical form, patterns match whole names, and a malformed text raises only `Invalid`."""
 
 import string
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""Each error in the settings file names its key as the file spells it."""
+"""An error in the settings file names its key as the file spells it."""
 
 from pathlib import Path
 

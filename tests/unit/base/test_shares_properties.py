@@ -85,7 +85,7 @@ class _Requests:
         assert not waiting or any("share" in reason or "already" in reason for reason in reasons)
 
     async def release_all(self) -> None:
-        """Release every reservation: each waiting request is served, and the budget is empty at the end."""
+        """Release every reservation: all waiting requests are served, and the budget is empty at the end."""
         for _ in range(len(self.all) + 1):
             for one in [one for one in self.all if one.held]:
                 assert one.held

@@ -1,4 +1,4 @@
-"""A task that does not wait for a silent registry changes nothing for the lookup, or for other tasks."""
+"""A task that does not wait for a silent registry changes nothing for the lookup, or for the tasks that wait."""
 
 import asyncio
 import math

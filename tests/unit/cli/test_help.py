@@ -1,4 +1,4 @@
-"""Help, completion, the width of the terminal, and other things that a new user meets first."""
+"""Help, completion, the width of the terminal, and more that a new user meets first."""
 
 import io
 import json

@@ -1,4 +1,4 @@
-"""The result of each requirement for given evidence."""
+"""The results of the requirements for given evidence."""
 
 import time
 from typing import Any

@@ -1,6 +1,6 @@
 """Properties of decisions for generated policies and evidence.
 
-Each test also counts the generated outcomes, because a generator that produces only refusals would prove nothing.
+The tests also count the generated outcomes, because a generator that produces only refusals would prove nothing.
 """
 
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Rule 14: adding a document about one platform never turns another platform's failure into a pass."""
+"""Rule 14: adding a document about a platform never turns a different platform's failure into a pass."""
 
 from functools import cache
 from typing import Final, NamedTuple
@@ -37,7 +37,7 @@ class Document(NamedTuple):
 
     @property
     def about(self) -> str:
-        """The platform whose result the document may change; empty for all."""
+        """The platform for which the document may change the result; empty for all."""
         return self.subject if self.subject != INDEX else self.names if self.names in PLATFORMS else ""
 
 

@@ -227,7 +227,7 @@ def nested(levels: int) -> Any:
 
 
 def placed(place: str, entries: dict[str, str]) -> dict[str, Any]:
-    """A pod spec with these images in one list; `entries` maps names to images."""
+    """A pod spec with these images in the same list; `entries` maps names to images."""
     if place == "volumes":
         volumes = [{"name": name, "image": {"reference": image}} for name, image in entries.items()]
         return pod_spec("always", volumes=volumes)

@@ -1,4 +1,4 @@
-"""The index finds the same policies as a scan, and does not look at the policies of other teams."""
+"""The index finds the same policies as a scan, and skips the policies of unrelated teams."""
 
 import itertools
 from collections import Counter

@@ -47,7 +47,7 @@ def test_an_empty_selector_matches_every_namespace_without_a_lookup() -> None:
 
 
 def test_conditions_without_a_lookup_are_checked_first() -> None:
-    """A policy for other images or other pods does not become undecided for this image."""
+    """A policy for unrelated images or Pods does not become undecided for this image."""
     elsewhere = where({"matchLabels": {"tier": "prod"}}, excludeImages=["registry.example.com/shop/*"])
     others = where({"matchLabels": {"tier": "prod"}}, objectSelector={"matchLabels": {"app": "db"}})
     found = match_policies(snapshot_of(policy_document(elsewhere, "a"), policy_document(others, "b")), POD, SHOP)

@@ -1,4 +1,4 @@
-"""Several policies for one image: digests, revocations, modes, coverage, and images with an unknown digest."""
+"""Several policies for the same image: digests, revocations, modes, coverage, and images with an unknown digest."""
 
 from typing import Any
 

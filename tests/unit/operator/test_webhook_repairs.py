@@ -118,7 +118,7 @@ def test_the_repair_of_an_unusable_ca_bundle_names_its_setting() -> None:
 
 
 def test_the_command_is_one_line_with_the_same_meaning_in_every_shell() -> None:
-    """One pair of apostrophes, and only printable ASCII between them."""
+    """A single pair of apostrophes, and only printable ASCII between them."""
     hostile = "request.namespace != 'a' && '$(id) `id` \\ \n \u202e' != \"\""
     (difference,) = repaired(EXPECTED, edited(objectSelector={"matchLabels": {OWNER: "yes"}}))
     assert difference.repair.count("'") == 2

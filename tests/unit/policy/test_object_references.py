@@ -61,7 +61,7 @@ def test_only_referenced_objects_are_read() -> None:
 
 
 def policy_with_secrets(names: list[str], namespace: str = "", policy_name: str = "p") -> Document:
-    """A policy whose keys are in the Secrets of these names."""
+    """A policy with keys in the Secrets of these names."""
     keys = [{"secretKeyRef": {**REF, "namespace": namespace or "sec", "name": name}} for name in names]
     return policy_document(spec({"name": "release", "keys": keys}), policy_name, namespace=namespace)
 

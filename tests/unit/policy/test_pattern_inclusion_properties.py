@@ -1,4 +1,4 @@
-"""The comparison of two image patterns agrees with the names that each pattern matches."""
+"""The comparison of two image patterns agrees with the names that they match."""
 
 from hypothesis import assume, given
 from hypothesis import strategies as st

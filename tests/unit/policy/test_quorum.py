@@ -53,6 +53,6 @@ def test_each_signer_counts_for_a_single_role(
 
 
 def test_a_long_chain_of_displacements_stays_within_the_stack() -> None:
-    """64 authorities, each of which must change its signer: the deepest case that a policy allows."""
+    """64 authorities, which must all change their signers: the deepest case that a policy allows."""
     chain = [frozenset({str(index), str(index + 1)}) for index in range(63)] + [frozenset({"0"})]
     assert maximum_matching(chain) == 64

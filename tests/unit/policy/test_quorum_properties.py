@@ -15,7 +15,7 @@ QuorumCase = tuple[list[frozenset[str]], list[str], int, dict[str, int]]
 
 
 def brute_force(signers: list[frozenset[str]], roles: list[str], threshold: int, per_role: dict[str, int]) -> bool:
-    """Whether a set of authorities with distinct signers reaches the threshold and the number of each role."""
+    """Whether a set of authorities with distinct signers reaches the threshold and the required number per role."""
     for size in range(len(signers) + 1):
         for chosen in combinations(range(len(signers)), size):
             counts = {role: sum(roles[index] == role for index in chosen) for role in per_role}
@@ -71,7 +71,7 @@ holders = st.builds(
 @settings(max_examples=150)
 @given(st.lists(holders, max_size=7))
 def test_signers_are_unified_exactly_if_they_share_a_key_or_id(signers: list[Signer]) -> None:
-    """Rule 5: signers with a common public key or ID count as one signer. The relation is transitive."""
+    """Rule 5: signers with a common public key or ID count as the same signer. The relation is transitive."""
     groups = [
         {signer.id, *signer.other_ids, *(f"key {key}" for key in {signer.key, *signer.other_keys} - {""})}
         for signer in signers

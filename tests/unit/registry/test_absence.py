@@ -25,7 +25,7 @@ def answer(status: int, body: bytes = b"", host: str = HOST) -> Answer:
 
 @dataclass
 class Registry:
-    """Answers each request for the image with the next of `answers`, and keeps the paths."""
+    """Answers a request for the image with the next of `answers`, and keeps the paths."""
 
     answers: list[Answer | Undecided]
     asked: list[str] = field(default_factory=list)

@@ -102,7 +102,7 @@ async def test_resolving_ends_at_its_timeout() -> None:
 
 
 async def test_a_name_without_an_answer_does_not_delay_other_names(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Twenty lookups of one name use one thread, and no thread of asyncio's shared pool."""
+    """Twenty lookups of the same name share a thread, which is not from asyncio's shared pool."""
     begun, released, asked = threading.Event(), threading.Event(), []
 
     def getaddrinfo(host: str, port: int, **_: object) -> list[tuple[object, ...]]:

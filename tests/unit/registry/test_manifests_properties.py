@@ -94,7 +94,7 @@ def test_an_unambiguous_document_is_read_as_written(document: Members, content_t
 
 
 def _objects(document: Members) -> list[Members]:
-    """Every object whose member names a manifest parser interprets."""
+    """Every object in which a manifest parser interprets the member names."""
     found = [document]
     for _, value in document.pairs:
         values = value if isinstance(value, list) else [value]
@@ -110,7 +110,7 @@ def _duplicate_member(document: Members, draw: Callable[[st.SearchStrategy[Any]]
 
 
 def _add_member_in_other_case(document: Members, draw: Callable[[st.SearchStrategy[Any]], Any]) -> None:
-    """Add a name in other upper and lower case, which Go reads as the member. A known member may also be replaced."""
+    """Add a name in a different letter case, which Go reads as the member. A known member may also be replaced."""
     target = draw(st.sampled_from([found for found in _objects(document) if found.pairs]))
     places = [number for number, (name, _) in enumerate(target.pairs) if name]
     assume(places)

@@ -126,7 +126,7 @@ class TestRenewedCertificates:
         assert refusal(certified_signature(by, old)).reason.code is Code.OUTSIDE_VALIDITY
 
     def test_both(self, order: int) -> None:
-        """Four certificates have one valid chain."""
+        """Four certificates have a single valid chain."""
         roots = renewed(f"{ACME}, CN=Renewed root")
         between = renewed(f"{ACME}, CN=Renewed", roots[0])
         by = signer(issuer=between[0])

@@ -1,4 +1,4 @@
-"""Structure-aware mutations of every format: each ends in a verified fact, `Refused`, `Undecided` or `Invalid`.
+"""Structure-aware mutations of every format: all end in a verified fact, `Refused`, `Undecided` or `Invalid`.
 
 A verified fact equals the signed original. `make test` mutates every element of every specimen at least once. With
 SIGWARD_LONG (`make test-long`) the tests make 100,000 mutations in all.
@@ -79,7 +79,7 @@ LIST: Final = "http://crl.acme.example/"
 
 @dataclass(frozen=True, slots=True)
 class Specimen:
-    """Bytes of one format, their mutation, and the verifier of the result. `min_elements` is a lower bound."""
+    """Bytes of a format, their mutation, and the verifier of the result. `min_elements` is a lower bound."""
 
     original: bytes
     mutate: Mutate
@@ -173,7 +173,7 @@ def bundle_of(version: str) -> bytes:
 
 
 def company_layer(hint: str, of: bytes, raw: bytes) -> Evidence:
-    """A cosign signature whose certificate or chain annotation holds other DER."""
+    """A cosign signature with changed DER in its certificate or chain annotation."""
     content = payloads.claim(IMAGE, "registry.example.com/shop/web")
     by = signer()
     hints = {**company.beside(by, *by.chain[1:]), COSIGN_SIGNATURE: payloads.signature(content, company.signing_key_of(by))}

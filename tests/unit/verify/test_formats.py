@@ -1,4 +1,4 @@
-"""Parsing of stored bytes into evidence: accepted formats, and the reason for each refusal."""
+"""Parsing of stored bytes into evidence: accepted formats, and the reasons for refusals."""
 
 import base64
 import json
@@ -173,7 +173,7 @@ def test_artifact_type_of_the_oci_1_1_mode_of_cosign() -> None:
 
 
 def test_evidence_with_shifted_field_boundaries_has_another_id() -> None:
-    """Verdicts are cached by this id, so the same bytes in other fields need another id."""
+    """Verdicts are cached by this id, so the same bytes in different fields need a different id."""
     first = EnvelopeSignature("", b"1")
     zero, none = b"\0\0\0\0", Material(key_hint="\0\0\0\0", certificate=b"\0\0\0\0", timestamps=(b"",))
     shifted = Envelope("t", b"p", (first, EnvelopeSignature("hint", b"certificate")))

@@ -167,7 +167,7 @@ class TestCbor:
 
 
 class TestDer:
-    """JWS and COSE embed the same DER bytes, so one encoding is enough for each test."""
+    """JWS and COSE embed the same DER bytes, so a test needs only a single encoding."""
 
     def test_every_element_of_every_certificate(self) -> None:
         original = envelope(notation.JWS, signer())

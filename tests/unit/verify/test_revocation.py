@@ -1,4 +1,4 @@
-"""The revocation status of a chain: the meaning of each OCSP response and list, and which of them are invalid."""
+"""The revocation status of a chain: the meaning of OCSP responses and lists, and which of them are invalid."""
 
 import math
 from typing import Any
@@ -274,7 +274,7 @@ class TestLists:
         assert unknown(one, {LIST: revocation_list(one)}).reason.code is Code.REVOCATION_UNKNOWN
 
     def test_each_distribution_point_may_revoke_and_one_full_list_proves_a_good_status(self) -> None:
-        """RFC 5280 section 6.3.3: most certificates name several places of one list."""
+        """RFC 5280 section 6.3.3: most certificates name several places of the same list."""
         second = "http://crl.acme.example/second.crl"
         two = signer("two lists", lists=(LIST, second))
         good, bad = revocation_list(two), revocation_list(two, StatusSpec("revoked", STOLEN))

@@ -20,7 +20,7 @@ class Document:
         packages: The packages of the software that the document lists.
         present: Further entries of `packages.deny` that must find something.
         absent: Further entries of `packages.deny` that must find nothing.
-        licences: The licences that each package declares and the tool writes.
+        licences: The licences that the packages declare and the tool writes.
         hints: The same where the tool writes the licence's text, or also licences of parts: enough to deny, not to allow.
         other_licences: Entries of `licenses.deny` that must find nothing.
         has_suppliers: Whether every package has a supplier; None if the tool writes something similar.

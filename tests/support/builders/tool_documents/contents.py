@@ -22,7 +22,7 @@ class Package:
         version: The upstream version, or the whole version with a distribution's release.
         later: A later version.
         pattern: A pattern that matches `url`.
-        further: Other spellings of `url`.
+        further: Alternative spellings of `url`.
     """
 
     url: str

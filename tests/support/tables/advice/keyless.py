@@ -28,7 +28,7 @@ INSTANCE: Final = "with the Sigstore instance of the policy's trustRoot"
 
 
 class Pipeline:
-    """Signs the image of a scenario, whose policy trusts this pipeline. `identity` changes the policy."""
+    """Signs the image of a scenario. The scenario's policy trusts this pipeline. `identity` changes the policy."""
 
     def __init__(self, scenario: Scenario, **identity: Any) -> None:
         self.scenario, self.sigstore = scenario, PrivateSigstore()

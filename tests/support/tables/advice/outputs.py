@@ -1,4 +1,4 @@
-"""Every output in which a user reads the next step, and a user who pastes its commands."""
+"""Every output in which a user reads the next step, and a simulated user that pastes its commands."""
 
 import html
 import json

@@ -1,4 +1,4 @@
-"""Rows of the table of meanings: OpenVEX statements beside a scan with one high finding."""
+"""Rows of the table of meanings: OpenVEX statements beside a scan with a single high finding."""
 
 from typing import Any, Final
 

@@ -19,7 +19,7 @@ def deny(*purls: str) -> dict[str, Any]:
 
 
 def cyclonedx(tool: str, **component: Any) -> dict[str, Any]:
-    """A document of a tool with one component."""
+    """A document of a tool with a single component."""
     made = {"tools": {"components": [{"type": "application", "name": tool}]}}
     return {**bill(CYCLONEDX), "metadata": made, "components": [{"type": "library", **component}]}
 
@@ -30,7 +30,7 @@ def about(**component: Any) -> dict[str, Any]:
 
 
 def spdx(**package: Any) -> dict[str, Any]:
-    """An SPDX document with one package."""
+    """An SPDX document with a single package."""
     return bill(SPDX, **package)
 
 

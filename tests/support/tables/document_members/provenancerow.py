@@ -1,4 +1,4 @@
-"""Rows about provenance: most tools have a document in which one member is changed, and then removed."""
+"""Rows about provenance: most tools have a document in which a member is changed, and then removed."""
 
 from collections.abc import Mapping
 from typing import Any, Final

@@ -7,7 +7,7 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """How one policy field reads one member of a document.
+    """How a policy field reads a member of a document.
 
     Args:
         field: The policy field, as in docs/reference/policy.md: `provenance.source`.

@@ -16,7 +16,7 @@ CYCLONEDX: Final = "https://cyclonedx.org/docs/1.6/json/#metadata_timestamp"
 
 
 def _row(tool: str, member: str, meaning: str, link: str, *predicates: Any) -> Row:
-    """A row whose `predicates` have a recent time, an old time, and no time."""
+    """A row with three `predicates`: with a recent time, an old time, and no time."""
     good, bad, without = predicates
     return Row(
         field="vulnerabilities.maxAge",

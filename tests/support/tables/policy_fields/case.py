@@ -21,7 +21,7 @@ from tests.support.tables.policy_fields.specs import ROOTS, SIGNED
 
 @dataclass(frozen=True)
 class FieldCase:
-    """Two policies that differ in one field, the evidence for both, and the two verdicts."""
+    """Two policies that differ in a single field, the evidence for both, and the two verdicts."""
 
     before: dict[str, Any]
     after: dict[str, Any]

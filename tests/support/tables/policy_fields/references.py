@@ -33,7 +33,7 @@ def objects(reference: str, right: str, wrong: str) -> tuple[Document, ...]:
 def reference_cases(
     path: str, right: str, wrong: str, build: Callable[[dict[str, Any]], dict[str, Any]], code: str, *evidence: Evidence
 ) -> dict[str, FieldCase]:
-    """Cases for a reference of each kind, and for each of its fields."""
+    """Cases for all kinds of references, and for all their fields."""
     cases = {}
     for kind in KINDS_OF_OBJECTS:
         good = build({kind: RIGHT})

@@ -44,7 +44,7 @@ def pem(holder: certificates.Issued | CertifiedKey) -> dict[str, str]:
 
 
 def pki(**fields: Any) -> dict[str, Any]:
-    """A policy with one authority of certificates: Acme's."""
+    """A policy with an authority for Acme's certificates."""
     usual = {"stores": {"ca": ANCHOR}, "identities": [ACME]}
     return spec({"name": "pki", "x509": {**usual, **fields}})
 
@@ -71,7 +71,7 @@ UNLOGGED = (sigstore.bundle_evidence(PRIVATE.sign_statement((), stamps=1)),)
 
 
 def keyless_spec(root: str = "private", *identities: dict[str, Any], **fields: Any) -> dict[str, Any]:
-    """A policy with one keyless authority, which trusts the identity that the private Sigstore certifies."""
+    """A policy with a keyless authority, which trusts the identity that the private Sigstore certifies."""
     return spec({"name": "ci", "keyless": {"trustRoot": root, "identities": list(identities or (identity(),))}, **fields})
 
 

@@ -53,7 +53,7 @@ def is_named(component: Mapping[str, Any], name: str) -> bool:
 
 
 def reasons(document: Document, questions: Iterable[Mapping[str, Any]], component: str = "") -> list[Reason | None]:
-    """Return, for each `sbom` requirement, the reason of the refusal, or None if the image is admitted."""
+    """Return per `sbom` requirement the reason of the refusal, or None if the image is admitted."""
     require = [{"name": f"q{at}", "onMissing": "Deny", "sbom": dict(one)} for at, one in enumerate(questions)]
     evidence, image = attested(document.file, component)
     report = verdict(policy_document(spec(require=require)), evidence, digest=image)

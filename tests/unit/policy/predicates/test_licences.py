@@ -275,7 +275,7 @@ def about(kind: str, licence: str) -> dict[str, Any]:
 def test_the_licence_of_the_documents_main_component(
     kind: str, licence: str, licenses: dict[str, Any], expected: str
 ) -> None:
-    """cyclonedx-npm and `npm sbom` describe one program in the image, and its packages."""
+    """cyclonedx-npm and `npm sbom` describe a single program in the image, and its packages."""
     assert evaluated(about(kind, licence), CYCLONEDX, licenses) == expected
     program = {"name": "web", "SPDXID": "SPDXRef-web", "versionInfo": "1", "licenseDeclared": licence}
     document = bill(SPDX, licenseDeclared="MIT")
@@ -402,7 +402,7 @@ def test_fedoras_former_short_names() -> None:
 
 
 def test_each_licence_of_the_list_is_found_by_its_name_and_text() -> None:
-    """Names and first words that several licences share lead to one of them or to none, never to another."""
+    """Names and first words that several licences share never lead to a licence that does not share them."""
     for identifier, listed in LICENSES.items():
         assert identifier_of(identifier) == identifier
         found = identifier_of(listed.name)

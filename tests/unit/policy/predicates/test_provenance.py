@@ -1,4 +1,4 @@
-"""Provenance: the source of each build type, taken only from members that the starter of a build cannot change."""
+"""Provenance: the source per build type, taken only from members that the starter of a build cannot change."""
 
 from typing import Any
 
@@ -190,7 +190,7 @@ def test_tekton_s_inputs_are_the_source(made: Any) -> None:
 
 
 def test_a_tekton_definition_is_recognised_by_address_and_commit() -> None:
-    """One repository often has the pipeline on its main branch, and the source on another."""
+    """A repository often has the pipeline on its main branch, and the source on a different branch."""
     main, branch = repository(f"git+{SHOP}.git"), repository(f"git+{SHOP}.git", "1" * 40)
     made = with_value(pipelinerun(), "invocation/configSource", {**main, "entryPoint": "build.yaml"})
     assert code(FROM_SHOP, with_value(made, "materials", [main, branch])) is None

@@ -1,4 +1,4 @@
-"""in-toto's predicate for scans, scans for other things than vulnerabilities, and documents in wrappers."""
+"""in-toto's predicate for scans, scans that are not about vulnerabilities, and documents in wrappers."""
 
 import json
 from typing import Any

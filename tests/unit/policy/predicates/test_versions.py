@@ -1,4 +1,4 @@
-"""The order of versions follows the rules of each ecosystem. Invalid versions have no order."""
+"""The order of versions follows the rules of their ecosystem. Invalid versions have no order."""
 
 import pytest
 

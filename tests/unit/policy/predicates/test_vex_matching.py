@@ -1,4 +1,4 @@
-"""OpenVEX statements under several names of a vulnerability: aliases, advisories, and other CVEs of an advisory."""
+"""OpenVEX statements under several names of a vulnerability: aliases, advisories, and further CVEs of an advisory."""
 
 from typing import Any
 
@@ -35,7 +35,7 @@ def about(status: str, name: str, *aliases: str, day: int = 20, **changes: Any) 
 
 
 def admits(*statements: dict[str, Any], found: Any = SCAN) -> bool:
-    """Whether the statements suppress the finding: in one document, and in separate documents by two authorities."""
+    """Whether the statements suppress the finding: in a single document, and in separate documents by two authorities."""
     documents = [
         vex(one, by=("security", "vendor")[number % 2], **{"@id": f"https://example.com/{number}"})
         for number, one in enumerate(statements)
@@ -102,7 +102,7 @@ def test_an_advisory_among_other_names_suppresses_nothing(statement: Any, expect
 
 @pytest.mark.parametrize("related", [(), ("CVE-2026-1", OTHER_CVE)])
 def test_a_statement_for_one_vulnerability_does_not_suppress_its_advisory(related: tuple[str, ...]) -> None:
-    """Grype reports advisories of some distributions as one finding."""
+    """Grype reports advisories of some distributions as a single finding."""
     found = signed_document(VULN, predicate(grype(grype_match("ELSA-2026-1", related=related))), "scanner")
     assert admits(about("not_affected", "CVE-2026-1", "ELSA-2026-1"), found=found) is False
     assert admits(about("not_affected", "SNYK-1", "ELSA-2026-1"), found=found) is False

@@ -1,4 +1,4 @@
-"""Vulnerability scans: the format of each scanner, the findings that count, and the expiry of the verdict."""
+"""Vulnerability scans: the formats of the scanners, the findings that count, and the expiry of the verdict."""
 
 import time
 from collections.abc import Callable
@@ -331,7 +331,7 @@ class TestAge:
         assert "does not say when it was made" in why(report)
 
     def test_the_zero_time_of_cosign_counts_as_missing(self) -> None:
-        """cosign rewrites the predicate, with Go's zero time for each missing time."""
+        """cosign rewrites the predicate, with Go's zero time for missing times."""
         zero_time = "0001-01-01T00:00:00Z"
         made_up = {"scanStartedOn": zero_time, "scanFinishedOn": zero_time}
         assert "does not say when it was made" in why(self.aged("80000h", **made_up))
