@@ -10,10 +10,15 @@ PYTEST := $(BIN)/python -m pytest
 WORKERS ?= $(shell expr $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 2)
 # With `worksteal`, a worker runs neighbouring tests, which share their fixtures.
 PARALLEL = -n $(WORKERS) --dist worksteal
-QUICK_SUITES := tests/unit tests/attacks tests/conformance tests/compatibility tests/integration tests/repository
+# Every worker collects all tests of its run, and sends a report of each. So the many short tests run beside the others
+# with few workers of their own, and on a small machine in a single process.
+SHORT_WORKERS ?= $(shell expr $(WORKERS) / 3 | sed 's/^1$$/0/')
+SHORT_SUITES  := tests/unit tests/conformance
+OTHER_SUITES  := tests/attacks tests/compatibility tests/integration tests/repository
+QUICK_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 
 .DEFAULT_GOAL := help
-.PHONY: help env dev demo test test-long test-package lint format types contracts dockerfile image image-archive image-test bench growth soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-package lint format types contracts dockerfile image image-archive image-test bench growth soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -46,8 +51,20 @@ $(VENV)/.dev: requirements-dev.lock $(VENV)/.runtime
 demo: env ## Send signed and unsigned images through the real webhook, and explain the verdicts
 	@$(BIN)/sigward demo $(DEMO_FLAGS)
 
+# The tests write about 17,000 files. On a disk, deleting them can take longer than 15 seconds.
+test test-long test-package: export SIGWARD_FILES_IN_MEMORY := 1
+
 test: dev ## Run all tests that need no other program
-	$(PYTEST) $(PARALLEL) $(QUICK_SUITES)
+	@$(MAKE) --no-print-directory --keep-going --jobs=2 test-short-suites test-other-suites
+
+# The output appears at the end, so that the two runs do not write into each other's lines.
+test-short-suites:
+	@output=$$(MAKEFLAGS= MAKELEVEL= $(PYTEST) -q -n $(SHORT_WORKERS) --dist worksteal $(SHORT_SUITES) 2>&1); status=$$?; \
+	  printf '\n%s\n%s\n' "$(SHORT_SUITES):" "$$output"; exit $$status
+
+# Some tests start `make`, which must not inherit the flags of this one.
+test-other-suites:
+	MAKEFLAGS= MAKELEVEL= $(PYTEST) $(PARALLEL) $(OTHER_SUITES)
 
 test-long: dev ## Run the same tests with longer searches
 	SIGWARD_LONG=1 $(PYTEST) $(PARALLEL) $(QUICK_SUITES)

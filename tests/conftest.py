@@ -3,6 +3,7 @@
 import gc
 import os
 import re
+import sys
 import tempfile
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -34,6 +35,8 @@ _WITHOUT_NETWORK = frozenset({"unit"})
 _WITH_REAL_PROGRAMS = frozenset({"e2e", "image", "interop", "nodes"})
 _GC_THRESHOLD = 50_000
 """New objects between two garbage collections. With Python's default, collections take 8 % of the time."""
+_MEMORY_DISK = Path("/dev/shm")
+_MEMORY_DISK_FREE_BYTES = 4 * 2**30
 _ROOT = Path(__file__).parent
 _CLOUD_OR_PROXY = re.compile(r"(AWS|AZURE|CLOUDSDK|GCE|IDENTITY|TRANSIT|VAULT)_.*|(HTTPS?|ALL|NO)_PROXY", re.IGNORECASE)
 
@@ -52,6 +55,16 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ.update(SIGWARD_OFFLINE="1", XDG_CACHE_HOME=cache.name)
     guard.install()
     gc.set_threshold(_GC_THRESHOLD)
+    if os.environ.get("SIGWARD_FILES_IN_MEMORY") and _has_memory_disk():
+        os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", str(_MEMORY_DISK))
+
+
+def _has_memory_disk() -> bool:
+    """Whether the folders of tests fit into memory, and programs can run from there."""
+    if sys.platform != "linux" or not os.access(_MEMORY_DISK, os.W_OK):
+        return False
+    disk = os.statvfs(_MEMORY_DISK)
+    return disk.f_bavail * disk.f_frsize >= _MEMORY_DISK_FREE_BYTES and not disk.f_flag & os.ST_NOEXEC
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -84,6 +97,12 @@ def pytest_collection_finish() -> None:
     """Exclude the tests and the imported modules from garbage collection, because they live to the end."""
     gc.collect()
     gc.freeze()
+
+
+@pytest.fixture
+def tmp_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """An empty folder. Pytest's own fixture lists the folders of all earlier tests to number the next one."""
+    return Path(tempfile.mkdtemp(prefix="test-", dir=tmp_path_factory.getbasetemp()))
 
 
 @pytest.fixture

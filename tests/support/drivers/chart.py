@@ -2,6 +2,7 @@
 
 import functools
 import json
+import pickle
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -62,10 +63,16 @@ def hook(document: Document) -> str:
 def _parsed(made: Mapping[str, str]) -> Iterator[Document]:
     for name, text in made.items():
         if name.endswith(".yaml"):
-            yield from (document for document in yaml.load_all(text, Loader=yaml.CSafeLoader) if document)
+            yield from pickle.loads(_pickled(text))  # noqa: S301 - made below
 
 
-@functools.lru_cache(maxsize=64)
+@functools.cache
+def _pickled(text: str) -> bytes:
+    """Parse a text once, because most values change few templates. Each caller unpickles its own copy."""
+    return pickle.dumps([document for document in yaml.load_all(text, Loader=yaml.CSafeLoader) if document])
+
+
+@functools.lru_cache(maxsize=256)
 def _rendered(values: str, options: str) -> dict[str, str]:
     made = json.loads(_native.call_string("helm_render", _chart()._raw(), values, options))
     return {name.removeprefix("sigward/templates/"): text for name, text in made.items()}

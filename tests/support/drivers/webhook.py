@@ -1,6 +1,7 @@
 """The real webhook in this process. Tests send AdmissionReviews over TLS, as the API server does."""
 
 import base64
+import functools
 import io
 import json
 import ssl
@@ -13,7 +14,7 @@ from typing import Any, Self
 import yaml
 from aiohttp import ClientSession, TCPConnector
 
-from controller.base.net.self_signed import self_signed
+from controller.base.net.self_signed import KeyPair, self_signed
 from controller.base.settings import Limits, Settings
 from controller.kube.options import ClusterOptions
 from controller.webhook.process import Replica, ServeOptions
@@ -84,9 +85,9 @@ class Webhook:
         for name, document in (policies or {}).items():
             self.write_policy(name, document)
         self.settings = settings or Settings(limits=Limits(lame_duck=0, drain=5))
-        self.certificate, self.key = self_signed(["127.0.0.1", "localhost"]).write(folder)
+        self.certificate, self.key = _key_pair().write(folder)
         self.audit = io.StringIO()
-        self.client = ssl.create_default_context(cafile=str(self.certificate))
+        self.client = _client_context()
         files = CertificateFiles(self.certificate, self.key, self.settings.client_ca_file)
         given = None if within and within.tls_secret else files
         self.options = ServeOptions(None if within else self.policies, given, "127.0.0.1", 0, "127.0.0.1", 0, within)
@@ -147,6 +148,17 @@ class Webhook:
     def audit_lines(self) -> list[dict[str, Any]]:
         """Every audit line so far."""
         return [json.loads(line) for line in self.audit.getvalue().splitlines()]
+
+
+@functools.cache
+def _key_pair() -> KeyPair:
+    return self_signed(["127.0.0.1", "localhost"])
+
+
+@functools.cache
+def _client_context() -> ssl.SSLContext:
+    """All webhooks share it, so a test must not change it."""
+    return ssl.create_default_context(cadata=_key_pair().certificate.decode())
 
 
 def reasons(webhook: Webhook, answer: Response) -> list[str]:

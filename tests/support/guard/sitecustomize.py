@@ -46,9 +46,10 @@ def install() -> None:
 def take_refusals() -> list[str]:
     """Return the refusals since the last call."""
     report = Path(os.environ[REPORT])
+    if report.stat().st_size == 0:
+        return []
     refusals = report.read_text(encoding="utf-8").splitlines()
-    if refusals:
-        report.write_bytes(b"")
+    report.write_bytes(b"")
     return refusals
 
 

@@ -3,6 +3,7 @@
 Keys are made once per process. Each instance has new logs.
 """
 
+import functools
 import json
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
@@ -102,7 +103,7 @@ class PrivateSigstore:
         }
 
     def root(self, document: dict[str, Any] | None = None) -> TrustedRoot:
-        return roots.parse(json.dumps(document or self.document()).encode(), "private", LIMITS)
+        return _parsed_root(json.dumps(document or self.document()))
 
     def holder(self, identity: Identity | None = None, kind: KeyType = KeyType.P256, **changes: Any) -> CertifiedKey:
         """A key with a certificate for `identity`."""
@@ -214,6 +215,11 @@ class PrivateSigstore:
     ) -> KeylessAuthority:
         """An authority that trusts this instance and `identities`, by default the identity of its certificates."""
         return KeylessAuthority("ci", self.root(document), identities or (trusted(),), log_required=log_required)
+
+
+@functools.lru_cache(maxsize=32)
+def _parsed_root(text: str) -> TrustedRoot:
+    return roots.parse(text.encode(), "private", LIMITS)
 
 
 def trusted(subject: str = SUBJECT, issuer: str = ISSUER, **more: Any) -> TrustedIdentity:

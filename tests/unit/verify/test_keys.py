@@ -247,7 +247,8 @@ def test_unsupported_key_types_are_refused(
 def test_dsa() -> None:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        der = dsa.generate_private_key(2048).public_key().public_bytes(Encoding.DER, SPKI)
+        parameters = dsa.DSAParameterNumbers(p=2**2047 + 1, q=2**255 + 1, g=2)  # the search for real primes takes a second
+        der = dsa.DSAPublicNumbers(4, parameters).public_key().public_bytes(Encoding.DER, SPKI)
     assert "DSA" in refusal(pem(der)).reason.message
 
 

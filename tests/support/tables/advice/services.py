@@ -32,6 +32,7 @@ def in_cluster(scenario: Scenario) -> None:
 @TABLE.row(Code.UNREACHABLE, OPERATORS)
 def broken_connection(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
+    scenario.limits["retryBase"] = "1ms"
     scenario.registry.inject(faults.reset())
     yield
     scenario.registry.heal()
@@ -40,6 +41,7 @@ def broken_connection(scenario: Scenario) -> Iterator[None]:
 @TABLE.row(Code.REGISTRY_ERROR, OPERATORS)
 def server_error(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
+    scenario.limits["retryBase"] = "1ms"
     scenario.registry.inject(faults.status(500))
     yield
     scenario.registry.heal()
