@@ -147,3 +147,26 @@ async def test_a_pod_whose_verification_timed_out_is_verified_again(api: ApiServ
             answering.set()
             await until(lambda: counted() == {"passing": 1, "failing": 0, "undecided": 0})
             assert rounds(operator) == 1
+
+
+async def test_a_retry_that_falls_due_during_other_work_is_not_forgotten(api: ApiServer, tmp_path: Path) -> None:
+    """The operator gathers changes for longer than the pause before the retry, and nothing wakes it afterwards."""
+    limits = QUICK.model_copy(update={"lookup_timeout": 1.0, "follow_timeout": 0.3})
+    settings = ReverificationSettings(delay=0.1, follow=1.1)
+
+    def counted() -> dict[str, int]:
+        return dict(((api.get(CTP, "corp") or {}).get("status") or {}).get("images") or {})
+
+    async with FaultyRegistry() as registry:
+        late, prompt = (ImageBuilder(registry).image(path, "1") for path in ("shop/late", "shop/prompt"))
+        Signer(registry).sign(late, RELEASE)
+        answering = asyncio.Event()
+        registry.inject(faults.held_until(answering), Kind.MANIFEST, path="/late/")
+        async with operating(api, tmp_path, local(registry.host, limits=limits, reverification=settings)) as operator:
+            await until(counted)
+            api.put("pods", running_pod("late-1-a", str(late.reference)))
+            await until(lambda: counted()["undecided"] == 1)
+            answering.set()
+            api.put("pods", running_pod("prompt-1-a", str(prompt.reference)))
+            await until(lambda: counted() == {"passing": 1, "failing": 1, "undecided": 0})
+            assert rounds(operator) == 1

@@ -187,7 +187,7 @@ class Reverification:
             if seconds_to_round <= 0:
                 return
             self._woken.clear()
-            self._queue_due_retries()
+            # A retry that is already due has a negative time, so the wait ends at once.
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(min(seconds_to_round, self._retries.seconds_to_next(default=_FOREVER))):
                     await self._woken.wait()
