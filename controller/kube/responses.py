@@ -138,7 +138,8 @@ def retry_after(response: ClientResponse, *, is_first: bool) -> float | None:
     """Return the seconds after which to repeat a request; None if it is not to be repeated.
 
     Like client-go, this follows `Retry-After` of a 429 or 5xx (`checkWait` in
-    https://github.com/kubernetes/client-go/blob/master/rest/with_retry.go). A 429 without it is repeated once.
+    https://github.com/kubernetes/client-go/blob/master/rest/with_retry.go). A 429 without that header is repeated
+    only if it answers the first attempt (`is_first`).
     """
     if response.status != _TOO_MANY_REQUESTS and response.status < _SERVER_ERROR:
         return None
@@ -209,7 +210,7 @@ def _too_long(what: str, part: str, limit: int) -> Undecided:
 
 
 async def until_silent(lines: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Yield the lines until no data has arrived for the read timeout of the request."""
+    """Yield the lines of a watch. A read timeout ends them without an error, because an idle watch may send nothing."""
     try:
         async for line in lines:
             yield line

@@ -23,7 +23,7 @@ from controller.report.sanitize import clean, clip, clip_middle
 
 _ENCODER: Final = msgspec.json.Encoder()
 _WITHOUT_WARNING: Final = frozenset({Verdict.ALLOW, Verdict.AUDIT})
-"""Verdicts whose reasons are not shown. `AUDIT` admits a failing image without a warning, and `WARN` admits it with one."""
+"""Verdicts whose reasons are not shown as warnings. `AUDIT` admits a failing image silently."""
 _SHORT_WARNING: Final = 120  # characters; a longer warning is shortened by leaving out its part "found …"
 _SHORT_IMAGE_LENGTH: Final = 60
 _MAX_AUDITED_POLICIES: Final = 16
@@ -41,8 +41,7 @@ _UNPINNED: Final = "not pinned: the tag may name another image when it is pulled
 def answer(reports: Sequence[Report], general_help: Help = NO_HELP) -> ReviewAnswer:
     """Return the answer for the images of an object. The settings add `general_help` to every denial.
 
-    The object is allowed if none of its images is denied. This includes an object without images: the caller must decide
-    whether it is allowed.
+    The object is allowed if no report denies an image, and therefore also if `reports` is empty.
     """
     denied = [report for report in reports if report.verdict is Verdict.DENY]
     return ReviewAnswer(
@@ -73,6 +72,7 @@ def _image_warnings(report: Report) -> Iterator[str]:
     # To *pin* an image is to add its verified digest to its name in the Pod. `report.unpinned` says that the Pod has only a
     # tag, although a policy that can deny matches the image.
     is_unpinned = report.unpinned and is_admitted
+    # Unlike `is_unpinned`, this also holds if the policies only warn or audit.
     is_pulled_by_tag = report.container_image.in_pod and is_admitted and "@" not in report.container_image.image
     # The policies that let the Pod keep its tag instead of a digest (`unsafeKeepTag`), each with its stated reason.
     keep_tag_policies = report.tag_kept_by if is_pulled_by_tag else ()
@@ -106,7 +106,7 @@ def _reason_warnings(report: Report, name: str) -> Iterator[str]:
         prefix = f"{name}: "
         if finding.policy_and_requirement:
             prefix += f"{clip(clean(finding.policy_and_requirement), _POLICY_LENGTH)}: "
-        if finding.denies:  # it would deny the image if all policies were in mode Enforce
+        if finding.denies:  # the finding only warns here, but in mode Enforce it would deny the image
             prefix += _ENFORCE_WOULD_DENY
         yield _format_finding(prefix, finding)
     # The reason may be about the image as a whole, and belong to no policy.

@@ -77,7 +77,7 @@ class Digest(Struct, frozen=True, gc=False):
 
     @property
     def short(self) -> str:
-        """The first twelve hex digits, for people: `sha256:ab12…`."""
+        """The algorithm and the first twelve hex digits, for messages: `sha256:0123456789ab`."""
         return f"{self.algorithm}:{self.hex[:12]}"
 
     def __str__(self) -> str:

@@ -1,11 +1,11 @@
 """`storedAs`: which documents without a signature of their own a requirement sees, and for which platform.
 
-Such documents are fetched apart from signatures and attestations. So neither they nor their failed lookups affect a
-requirement that does not ask for them.
+An example is the SBOM that BuildKit stores in an index. Such a document is a layer of a manifest. It is trusted if a trusted
+signer has signed its *holder*: that manifest, or the index that lists the manifest. A `DocumentPlace` says where the
+manifest is: inside the index, or attached to an image as a referrer.
 
-An example is the SBOM that BuildKit stores in an index. It is trusted if a trusted signer has signed its *holder*: the
-manifest that contains it, or the index. A `DocumentPlace` is one such way to store a document, either inside the index or as
-a referrer. `platforms.py` calls `add_stored_documents`, and then evaluates these documents like attestations.
+`Findings.documents` keeps these documents apart from signatures and attestations, so they affect only a requirement that
+asks for them. For such a requirement, `add_stored_documents` adds them to the evidence, where they count like attestations.
 
 A *piece* is a single signature, attestation or document. A *gap* is a failed lookup. `Findings` has the pieces and gaps
 of a digest and of its platforms. `holder.subject` of a document is the digest of the image that the document describes.
@@ -59,7 +59,8 @@ def add_stored_documents(
     index_documents = _documents_in(task, rule, findings, [place for place in rule.places if place.is_in_index])
     index_findings = _accepted_attachments(task, rule, findings)
     movable_pieces = list(index_documents.pieces)
-    # Documents inside the index can always count for a platform. Attached documents can too, except under `platforms: Each`.
+    # Documents inside the index can always count for a platform. Documents that are attached to the index cannot under
+    # `platforms: Each`, which accepts attachments only on the platform's own digest.
     if task.requirement.platforms is not Platforms.EACH:
         movable_pieces += index_findings.pieces
 
@@ -92,6 +93,7 @@ def add_stored_documents(
         # `depth` tells how much was read. The platforms' manifests are read, and the next level would be their evidence.
         # That evidence does not count here, so it is marked as read and never fetched.
         index_findings = replace(index_findings, depth=Depth.PLATFORM_EVIDENCE)
+    # A document inside the index always describes a platform, even if `findings.platforms` lacks that platform.
     has_platform_documents = bool(moved_ids or index_documents.pieces)
     # An index that was not read completely may have documents about platforms, too.
     is_unread = (
@@ -143,8 +145,9 @@ def _documents_in(
 def _relevant_gaps(task: Task, rule: CompiledAttestation, findings: Findings) -> tuple[Gap, ...]:
     """Return the gaps, except failed lookups of further signatures of a holder that already has a trusted signature.
 
-    With `select: Any`, a further signature would only prove the same documents again. With `Newest` and `All`, its time or
-    its signer may fail the requirement, so all gaps stay.
+    `gap.holder` is the holder's digest if the gap hides only signatures of that holder. With `select: Any`, a further
+    signature would only prove the same documents again. With `Newest` and `All`, its time or its signer may fail the
+    requirement, so all gaps stay.
     """
     if rule.select is not Select.ANY or not any(gap.holder for gap in findings.gaps):
         return findings.gaps
@@ -162,7 +165,7 @@ def _has_trusted_fact(task: Task, rule: CompiledAttestation, findings: Findings)
 
     `result.facts` is the verified content of a piece. It is empty if the verification failed.
     """
-    for authority in rule.wrapped_authorities:
+    for authority in rule.wrapped_authorities:  # the rule's authorities, extended by its checks of the content
         if any(result.facts for result in authority_results(findings, authority, task.revoked)):
             return True
     return False

@@ -58,7 +58,7 @@ class Tally:
         self._evaluated = {policy.id: policy for policy in snapshot.policies} if snapshot else {}
         self._failures: dict[PodKey, tuple[Regarding, tuple[FailingImage, ...]]] = {}  # with the workload
         self._templates: dict[PodKey, dict[WorkloadImage, WorkloadImageResult]] = {}
-        self._templates_without_pods: set[PodKey] = set()
+        self._templates_without_pods: set[PodKey] = set()  # of the workloads that lack Pods; some Pods may still run
         self._awaiting_status: set[PodKey] = set()  # the Pods whose next status may name another digest
         self._pods: dict[PodKey, _CountedPod] = {}  # Pods and templates
         self._pod_results: dict[WorkloadImage, WorkloadImageResult] = {}  # the worst result among the Pods
@@ -117,9 +117,9 @@ class Tally:
         return self._pods.keys()
 
     def can_skip(self, key: PodKey, generation: int | None, limit: int) -> bool:
-        """Return whether a Pod or template needs no verification: it is unchanged, or it is new and exceeds `limit`.
+        """Return whether a Pod or template needs no verification: it is unchanged, or it is new and the tally is full.
 
-        The limit applies separately to Pods and to templates.
+        The tally holds at most `limit` Pods, and at most `limit` templates.
         """
         pod = self._pods.get(key)
         if pod is not None:
@@ -206,7 +206,7 @@ class Tally:
         return worst
 
     def verdicts(self) -> Mapping[str, Verdict]:
-        """Return the worst verdict of every image."""
+        """Return the worst verdict of every image that a Pod runs."""
         worst: dict[str, Verdict] = {}
         order = tuple(Verdict)
         for (_, image), image_result in self._pod_results.items():
@@ -214,10 +214,10 @@ class Tally:
         return worst
 
     def failing(self) -> dict[WorkloadImage, Report]:
-        """Return the images that would be refused today. The runner warns once about each of them.
+        """Return the images that would be refused today, for the runner's warning that a running image has begun to fail.
 
-        Three kinds of results are left out: undecided images, templates of workloads that lack Pods, and the image of a
-        template if the Pods of its workload fail with the same digest.
+        Undecided images and the templates of workloads that lack Pods cause no such warning. They appear in the statuses
+        (`running`). The image of a template is also left out if the Pods of its workload fail with the same digest.
         """
         failures: dict[WorkloadImage, Report] = {}
         failing_digests = set()
@@ -288,7 +288,7 @@ def _count_images(
         if outcome is Outcome.PASS:
             if _without_digest(image) not in running_names:
                 idle_images.add(image)
-        elif (image, outcome) not in running_outcomes:
+        elif (image, outcome) not in running_outcomes:  # a template's `app:1` equals the Pods' `app:1@sha256:...` here
             outcomes[image] = max(outcomes.get(image, outcome), outcome, key=_BEST_FIRST.index)
     counts = Counter(outcomes.values())
     return Counts(
@@ -309,9 +309,10 @@ def _depends_on_status(pod: Pod, reports: Sequence[Report]) -> bool:
     # A generation above 1 means that the spec was edited. The status may then still name the image from before the edit.
     was_changed = (pod.generation or 1) > 1
     for image, report in zip(pod.images, reports, strict=False):
-        if image is None or not report.policies:  # an image volume, or an image that no policy matches
+        # An image volume (None) has no container status. The digest of an image that no policy matches does not matter.
+        if image is None or not report.policies:
             continue
-        if pod.is_mirror:  # the spec of a static Pod proves nothing, so its result always rests on the status
+        if pod.is_mirror:  # the API's copy of a static Pod: the kubelet does not run this spec, so only the status counts
             return True
         if image.is_pinned:
             if report.container_image.image != image.written:  # the kubelet reports another digest than the spec has

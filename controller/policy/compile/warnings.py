@@ -1,4 +1,4 @@
-"""Warnings about the authorities of a valid policy: unused authorities, and signers that two authorities share.
+"""Warnings about the authorities of a valid policy: unused authorities, shared signers, and disabled KMS keys.
 
 They are computed when the policy is compiled. The webhook for policies returns them as warnings, and the status of the
 policy and `sigward lint` contain them.
@@ -98,7 +98,7 @@ def _find_used_authorities(requirements: Sequence[CompiledRequirement]) -> set[i
         if isinstance(requirement.rule, CompiledAttestation):
             indexes.update(requirement.rule.authority_indexes)
         elif isinstance(requirement.rule, CompiledSignature):
-            indexes.update(requirement.rule.of)
+            indexes.update(requirement.rule.of)  # the compiled `of` has indexes, not names
     return indexes
 
 
@@ -160,7 +160,8 @@ def _list_x509_signers(settings: X509, verifier: EvidenceVerifier) -> Iterator[_
     for profile in settings.signing_profiles or ():
         profile_without_version = tuple(profile.split("/")[:3])
         yield _ComparableSigner(SHARED_IDENTITY, identity=profile_without_version, description=profile)
-    if not isinstance(verifier, x509.X509Authority):  # its trust stores or trusted root are unavailable
+    # The verifier has another type if the authority's trust stores or trusted root are unavailable.
+    if not isinstance(verifier, x509.X509Authority):
         return
     # The same subject is the same signer only under the same trust anchor.
     for subject in settings.identities or ():

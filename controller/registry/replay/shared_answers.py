@@ -3,8 +3,8 @@
 `ObservedSource` passes every answer of a registry to a writer, which stores it, and `ReplayedSource` repeats stored answers.
 `SeenAnswers` keeps a replica from repeating an answer that it knows to be outdated.
 
-An answer that is not stored, too old or damaged gives an unknown result, and never "absent". Otherwise a full storage could
-make a failing statement disappear from a listing.
+An answer that is not stored, too old or damaged gives an unknown result, and never "absent". Otherwise an attestation that
+fails a policy could seem not to exist, only because the storage was too full to keep it.
 
 An answer is stored under a *key*, the hash of its request. Its `needs` are the keys of the answers that the storage must
 keep with it, such as the layers of a manifest. A blob also has an *absence key*, for the answer that the blob is missing.
@@ -103,7 +103,7 @@ class SeenAnswers:
 
 
 class _SeenEarlier(SeenAnswers):
-    """A view of `seen` for answers that another replica received earlier. It never overwrites a newer entry."""
+    """Writes to the entries of `seen`, but keeps a newer entry. It notes answers that another replica received earlier."""
 
     def __init__(self, seen: SeenAnswers) -> None:
         self._seen = seen._seen  # noqa: SLF001 - a view of an object of the base class
@@ -175,7 +175,7 @@ class ObservedSource(Struct, frozen=True):
             child_digests = [child.digest for child in image.manifests]
             # The image's own key must come first: `SeenAnswers.contradict` relies on it.
             needs = self._manifest_keys(repository, image.digest, *child_digests)
-            if image.config:  # the config blob tells an artifact from an image
+            if image.config:  # an evaluation may read the config blob, so the storage must keep it too
                 needs += (blob_key(repository, image.config),)
             return AnswerContent(_encode_manifest(image), needs)
 
@@ -193,7 +193,7 @@ class ObservedSource(Struct, frozen=True):
         return manifest
 
     def _forget_evidence(self, repository: Repository, image: Digest) -> None:
-        """Forget the evidence of a blocked image. If it stayed, a replica could admit the image with it during an outage."""
+        """Forget the evidence of an image that the registry blocks on purpose, so that no replay can admit the image."""
         stores = (store.name for store in self.source.signature_stores(repository))
         for kind in ("referrers", *stores):
             self._forget(answer_key(self.scope, kind, repository, image))
@@ -276,7 +276,8 @@ class ObservedSource(Struct, frozen=True):
     async def _observe(self, key: bytes, request: Awaitable[T], content_of: Callable[[T], AnswerContent]) -> T:
         """Await `request`, and report its answer to `seen` and `writer`.
 
-        The stored answer is dated at the start of the request, so that a slow answer cannot replace that of a later request.
+        `writer` gets the start time of the request, so that a slow answer cannot replace that of a later request.
+        `seen` gets the end time, so that the answer overrules every answer that was stored until then.
         """
         asked_at = self.clock()
         answer = await self._forget_if_refused(key, request)
@@ -354,8 +355,8 @@ class ReplayedSource:
             await self._replay(absence, parse=bytes)  # raises "not stored" if the 404 answer is missing or too old
             raise Refused(Code.NOT_FOUND, f"blob {descriptor.digest.short} is not in {repository}", found="404")
         if stored_blob:
-            # Record that this evaluation relies on the blob's presence, so that `is_outdated` notices a later 404.
-            # `seen` has a successful download as `PRESENT` under the absence key, so give the entry that fingerprint.
+            # `seen` notes each download under the absence key, as `PRESENT` or `ABSENT`. Record `PRESENT` as a used answer
+            # for that key, so that `is_outdated` notices a later 404.
             presence = msgspec.structs.replace(stored_blob, fingerprint=fingerprint(PRESENT.raw))
             self._used_answers.append((absence, presence))
         # The extra byte lets the decompression reach the end of its stream.

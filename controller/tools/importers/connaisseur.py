@@ -8,8 +8,8 @@ A *draft* is a future policy, and `run` is the import, which collects drafts and
 translated, `run.attempt(part, draft)` catches the error and *blocks* the draft: its policy refuses every image that it
 matches. A field that is never read blocks the drafts too, unless `mark_read` exempts it.
 
-A pattern may have no exact translation, so its *scope* has two sets of images. The `possible` matches are checked. Only the
-`certain` matches are excluded from other drafts.
+A pattern may have no exact translation, so its *scope* has two sets of images: the `possible` matches and the `certain`
+matches. The rule's own draft applies to the `possible` matches. Other drafts exclude only the `certain` matches.
 
 The meaning of the fields is from https://github.com/sse-secure-systems/connaisseur/tree/master/internal (config/config.go,
 policy/match.go, validator/).
@@ -116,7 +116,7 @@ def _scope(run: Translation, node: Node) -> scopes.ImportedScope:
     # Connaisseur searches the whole name, so `example.com/*` also matches `evil.test/example.com/x`. The rule checks such
     # an image too (`anywhere`). But rules with a lower priority exclude only the images of `example.com` (`anchored`).
     host, _, path = glob.partition("/")
-    # The long name of Docker Hub matters only if the pattern has such a host, as in `index.docker.io/library/*`.
+    # Connaisseur's `index.` before `docker.io` affects the match only for a pattern such as `index.docker.io/library/*`.
     naming = replace(_NAMING, long_hub=host.endswith(".docker.io"))
     anchored = scopes.glob_scope(run, node, glob, naming)
     anywhere = scopes.glob_scope(run, node, f"**{host.lower()}/{path}", naming)
@@ -145,7 +145,9 @@ def _wins(pattern: str, rival: str) -> bool:
 
 
 def _has_longer_segments(segments: Sequence[str], rival_segments: Sequence[str]) -> bool:
-    """Whether `segments` cannot lose by their common prefix with an image, and win by length: `*/web*` against `*/*`."""
+    """Whether `segments` win by their length, as `*/web*` does against `*/*`."""
+    # Connaisseur first compares the common prefixes with the image. A segment cannot lose that comparison if its text before
+    # the first wildcard begins with that text of the rival's segment.
     for segment, rival_segment in zip(segments, rival_segments, strict=True):
         if not scopes.literal_prefix(segment).startswith(scopes.literal_prefix(rival_segment)):
             return False
@@ -220,13 +222,13 @@ def _require_cosign(run: Translation, draft: Draft, host: Node, roots: Sequence[
             names[root["name"].text()] = draft.trust(root["name"].text(), authority)
     threshold, required = options["threshold"].count(), options["required"].texts()
     for name in required:
-        # An unknown or untranslated trust root has no authority. `require_signature` then raises, which blocks the draft.
+        # An unknown or untranslated trust root has no authority. An empty list raises an error, which blocks the draft.
         authority_names = [names[name]] if name in names else []
         draft.require_signature(options["required"], authority_names)
-    # `required` without a `threshold` needs only the signatures above. Otherwise a number of trust roots must sign.
+    # If the rule has `required` and no `threshold`, the signatures above are enough. Otherwise `count` roots must sign.
     if threshold or not required:
-        count = 1
-        if options["trustRoot"].text() == "*":  # without a threshold, every trust root must sign
+        count = 1  # the rule names a single trust root
+        if options["trustRoot"].text() == "*":  # the rule names all trust roots: `threshold` of them, by default all
             count = threshold or len(roots)
         draft.require_signature(options, names.values(), count)
 

@@ -74,7 +74,7 @@ def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, 
         validity.check_future(verified_proofs.times, now, limits.clock_skew)
 
     # 6. Validity.
-    chain = chains[0]  # it is used if no chain is valid and that is only a warning
+    chain = chains[0]  # the fallback if no chain is valid and the level only warns about that
     with warn_unless(is_strict, warnings):
         chain = _find_valid_chain(chains, verified_proofs, now)
 
@@ -94,7 +94,7 @@ def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, 
 
 
 def _verify_signature(evidence: Evidence, digest: Digest, leaf: Certificate) -> VerifiedSignature:
-    """Verify the signature with the certificate's key. An envelope may have further signatures."""
+    """Return the first signature that the certificate's key verifies. A DSSE envelope may have several signatures."""
     content = evidence.content
     message = signed_content.signed_message(content, digest)
     match content:

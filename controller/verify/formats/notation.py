@@ -147,8 +147,8 @@ def _refuse_plugin(headers: SignedHeaders, plugin_headers: frozenset[str]) -> No
     for label in sorted(headers.labels - plugin_headers):
         if not _PLUGIN_HEADER.fullmatch(label):
             continue
-        # AWS Signer is supported without its plugin, but only for an authority that lists signing profiles. Such an
-        # authority passes `plugin_headers`. So this authority lists none, and the error says how to add one.
+        # The caller puts the headers of AWS Signer into `plugin_headers` if the policy has `x509.signingProfiles`.
+        # If AWS Signer's plugin header gets here, the policy lacks that field, so the error advises to add it.
         if label == PLUGIN and headers.texts.get(PLUGIN) == AWS_SIGNER_PLUGIN:
             message = "a signature of AWS Signer counts only by its signing profile"
             error = Refused(Code.PLUGIN_REQUIRED, message, found=label)

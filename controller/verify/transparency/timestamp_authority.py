@@ -3,8 +3,8 @@
 `formats/timestamp.py` has parsed the token. `check` compares it with the timestamped data, finds the certificate that the
 token names as its signer under a timestamp authority of the trusted root, and verifies signature and chain.
 
-"Authority" means a timestamp authority. Only `Certificate.is_authority` means that a certificate is a CA. The `chain` of an
-authority starts with its lowest certificate: the signing certificate, or a CA if the trusted root lists only CAs.
+"Authority" means a timestamp authority, except in `Certificate.is_authority`, which says that a certificate is a CA. The
+`chain` of an authority starts with its lowest certificate: the signing certificate, or a CA if the root lists only CAs.
 """
 
 import hashlib
@@ -43,7 +43,7 @@ class VerifiedTimestamp(Struct, frozen=True):
     """A valid timestamp.
 
     Attributes:
-        time: The time that it proves.
+        time: The time that the timestamp states.
         latest: The stated time plus the stated inaccuracy (POSIX seconds). The signature existed then for certain.
         period: The validity period of the authority.
         chain: The certificate chain of the authority, which can be checked for revocation.
@@ -128,7 +128,7 @@ def _check_signer(stamp: TimestampToken, authority: RootAuthority, chain: Chain)
     for stated_hash in stamp.certificate_hashes:  # SHA-1 is allowed: it only identifies a certificate that is trusted anyway
         if hashlib.new(stated_hash.algorithm, signer.der).digest() != stated_hash.value:
             raise _invalid("names another signing certificate (RFC 5035 section 5.4)", signer.subject)
-    # The signed attributes are tried in DER, and also as stored if the token has them in another encoding.
+    # DER sorts the signed attributes. If the token was parsed leniently, the signature may cover their stored order instead.
     encodings = {stamp.signed}
     if stamp.signed_as_stored:
         encodings.add(stamp.signed_as_stored)

@@ -49,10 +49,11 @@ class VexStatement(Struct, frozen=True):
         source: The identifier of the document.
         version: The version of the document; a newer version replaces older versions.
         program: The program that contains `packages`; None if the statement covers them anywhere in the image.
-        images: The SHA-256 digests (hex) by which the product is named; empty for the subject of the attestation.
+        images: The SHA-256 digests (hex) by which the product is named. Empty if there is no product, if it is a package,
+            or if it is an image without a digest. The last case is a `flaw`.
         product: The name of the product, for messages.
-        flaw: Why the statement suppresses nothing, for messages: its status, or a defect. If `suppresses` is set, a flaw
-            disables the statement.
+        flaw: Why the statement suppresses nothing; empty if it can suppress. With `suppresses`, it is a defect that disables
+            the statement. Without `suppresses`, it only describes the status for messages.
     """
 
     name: str
@@ -205,8 +206,8 @@ def _statements_for_package(statement: VexStatement, purl: PackageUrl, subcompon
     if for_libraries is not None:
         yield for_libraries
     if for_libraries is not None and not statement.suppresses:
-        # Without `program`, a statement such as `affected` would also match every library inside the package, although it
-        # lists specific libraries. With `program` still set, it matches only the package itself.
+        # An `affected` for a package normally extends to every library inside it, but this one lists specific libraries.
+        # So keep `program`: if it is set, `vex_matching` matches only the `packages` themselves, not their contents.
         yield replace(for_libraries, packages=(purl,))
     else:
         for_package = replace(statement, packages=(purl,))
