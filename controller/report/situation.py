@@ -31,11 +31,13 @@ _MIRROR_HINT_FOR_SIGNED_NAME: Final = "for a mirrored image, ask for the setting
 _SIGN_NAME_FLAGS: Final = "--new-bundle-format=false --use-signing-config=false"
 """The flags with which cosign 3 signs the name of the image, as cosign 2 does by default."""
 _OLD_COSIGN: Final = "cosign before 2.6 signs the name without the flags that are set to false"
+"""Follows a command with `_SIGN_NAME_FLAGS`: users of an older cosign can leave these flags out."""
 _REMOVE: Final = "with select: All, its signer must then also delete the failing attestation from the registry"
 _REMOVE_SHARED: Final = (
     "the failing attestation names no platform, so these documents do not replace it: "
     "only when every platform has its own, its signer must delete it from the registry"
 )
+"""Follows the advice to attest one document per platform; "these documents" are those new documents."""
 _SHOWN_REFERENCES: Final = 2
 _TRUST_ISSUER: Final = Step(
     "if this issuer is an intermediate CA of your company, ask the platform team to add it to stores.ca, "
@@ -54,8 +56,8 @@ class Situation(Struct, frozen=True):
         may_be_copy: Whether the image has no evidence at all, as after `docker push` of an image that was signed elsewhere.
         needs_removal: Whether a failing statement must be deleted, because with `select: All` a passing one does not help.
         failing_statements: The full references of the failing statements.
-        needs_new_image: Whether the evidence must be made for the next build.
-        has_image_fault: Whether this requirement itself rejects the image, and not only its evidence.
+        needs_new_image: Whether the evidence must be made for the next build, as when any requirement denies for a fault.
+        has_image_fault: Whether this requirement itself has found a fault.
         is_cosign_evidence: Whether there is evidence, and all of it has a format of cosign.
         lacks_issuer: Whether a bundle has a company's certificate that does not chain to the policy's CAs.
         demand: The evidence that the requirement asks for. With `needs_name`, a signature must contain the image's name.
@@ -78,7 +80,9 @@ class Situation(Struct, frozen=True):
         """Return the situation of a requirement in a report."""
         reason = result.reason
         found = reason.found if reason else ""
+        # `NoEvidence` has a `cause` if an attachment exists but is unreadable.
         is_missing = reason is not None and reason.code is Code.NO_EVIDENCE and reason.cause is None
+        # `check.failing` is the reference of a failing statement, or empty.
         is_in_index = any(check.failing and check.format == Format.SIGNED_INDEX for check in result.checks)
         has_evidence = any(requirement.checks for policy in report.policies for requirement in policy.requirements)
         is_untrusted = reason is not None and reason.code is Code.CERTIFICATE_UNTRUSTED
@@ -115,6 +119,7 @@ class Situation(Struct, frozen=True):
         if removal := self._removal_advice(step):
             return step.adding(removal)
         # Copying signatures from the original does not help if a single platform fails, or a new build is needed anyway.
+        # `platform_image` is the reference of such a platform, or empty.
         if self.may_be_copy and not self.platform.platform_image and not self.needs_new_image:
             return step.adding(_MIRROR_HINT_FOR_SIGNED_NAME if self.demand.needs_name else _MIRROR_HINT)
         return step
@@ -128,8 +133,9 @@ class Situation(Struct, frozen=True):
         if self.has_image_fault:
             return ""
         if self.platform.has_shared_document and self.platform.needs_document:
-            # The failing document names no platform, so it applies to all platforms, even after they get new documents.
-            # Deleting it is suggested only together with a command that creates the new documents for the present image.
+            # Each platform needs its own document, but the failing document names no platform. It keeps applying to all
+            # platforms after they get their own, so it must be deleted even without `select: All`. That is suggested only
+            # together with a command that creates the new documents for the present image.
             creates_replacements = bool(step.command) and not self.needs_new_image
             if not creates_replacements or not self.failing_statements:
                 return ""

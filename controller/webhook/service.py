@@ -53,6 +53,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         self._first_request_deadlines: dict[RequestHandler, float] = {}  # only connections without any request so far
         self._listener: asyncio.Server | None = None
         self._draining = False
+        # Raises the garbage collector's threshold for every open connection, so that a burst starts no useless collections.
         self._collection_allowance = CollectionAllowance()
         loop = asyncio.get_running_loop()
         self._now = loop.time

@@ -75,10 +75,10 @@ def check_annotations(result: AuthorityResult, rule: CompiledSignature) -> Autho
 
 
 def check_name(result: AuthorityResult, rule: CompiledSignature, image: Reference | None) -> AuthorityResult:
-    """`signedName`: reject signatures that do not name the repository of `image`, which is the name after remapping.
+    """`signedName`: reject signatures that do not name the repository of `image`. Tags are not compared here.
 
-    Only the repository is compared here. An OpenPGP signature must also name the right tag, with or without `signedName`;
-    `authority_results` has already checked that.
+    For an image from a mirror (setting `remap`), `image` is its name at the origin. If the name is unknown (None), all
+    signatures are rejected.
     """
     if not rule.needs_repository_name:
         return result

@@ -3,6 +3,9 @@
 A `Discovery` holds the raw attachments of a lookup. A short attachment is parsed on the event loop, and a long attachment in
 a thread, so that it does not delay further requests. A `Gap` records evidence that could not be fetched or read. It is
 *final* if another attempt would fail in the same way.
+
+An *entry* is an item of a registry's listing, such as a referrer; the attribute `listed` is its ID. The result records the
+entry of every piece, so that the cache can drop the piece when that entry is deleted from the registry.
 """
 
 import asyncio
@@ -42,7 +45,7 @@ class EvidenceParser:
 
     async def parse(self, source: Source, location: Location, discoveries: Iterable[Discovery]) -> list[FetchedEvidence]:
         """Return the evidence in every discovery, ready to be verified."""
-        if location.document_place:
+        if location.document_place:  # the lookup is for unsigned documents, not for signatures and attestations
             return [await self._parse_documents(discovery) for discovery in discoveries]
         parsed = [await self._parse_attachments(discovery, location.repository) for discovery in discoveries]
         if _needs_image_manifest(parsed):
@@ -58,7 +61,7 @@ class EvidenceParser:
         gaps = list(discovery.gaps)
         unused_documents = list(discovery.unused_documents)
         entries: list[EntryAndPieceId] = []
-        signature_entries: list[EntryAndPieceId] = []
+        signature_entries: list[EntryAndPieceId] = []  # where the signature of each piece is listed
         for documents in discovery.documents:
             pieces, gap = await self._run_in_thread(partial(stored_documents.read, documents, self._limits))
             for piece in pieces:
@@ -81,7 +84,7 @@ class EvidenceParser:
         """Parse all attachments. An attachment that breaks the parser must not hide the remaining attachments."""
         limits = self._limits
         pieces_by_id: dict[str, Evidence] = {}
-        unreadable: list[Gap] = []
+        unreadable: list[Gap] = []  # fetched but malformed, unlike `discovery.gaps`, which were not fetched
         entries: list[EntryAndPieceId] = []
         for attachment in discovery.attachments:
             try:

@@ -43,8 +43,8 @@ class _ReportKey(Struct, frozen=True, gc=False):
 
     Attributes:
         image: The image's name.
-        is_tag_in_pod: Whether a Pod names the image without a digest. Such a Pod must not get the report of a template (in
-            a Deployment, say), because an older digest of the tag is good enough only for the template.
+        is_tag_in_pod: Whether a Pod names the image without a digest. Such a Pod must not get the report of a pod template,
+            which may rest on an outdated digest. That is safe only for a template, because its Pods are verified later.
         is_volume: Whether the image is mounted, and not started.
         credentials: Identifies the registry credentials.
         snapshot_number: The number of the snapshot of policies.
@@ -205,10 +205,10 @@ class Gate:
         try:
             # The image with the strictest need decides how current the digest must be:
             # - A Pod that keeps its tag needs the manifest that the tag names at this moment, because the node pulls by tag.
-            # - A template that keeps its tag, and a Pod under a policy that depends on its digest (`needs_present_digest`),
-            #   accept a cached digest, but not the last known digest in an outage.
-            # - All further images accept that too. Typically they are in a template such as a Deployment, whose Pods are
-            #   pinned and verified later, when they are created.
+            # - A template that keeps its tag, and a Pod under a policy that does more than audit (`needs_present_digest`),
+            #   accept a cached digest until it expires.
+            # - All other images also accept an expired digest while the registry is unavailable (`allow_stale`). Typically
+            #   they are in a template such as a Deployment, whose Pods are pinned and verified when they are created.
             is_pinned_later = True
             for image in images:
                 keeps_tag = bool(image.policies.tag_kept_by)  # a policy has `unsafeKeepTag`, so no digest replaces the tag
@@ -293,7 +293,7 @@ class Gate:
         return await self._digests.resolve(caller, reference, allow_stale=True, will_be_pinned=True)
 
     def _reads_manifests(self) -> bool:
-        """Whether to read the manifest of an image before a result needs it. The subclasses in `outage.py` override this."""
+        """Whether to fetch every image's manifest in advance, for use in a later registry outage. Subclasses turn it on."""
         return False
 
     def _index_of(self, snapshot: Snapshot) -> PolicyIndex:

@@ -1,10 +1,11 @@
-"""Fetch, verify and cache the entries that the first round of a lookup has left unread, for `older_evidence.py`.
+"""Fetch, verify and cache the older evidence of an image that has more evidence than one batch of requests can fetch.
 
 An *entry* is an item of a registry's listing, such as a referrer. It holds *pieces*: single signatures or attestations. The
 *gaps* of the evidence record the failed lookups and the unread entries. An entry is cached without its payloads, because an
 image may have hundreds of entries.
 
-A *location* is a repository in which evidence for a digest is searched. A *round* fetches one batch of its unread entries.
+A *location* is a repository in which evidence for a digest is searched. A *round* fetches one batch of its entries. The
+first round is over before this module is called, and has recorded the remaining entries as *unread*.
 """
 
 import asyncio
@@ -85,8 +86,8 @@ class OlderEntries:
             ttl = self._time_to_live(location, entry, cached.value, max_age)
             if max_age != math.inf and not cached.is_fresh(self._clock(), ttl):
                 continue
-            # Leave out the parts that the registry has stopped listing. A lookup of the whole location may have noticed
-            # that (`removed_entries`), or a later fetch of this entry (`cached.value.removed_entries`).
+            # Leave out the pieces that were deleted from the registry after they were cached. Deletions are noticed by a
+            # lookup of the whole location (`removed_entries`), or by a refetch of this entry (the cached `removed_entries`).
             deleted = removed_entries | cached.value.removed_entries
             remaining = cached.value.without(deleted) if deleted else cached.value
             try:
@@ -108,7 +109,8 @@ class OlderEntries:
         # *holder*, the manifest or index that contains it, is signed.
         if content.pieces:  # the holder is signed, but its signature may be removed
             return min(ttl, cache.evidence_ttl)
-        if is_holder_signature_entry(entry.listed):  # read as a possible signature of the holder, and will never be one
+        # An entry that was fetched in search of the holder's signature gave no piece. Its content cannot change.
+        if is_holder_signature_entry(entry.listed):
             return ttl
         return min(ttl, cache.refusal_ttl)  # a manifest without signed documents: its holder may be signed at any time
 
@@ -161,7 +163,7 @@ class OlderEntries:
                 to_cache = replace(fetched, pieces=shrunk, ids_without_payload=frozenset(piece.id for piece in shrunk))
                 self._cache.put(key, to_cache, fetched_at, _count_items(verified) * _PIECE_BYTES)
             elif cached := self._cache.get(key):
-                # The fetch failed, so the cached entry stays, but without the parts that the registry reports as deleted.
+                # The fetch failed, so the cached entry stays, but without the pieces that the registry reports as deleted.
                 cached.value = cached.value.without({gap.listed for gap in fetched.gaps if gap.is_deleted})
         return contents
 
@@ -173,7 +175,7 @@ class OlderEntries:
         started = self._clock()
 
         def on_listing(listing: str, present: Iterable[ListingEntryId]) -> None:
-            """Note in the cached entries which of their parts have disappeared from a listing."""
+            """Note in the cached entries which of their items are missing from a listing, whose content is `present`."""
             listed = frozenset(present)
             for entry in entries:
                 cached = self._cache.get((caller.source.scope, location, entry.id))
@@ -190,8 +192,8 @@ class OlderEntries:
 
         if self._shared is None:
             return await fetch_from(caller.source), started
-        # The report is cached for as long as the evidence of the first round. So accept no answer of another replica that is
-        # older than that evidence.
+        # The image's verdict will be cached until the evidence of the first round expires. An older answer of another
+        # replica would expire before that verdict, so it is not accepted (`not_before`).
         accepted_answers = AcceptedAnswers(
             name=("round", *location.shared_cache_name, *(entry.id for entry in entries)),
             ttl=self._settings.cache.evidence_ttl,
@@ -226,9 +228,9 @@ def _count_items(evidence: RepositoryEvidence) -> int:
 
 
 def _with_busy_gap(evidence: RepositoryEvidence, location: Location, problem: Reason) -> RepositoryEvidence:
-    """Record a failed round as `Busy`, and never as an outage.
+    """Record a failed round as `Busy`, and never as a registry outage, in which a policy may admit unverified images.
 
-    An attacker could otherwise cause an outage, by pushing evidence until the time or the registry's quota is used up.
+    An attacker could otherwise cause such an outage, by pushing evidence until the time or the registry's quota is used up.
     """
     reason = Reason(Code.BUSY, "older evidence is not read yet, the next attempt continues", found=str(problem))
     return replace(evidence, gaps=(*evidence.gaps, Gap(str(location.repository), reason, is_final=False)))

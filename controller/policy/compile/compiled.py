@@ -106,8 +106,8 @@ class Scope(Struct, frozen=True):
 class CompiledRevocations(Struct, frozen=True):
     """Revoked images by digest, and revoked signers and certificates (`key:sha256:…`).
 
-    An index that lists a revoked digest is revoked, too, so Sigward must read the image's manifest. With `requires_access`,
-    a rejected login also counts as a revocation, so that withholding the pull secret cannot hide a revoked image.
+    An index that lists a revoked digest is revoked, too, so Sigward must read the image's manifest. A tenant can prevent
+    that by withholding the pull secret. With `requires_access`, an image is treated as revoked if the login is rejected.
     """
 
     digests: frozenset[Digest] = frozenset()
@@ -221,10 +221,10 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         """
         requirements = tuple(requirement.for_request(values, hashes) for requirement in self.requirements)
         verifiers = content_verifiers(requirements)
-        contexts = [verifier.context for verifier in verifiers if isinstance(verifier, ValidationAuthority)]
-        contexts += [rules.fingerprint for rules in config_rules(requirements)]
-        # A context is a rule's part of the key. All authorities of a requirement have the same, so duplicates are dropped.
-        return replace(self, requirements=requirements, request_cache_key=repr(tuple(dict.fromkeys(contexts))))
+        # `context` and `fingerprint` identify the request's values that a rule reads. `dict.fromkeys` drops duplicates.
+        key_parts = [verifier.context for verifier in verifiers if isinstance(verifier, ValidationAuthority)]
+        key_parts += [rules.fingerprint for rules in config_rules(requirements)]
+        return replace(self, requirements=requirements, request_cache_key=repr(tuple(dict.fromkeys(key_parts))))
 
     @cached_property
     def verifiers(self) -> tuple[EvidenceVerifier, ...]:
@@ -279,8 +279,8 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
 
     @cached_property
     def counts_as_match(self) -> bool:
-        """Whether the policy exempts its images from `unmatchedImages`, the setting for images that no policy matches."""
-        if not self.is_cluster:  # otherwise a tenant could escape that setting with a lax TrustPolicy
+        """Whether a match of this policy counts. An image without a match that counts gets the verdict `unmatchedImages`."""
+        if not self.is_cluster:  # otherwise a tenant could escape `unmatchedImages: Deny` with a lax TrustPolicy
             return False
         if self.invalid_reason:  # the policy refuses its images
             return True

@@ -235,7 +235,7 @@ def request_variables(requirements: Sequence[CompiledRequirement]) -> frozenset[
 
 
 def content_verifiers(requirements: Iterable[CompiledRequirement]) -> list[EvidenceVerifier]:
-    """Return the verifiers that check the content of attestations, except the verifiers of OpenVEX statements."""
+    """Return the verifiers that check the content of attestations: those in the `wrapped_authorities` of every rule."""
     verifiers: list[EvidenceVerifier] = []
     for requirement in requirements:
         if isinstance(requirement.rule, CompiledAttestation):

@@ -72,8 +72,8 @@ class Requirements:
 
     Args:
         run: The import in progress. Its methods `stricter` and `laxer` tell the user that the translation refuses more
-            images than the original, or may admit more. `attempt` catches and reports an untranslatable part. A draft that
-            was passed to `attempt` then refuses every image.
+            images than the original, or may admit more. `with run.attempt(node, draft)` catches and reports the error for
+            an untranslatable part. After such an error, `draft`, if given, refuses every image.
         base: The policy for all matching images, without requirements.
         spec: The `spec` of the original.
         definitions: The expressions of its `variables`, by name.
@@ -81,8 +81,8 @@ class Requirements:
 
     Attributes:
         drafts: The policies, by their guards.
-        categories: The lists of images, such as `containers`, to which the original applies a check. The key identifies
-            the check: its guards, and its condition as text.
+        categories: For each check, the lists of images to which the original applies it, such as `containers` and
+            `initContainers`. They show which lists it leaves unchecked. The key is the check's guards and condition.
         used_attestors: The names of the attestors that a check needs.
     """
 
@@ -250,6 +250,7 @@ class Requirements:
             return None
         if term.value in _STATEMENT:
             return kyverno_values.member(term.kind, _STATEMENT[term.value])
+        # No statement has this member. The author probably meant a member of the predicate, so it is read from there.
         problem = f"Kyverno's payload is the whole statement, which has no `{term.value}`, and Sigward reads the predicate"
         self._run.laxer(node, problem, "check that the rule is meant for the predicate")
         return Term(term.kind, term.value, (sigward_cel("predicate"),))

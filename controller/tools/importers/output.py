@@ -1,8 +1,8 @@
 """The last step of `sigward import`: turns drafts (translated policies) into valid resources.
 
-A draft may become several policies, because a policy has a limited number of image patterns, and its match conditions
-apply to all of them. A draft that is *blocked* (a part of its original has no translation), or that Sigward would not
-accept, becomes a policy that refuses its images.
+The *original* of a draft is the other tool's policy. A draft may become several policies, because a policy has a limited
+number of image patterns, and its match conditions apply to all of them. A draft that is *blocked* (a part of its original
+has no translation), or that Sigward would not accept, becomes a policy that refuses its images.
 """
 
 import hashlib
@@ -93,7 +93,7 @@ def _names(drafts: Sequence[Draft]) -> Iterator[str]:
     policies_per_original: Counter[tuple[str, ...]] = Counter()
     numbered: list[tuple[Draft, int, str]] = []
     for draft in drafts:
-        original = (draft.namespace, draft.name, *draft.origin)
+        original = (draft.namespace, draft.name, *draft.origin)  # `origin` tells equal names apart, for example by kind
         policies_per_original[original] += 1
         number = policies_per_original[original]
         name = draft.name if number == 1 else f"{draft.name}-{number}"
@@ -103,7 +103,7 @@ def _names(drafts: Sequence[Draft]) -> Iterator[str]:
     for draft, number, name in numbered:
         valid_name = unique_name(draft.name, taken=())  # in lower case, without special characters, and not too long
         is_unique = name_counts[draft.namespace, name] == 1
-        # The policy that refuses all unmatched images has no original, and keeps its fixed name even if that repeats.
+        # `is_for_unmatched` marks the policy that refuses the images that no original matches. It keeps its fixed name.
         if valid_name == draft.name and (is_unique or draft.is_for_unmatched):
             yield name
         else:

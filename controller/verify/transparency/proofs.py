@@ -1,10 +1,10 @@
 """Verify the log entries and timestamps of a signature. They prove that it was logged, and when it existed.
 
-An entry of an unknown log, or a timestamp of an unknown authority, is ignored: it may belong to a different Sigstore
-instance. If it names a log or an authority of the trusted root, it must be valid; otherwise the evidence is refused.
+A log or timestamp authority is *known* if the trusted root lists it. Its entries or timestamps must be valid; otherwise the
+evidence is refused. Those of an unknown log or authority are ignored: they may belong to a different Sigstore instance.
 
-The authorities call `check` after they have verified the signature itself. A *proven time* is the time in a valid timestamp,
-or in a log entry that the log has signed. Keys and certificates must have been valid at every proven time.
+`check` is called after the signature itself has been verified. A *proven time* is the time in a valid timestamp, or in a log
+entry that the log has signed. Keys and certificates must have been valid at every proven time.
 """
 
 from collections.abc import Iterable
@@ -135,7 +135,7 @@ def _check_timestamps(
         timestamped_message = Message(raw=None, digests={"sha256": content.stored_sha256})
     else:
         timestamped_message = Message(signature.signature)
-    # Tools that sign plain files may encode their timestamps in BER, a laxer form of DER.
+    # `by_file_tool` marks a file signature made outside Sigstore, as by openssl. Its timestamp may be in BER, not only DER.
     allow_ber = isinstance(content, MessageSignature) and content.by_file_tool
 
     timestamps = []
