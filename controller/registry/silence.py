@@ -1,7 +1,7 @@
 """Establishes that a registry's hosts do not answer at all, and notices when they answer again (ADR 0057).
 
-A *probe* is `GET /v2/` without a login. Every HTTP status is an answer, also 401, 429 and 503. A slow request of a tenant
-(a namespace) starts the probes, but cannot influence their result, because probes have their own connections and queues.
+A *probe* is `GET /v2/` without a login. Every HTTP status is an answer, also 401, 429 and 503. Probes have their own
+connections and queues, so that a tenant (a namespace) cannot make a host look silent by filling the queues with requests.
 
 A host is *silent* after two probes in a row without any answer. The pipeline (`silent_registries.py`) calls `start_probing`
 for a slow registry, and asks `is_silent` later. If the registry is silent, an image whose earlier evidence passed is
@@ -27,7 +27,7 @@ _FAILURES_UNTIL_SILENT: Final = 2
 _IDLE_SECONDS: Final = 600.0
 """Seconds after which the probes end if no request has needed the host."""
 _LOOKUPS_PER_HOST: Final = 32
-"""Limits the probes of hosts that only tenants name: at most `limits.lookupsInFlight / 32` such hosts are probed at once."""
+"""A tenant can name any number of hosts. At most `limits.lookupsInFlight / 32` hosts of tenants are probed at once."""
 _LOG: Final = logging.getLogger("sigward.registry")
 
 
@@ -37,7 +37,7 @@ class _ProbedHost:
     Attributes:
         is_configured: Whether the settings or a cluster policy name its registry.
         failures: The probes in a row that had no answer.
-        has_answered: Whether it has answered any request. Then it is not silent, and its probes end.
+        has_answered: Whether it has answered a request since its first probe. Then it is not silent, and its probes end.
         needed_at: When a request last needed it (monotonic seconds).
     """
 
@@ -56,8 +56,8 @@ class SilentHosts:
     """Probes the hosts of slow registries until they answer.
 
     Args:
-        settings: Registries and limits. A probe waits for half of `limits.readTimeout`, so that its result
-            is known when the first hanging lookup ends.
+        settings: Registries and limits. A probe waits for only half of `limits.readTimeout`, so that the probes fail
+            before the slow request that started them times out.
         is_in_cluster_policy: Whether a cluster policy names the registry without a wildcard. Such a registry may have a
             private address, and is probed regardless of the limit for the hosts of tenants.
     """
@@ -110,7 +110,7 @@ class SilentHosts:
         return len([host for host in self._hosts.values() if not host.is_configured])
 
     def note_answer(self, name: str) -> None:
-        """End the silence of a host that has begun to answer a request, be it a probe or a lookup."""
+        """End the silence of a host. The transports of probes and of normal requests call this for every response."""
         if host := self._hosts.get(name):
             if host.is_silent:
                 _LOG.info("host %s answers again", name)

@@ -75,14 +75,14 @@ class _BrokenConnection(Struct, frozen=True):
 
 
 class RegistryTransport:
-    """Connections to all registries. A process has a single transport.
+    """Connections to all registries.
 
-    There are two connection pools. The first reaches public addresses only. The second serves hosts that the settings or a
-    cluster policy name literally, and the proxy.
+    There are two connection pools. The first reaches public addresses only. The second also reaches private addresses. It is
+    for the proxy, and for hosts that the settings or a cluster policy name without a wildcard.
 
     Args:
         settings: Registries and limits.
-        private_allowed: Whether a cluster policy names the registry literally, so that it may have a private address.
+        private_allowed: Whether a cluster policy names the registry without a wildcard, which allows a private address.
         resolver: Resolves names; by default the system's resolver. The transport closes it.
         report_quota: Receives the quotas that registries announce.
         on_answer: Receives the host of every response, whatever its status.
@@ -189,7 +189,7 @@ class RegistryTransport:
         while redirects <= self.limits.redirects:
             try:
                 result = await self._exchange(call, url, authorization, lookup)
-            except RecalledError:  # the request was cancelled to free its slot for another namespace: queue it again
+            except RecalledError:  # `_request_slot` took back a borrowed slot: queue the same request again
                 continue
             if isinstance(result, _BrokenConnection):
                 return result
@@ -253,7 +253,7 @@ class RegistryTransport:
             tls = route.tls
         else:
             session = self._session(allow_private=self._may_be_private(call, url))
-            # Prefer the CA that the settings give for the target of a redirect to the CA of the registry.
+            # After a redirect, `host` is not the registry. Use its own CA from the settings, or else the registry's CA.
             tls = self.endpoints.tls(host) or call.endpoint.tls or True  # True selects the system's CAs
         return session.request(
             call.method,
@@ -271,8 +271,11 @@ class RegistryTransport:
     async def _request_slot(self, host: str, lookup: Lookup, *, is_long: bool) -> AsyncIterator[None]:
         """Wait until a request to the host may be sent.
 
-        The queue of aiohttp would not do: it does not distinguish namespaces, and does not report the delay. Long and
-        short requests of a namespace take turns, so that a signature does not wait behind a hundred SBOMs.
+        A request needs a slot of its host, and a slot of the total for all hosts. Every namespace has a share of both. It
+        may borrow idle slots of a host; if another namespace needs them, the request is interrupted by `RecalledError`.
+
+        `holder` puts the requests with long answers into a separate queue. The two queues of a namespace take turns, so that
+        a signature does not wait behind a hundred SBOMs.
         """
         host_requests = self._requests_by_host.get(host)
         if host_requests is None:
@@ -355,9 +358,9 @@ def _redirect_target(call: Call, url: URL, answer: Answer) -> URL | None:
     """
     if answer.status not in _REDIRECTS:
         return None
-    if call.form or call.upload:
+    if call.form or call.upload:  # a body is never sent to a second address
         return None
-    if answer.status == _SEE_OTHER and not call.see_other:
+    if answer.status == _SEE_OTHER and not call.see_other:  # a 303 leads to other content than the requested
         return None
     location = answer.headers.get("Location", "")
     schemes = ["http", "https"] if call.endpoint.settings.insecure else ["https"]

@@ -5,7 +5,9 @@ the platform's manifest or configuration. `platform_documents.py` evaluates the 
 amd64 cannot make up for a failing scan of arm64.
 
 `Findings` has all evidence for a digest. Its *pieces* are the single signatures and attestations, and its *gaps* are the
-failed lookups. A *fact* (`Verified`) is the content of a piece that a trusted signer has signed.
+failed lookups. A *fact* (`Verified`) is the content of a piece that a trusted signer has signed. Its `problem` says why it
+cannot meet the requirement, and is otherwise None. *The image's digests* are those of its own manifest and configuration;
+they do not include the digests of its platforms.
 
 Example: an index has three scans. The first contains the digest of amd64, and goes to `by_platform`. The second contains no
 digest; it forms a `DocumentGroup`, which covers all platforms. The third has no vulnerabilities, but contains only the
@@ -51,8 +53,8 @@ class Documents(Struct, frozen=True):
         facts: The documents by the ID of their evidence.
         by_platform: The IDs of the documents that name a platform, by the name of the platform.
         groups: The documents that name no platform.
-        about_other_images: The IDs of documents that are about a different image, and have no further fault. They are
-            evaluated with every group, so a correct document can make up for them.
+        about_other_images: The IDs of documents that are about a different image, and have neither a `problem` nor
+            vulnerabilities. They are added to every platform and group, where a correct document can make up for them.
         points_to_platforms: Whether an SBOM lists only images, and no software. Then the SBOMs of the platforms are needed.
         vex_suppression_hashes: The digests (hex) for which OpenVEX statements suppress vulnerabilities, without the image's
             digests. They may belong to platforms. Empty if no scan reports a vulnerability.
@@ -102,9 +104,10 @@ def group_documents(task: Task, rule: CompiledAttestation, findings: Findings) -
         else:
             by_hashes.setdefault(hashes - image_hashes, set()).add(evidence_id)
 
-    entry_hashes = {child.hex for child in findings.children}
+    index_entry_hashes = {child.hex for child in findings.children}
     groups = [
-        DocumentGroup(frozenset(ids), hashes, is_shared=hashes.isdisjoint(entry_hashes)) for hashes, ids in by_hashes.items()
+        DocumentGroup(frozenset(ids), hashes, is_shared=hashes.isdisjoint(index_entry_hashes))
+        for hashes, ids in by_hashes.items()
     ]
     suppression_hashes = withdrawal_hashes = frozenset[str]()
     # The `content` of a scan is its vulnerabilities. Without any, OpenVEX does not matter.
@@ -153,11 +156,12 @@ def _hashes_in_vex(task: Task, rule: CompiledVulnerabilities, findings: Findings
 def as_platform_findings(
     platform: PlatformFindings, index_evidence: Findings, platform_evidence: Findings | None = None
 ) -> Findings:
-    """Return the findings with which documents that are attached to an index are evaluated for one of its platforms.
+    """Return findings that present the documents of an index as documents of one of its platforms.
 
-    The result has the platform's digests. Its evidence is only `index_evidence` and, if given, `platform_evidence`.
+    The result has the digests of `platform`, so that a document that names the platform matches. The evidence in
+    `platform.findings` is replaced by `index_evidence` and, if given, `platform_evidence`.
     """
-    if not isinstance(platform.findings, Findings):  # the platform's manifest is unreadable
+    if not isinstance(platform.findings, Findings):  # it is an error: the platform's manifest is unreadable
         return index_evidence
     pieces, gaps, unreadable = index_evidence.pieces, index_evidence.gaps, index_evidence.unreadable
     if platform_evidence:

@@ -1,8 +1,10 @@
-"""Stores the answers that registries give to the operator, so that replicas can verify them during an outage (ADR 0023).
+"""Stores the answers that registries give to the operator (ADR 0023).
+
+While a registry is unavailable, the replicas of the webhook verify images with these answers.
 
 An "answer" is a response of a registry, such as a manifest, a blob or a list of referrers. Its `needs` are the keys of
-further answers that belong to it. The answers are spread over a fixed set of Secrets by their key. `put`, `forget` and
-`note_absence` change a copy in memory, and `run` writes the Secrets that have changed.
+related answers, such as the manifest of a tag or a "not found" answer for a blob. The answers are spread over a fixed set of
+Secrets by their key. `put`, `forget` and `note_absence` change a copy in memory, and `run` writes the changed Secrets.
 """
 
 import asyncio
@@ -82,8 +84,8 @@ class EvidenceWriter:
         if stored := self._answers[secret_index].get(key):
             if not self._should_replace(stored, packed, content, time):
                 return
-            # It stays charged to the first namespace. Otherwise a tenant could take it over and fill the Secret, and
-            # `_evict_until_fits` would drop an answer that other namespaces need.
+            # The answer stays charged to its first namespace. Eviction hits the namespace that uses most, so a namespace
+            # that could take over an answer could also have it evicted, by filling the Secret.
             namespace = stored.namespace
         self._answers[secret_index][key] = SharedAnswer(time, packed, content_fingerprint, content.needs, namespace)
         if _size(self._answers[secret_index][key]) > self._bytes_per_secret:
@@ -125,7 +127,7 @@ class EvidenceWriter:
         if stored is None or absence in stored.needs:
             return
         self._answers[secret_index][blob] = replace(stored, needs=(*stored.needs, absence))
-        if len(stored.needs) >= _MAX_ABSENCES:  # `stored` lacks the new key, so the blob's list is above the limit
+        if len(stored.needs) >= _MAX_ABSENCES:  # `stored` is the version without the new key, hence `>=`
             self.forget(blob)
         self._evict_until_fits(secret_index)
         self._schedule_write(secret_index)

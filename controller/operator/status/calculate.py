@@ -39,13 +39,16 @@ RootOf = Callable[[Document], TrustedRoot | Reason | None]
 
 
 class Counts(Struct, frozen=True):
-    """The number of running images that a policy matches, by result.
+    """The number of images that a policy matches, by result.
+
+    A workload may have no Pods, such as a CronJob between two runs. Its images count like running images if they do not
+    pass. If they pass, they count only in `matched`.
 
     Attributes:
         passing: Images that pass.
         failing: Images that fail, or lack required evidence.
         undecided: Images whose result is unknown.
-        matched: All of these, and the passing images of workloads without Pods, such as a CronJob between two runs.
+        matched: All images.
         workloads: Workloads that the policy refuses, or would refuse in mode Enforce.
     """
 
@@ -64,9 +67,9 @@ class RunningCounts(Struct, frozen=True):
         exceptions: The number of images by the name of the exception that applies to them.
         at: The time of the last change (POSIX seconds).
         failures: The failing images by workload and image name.
-        fingerprint: The fingerprint of the snapshot (all policies in force) with which the last full round began.
+        fingerprint: The fingerprint of the snapshot (all policies in force) with which the last round began.
         evaluated: The policies of that snapshot.
-        is_complete: False if Pods or workloads were left out.
+        is_complete: False if the round skipped Pods or workloads.
     """
 
     policies: Mapping[PolicyId, Counts] = _EMPTY
@@ -205,9 +208,9 @@ def _expiring_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
 def _count_fields(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     """Return the fields of a policy's status that count running images.
 
-    Administrators switch to Enforce when they see the top-level field `failing: 0`, so this zero must be certain. That field
-    is left out if the round skipped Pods, or if it would be 0 while images are undecided. The raw numbers in `images`, which
-    has a `failing` of its own, are still shown then.
+    `status.images` has the numbers as they were counted. `status.failing` repeats `status.images.failing`, but
+    administrators switch to Enforce when it is 0, so this zero must be certain. `status.failing` is therefore left out if
+    the round skipped Pods, or if it would be 0 while images are undecided.
     """
     running = state.running
     if running is None:
@@ -241,7 +244,7 @@ def _outage_condition(policy: CompiledPolicy, state: State) -> list[dict[str, An
 
 
 def _no_images_warning(policy: CompiledPolicy, counts: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return a warning if a valid policy matches no image. This is the only sign of a mistake in a pattern."""
+    """Return a warning if a valid policy matches no image. A misspelled pattern would otherwise go unnoticed."""
     if counts.get("matched") != 0 or policy.invalid_reason is not None:
         return []
     message = (

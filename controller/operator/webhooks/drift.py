@@ -1,7 +1,7 @@
 """Drift: differences through which a webhook configuration sends less to Sigward than the chart rendered. No I/O.
 
-The API server reports no error if a webhook configuration was emptied, edited or deleted, for example as a break-glass, and
-never restores it. It just sends nothing. So the configuration in the cluster is compared with the rendered configuration.
+An administrator may empty, edit or delete a webhook configuration in an emergency, and forget to restore it. The API server
+then skips Sigward without any error. So the configuration in the cluster is compared with the rendered configuration.
 Differences that send more to Sigward are ignored.
 
 "Rendered" or `expected` is a webhook as the Helm chart wrote it, and `live` is the same webhook in the cluster. For example,
@@ -40,7 +40,7 @@ MINIMAL_WEBHOOKS: Final[RenderedWebhooks] = {
         {"name": VALIDATING_WEBHOOK, "rules": [{**_PODS, "resources": ["pods", "pods/ephemeralcontainers"]}]},
     )
 }
-"""The minimum, if the rendered webhooks are unknown: Pods are sent. Without `clientConfig`, only the rules are compared."""
+"""Replaces the rendered webhooks if they are unknown. It requires only that the rules send Pods to Sigward."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -115,8 +115,8 @@ def find_drift(
 
     Args:
         expected: The webhooks as the chart rendered them.
-        live: The configuration in the cluster; None if it does not exist.
-        verifies: Checks a `caBundle`; None if that is impossible, or if the operator writes it.
+        live: The whole configuration in the cluster, with all its webhooks; None if it does not exist.
+        verifies: Checks a `caBundle`. None skips this check.
     """
     entries = (live or {}).get("webhooks") or ()
     live_hooks = {entry.get("name"): entry for entry in entries if isinstance(entry, dict)}

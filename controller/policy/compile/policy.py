@@ -130,7 +130,8 @@ def measure_usage(document: Document, limits: Limits) -> NamespaceUsage:
 def _validate(document: Document, limits: Limits) -> tuple[TrustPolicyResource, Problems]:
     """Check the size of a policy, parse its fields, and check the rules that concern several fields.
 
-    Raise `Invalid` if a limit is exceeded or a field cannot be parsed. Broken rules do not raise: they are returned.
+    Raise `Invalid` if a limit is exceeded or a field cannot be parsed. Violations of the rules are returned in `Problems`
+    instead, so that `_compile` can add its own errors.
     """
     problems = Problems()
     size_problem = find_size_problem(document, limits)
@@ -163,7 +164,7 @@ def _compile(
     ceiling = CEILING[spec.mode]
     unavailable_effect = Effect.DENY if spec.on_unavailable is OnUnavailable.DENY else Effect.WARN
     revoked_signer_ids = [revoked_signer_id(key) for key in spec.revoked.keys]
-    # The authorities compare bare fingerprints: `key:sha256:HEX` becomes `HEX`.
+    # A signer ID is `key:sha256:HEX`. The authorities compare only the fingerprint `HEX`.
     revoked_keys = frozenset(signer_id.rpartition(":")[2] for signer_id in revoked_signer_ids)
     context = AuthorityContext(spec.mode, identifier.namespace, revoked_keys, roots, problems, limits)
     compiled_authorities = _compile_authorities(spec.authorities, context)
@@ -185,7 +186,7 @@ def _compile(
         mode=spec.mode,
         scope=scope,
         on_unavailable=min(ceiling, unavailable_effect),
-        enforced_unavailable=unavailable_effect,  # `on_unavailable` if the mode were Enforce
+        enforced_unavailable=unavailable_effect,  # without the ceiling, to report what mode Enforce would do
         authorities=compiled_authorities,
         requirements=requirements,
         revoked=revoked,

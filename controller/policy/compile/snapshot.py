@@ -40,9 +40,10 @@ def compile_policies(
 ) -> Snapshot:
     """Compile all policies, TrustRoots and TrustExceptions, and keep the labels of Namespaces.
 
-    No policy is dropped. An invalid policy refuses the images it matches. Policies over the limit become a single policy
-    that refuses every image of the namespace or cluster. The result depends only on the content of the documents, not on
-    their order, and on the trusted roots. So all replicas get the same snapshot.
+    A policy that cannot be compiled never admits an image unchecked. An invalid policy refuses the images that it matches.
+    The policies above the limit on their number become a single policy that refuses every image of the namespace or cluster.
+
+    The order of the documents has no effect, so replicas with the same documents and trusted roots get the same snapshot.
 
     Args:
         documents: The documents from a directory or the cluster.
@@ -87,7 +88,8 @@ def compile_policies(
 class _Compiler:
     """Compiles the policies of a snapshot within their limits.
 
-    The *usage* of a policy is its size in bytes and in characters of CEL. The total usage of a tenant is limited.
+    The *usage* of a policy is its size in bytes and in characters of CEL. `NamespaceUsage` holds the usage of a policy,
+    or the total of a namespace. The total of a tenant is limited. ClusterTrustPolicies have no such limit.
 
     `compilation` is the cache. Its `reuse_or_make` reuses a result only if the key is the same and the inputs are unchanged:
     the Secrets, ConfigMaps, KMS keys and trusted roots that the policy reads. `roots.data` records these inputs, and
@@ -156,8 +158,8 @@ class _Compiler:
 
     def _refuse_policy(self, document: Document, usage: NamespaceUsage, reason: Reason) -> CompiledPolicy:
         """Return an invalid policy, which refuses its images, for a document that exceeds the limits of its namespace."""
-        # With a limit of 0, `refusing_policy` compiles no match conditions. Otherwise a namespace could keep all replicas
-        # busy with the expressions of its excess policies.
+        # `refusing_policy` normally compiles the policy's match conditions, and a limit of 0 prevents that. Otherwise a
+        # namespace could keep all replicas busy with the expressions of its excess policies.
         limits_without_expressions = self._limits.model_copy(update={"expressions_per_policy": 0})
         policy = refusing_policy(policy_id(document), document.value, reason, limits_without_expressions)
         return replace(policy, usage=usage)

@@ -99,7 +99,8 @@ class Anonymous:
 class _Entry(Struct, frozen=True):
     """An entry of `auths`: a host (its labels may be globs), a path prefix, and the credential for them.
 
-    An invalid entry has a `problem` instead of a credential. Its host is empty if its key is not a registry.
+    `problem` says why an entry is invalid, and is empty for a valid entry. `credential` is None for an invalid or empty
+    entry. `host` is empty if the entry's key is not a registry.
     """
 
     host: str
@@ -269,7 +270,7 @@ def _lowercase_members(value: Any, what: str) -> dict[str, Any]:
 
 
 def _read_entry(key: str, value: Any, what: str) -> _Entry:
-    """Read an entry. `problem` appears in denial messages, so it quotes nothing from the secret."""
+    """Read an entry. Its `problem` appears in denial messages, so it must not quote the entry's key or value."""
     try:
         host, path = _split_key(key, what)
     except Invalid:
@@ -281,7 +282,7 @@ def _read_entry(key: str, value: Any, what: str) -> _Entry:
 
 
 def _read_credential(value: Any, what: str) -> Credential | None:
-    """Read a login; None if it is empty, as `docker login` with a credential store leaves it."""
+    """Read the value of an entry; None if it is empty. `docker login` writes `{}` if a credential helper has the login."""
     members = _lowercase_members(value, what)
     username, password, auth, identity_token, registry_token = (
         strict_json.optional_string_member(members, name, what)

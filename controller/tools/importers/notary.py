@@ -5,7 +5,9 @@ level, trust stores and trusted subjects, and becomes a *draft*: a future policy
 so its translation calls the public functions, too.
 
 `run` collects the drafts, and the notes for the user. A field that is never read, or an `UntranslatableError` inside
-`run.attempt`, *blocks* a draft: its policy then refuses all its images.
+`run.attempt`, *blocks* a draft: its policy then refuses all its images. `run.stricter(node, difference, advice)` notes that
+Sigward refuses more than the original. A `Node` is a field of the file. `node.choice(default, *others)` returns its text, or
+`default` if the field is absent, and raises for a text that is not listed.
 
 The meaning of the fields is from
 https://github.com/notaryproject/specifications/blob/main/specs/trust-store-trust-policy.md.
@@ -150,7 +152,8 @@ def _x509_options(run: Translation, node: Node) -> dict[str, str]:
     elif revocation == "enforce":
         options["revocation"] = "Strict"
     elif enforces_time:
-        # The action is `log`. Sigward's level Permissive does that by default. With Strict, Soft is the closest option.
+        # The action is `log`. Only `level: Permissive` can just log a revocation, and does so by default. Here the level is
+        # Strict, for which `revocation: Soft` is the closest option.
         options["revocation"] = "Soft"
         run.stricter(override, "a revoked certificate is refused", "x509.revocation: Skip makes no check")
     if node["verifyTimestamp"].choice("always", "afterCertExpiry") != "always":

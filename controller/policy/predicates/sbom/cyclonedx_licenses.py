@@ -1,7 +1,7 @@
 """The licences of a CycloneDX component (cyclonedx.org/docs/1.7/json, `licenses`).
 
-An entry has an SPDX expression, an identifier or a name. An entry with a name may also state the licence by `url` or
-`text`.
+An *entry* is an item of that list. It has an SPDX expression, an identifier or a name. An entry with a name may also state
+the licence by `url` or `text`. A `License` is a plain `str`, or a `StatedLicense` if it has such details.
 
 `read_licences` also repairs two habits of generators: they split an expression into its words, and they list the same
 licence under an exact and an inexact name. A name is *exact* if it is certain which licence it means: `Apache License 2.0`
@@ -62,9 +62,9 @@ def is_stated(licences: Iterable[License]) -> bool:
 
 
 def _prefer_concluded(entries: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
-    """Return the entries that an analysis concluded (`acknowledgement`, 1.6), like the concluded licence in SPDX.
+    """Return the entries with `acknowledgement: concluded` (CycloneDX 1.6), or all entries if these state no licence.
 
-    If these entries state no licence, return all entries.
+    A concluded licence is the result of an analysis, and overrules the licence that the authors declared.
     """
     concluded_entries = []
     for entry in entries:

@@ -26,7 +26,7 @@ _ADDITIONS: Final[Mapping[str, tuple[re.Pattern[str], ...]]] = {
     "alpm": (_EPOCH, _RELEASE),
     "apk": (_RELEASE,),
     "gem": (re.compile(r"-(?:java|jruby|universal|x86|x64|arm|aarch64|mswin|mingw|powerpc|s390x|riscv).*$"),),  # platform
-    "pypi": (re.compile(r"\+.*$"),),  # PEP 440, "Version matching"
+    "pypi": (re.compile(r"\+.*$"),),  # a local version such as `+cpu` (PEP 440, "Version matching")
     "bitnami": (re.compile(r"\+.*$"), re.compile(r"-.*$")),  # the revision: github.com/bitnami/go-version
     "luarocks": (_RELEASE,),
     "maven": (_JAVA_RUNTIME,),
@@ -100,7 +100,7 @@ def _occurs_in_any(addition: re.Pattern[str], limits: Sequence[str]) -> bool:
 
 
 def _version_before_build_number(match: re.Match[str]) -> str:
-    """Return the replacement for a match of `_JDK_BUILD_NUMBERS`. Only the pattern for RPM also matches the version."""
+    """Return the part of a match of `_JDK_BUILD_NUMBERS` to keep: RPM's group `version`; empty for the other patterns."""
     return match.groupdict().get("version") or ""
 
 
@@ -119,8 +119,8 @@ def _meets_bounds(kind: str, version: str, bounds: Bounds) -> bool | None:
 def compare_versions(kind: str, version: str, limit: str) -> int | None:
     """Return -1, 0 or 1 if a package's version is older than, equal to or newer than a policy's version; None if unknown.
 
-    Additions that `limit` does not have (epoch, release, repacked source, local label) are removed from `version`. If only
-    `limit` has a release, and the versions are otherwise equal, the result is None: their order is unknown.
+    Additions that `limit` does not have are removed from `version`. If only `limit` has the addition in
+    `_REQUIRED_ADDITIONS`, and the versions are otherwise equal, the result is None: their order is unknown.
     """
     if kind == "deb":
         version = _remove_debian_upstream_additions(version, limit)
