@@ -68,14 +68,14 @@ class Engine:
         telemetry: Counts lookups and shows the policies in force.
         clock: Returns POSIX seconds.
         in_cluster: Whether the process has access to a cluster, whose Secrets can store evidence for registry outages.
-        is_replica: True in a replica of the webhook, False in the operator. A replica favours speed: it uses `sharedCache`,
-            ignores `secondOpinion: Report`, and may skip signatures that cannot change a verdict. The operator does none of
-            this, because it needs the complete and current answers of registries.
+        is_replica: True in a replica of the webhook, False in the operator. The operator re-verifies running images and
+            needs complete, current results. A replica favours speed: it uses the Valkey cache (`sharedCache`), and skips
+            work that cannot change a verdict, such as a second verification that is only reported (`secondOpinion: Report`).
 
     Attributes:
         gate: Evaluates images.
-        outage_gate: `gate` if evidence is stored in Secrets for registry outages; otherwise None. If it is set, the owner of
-            the engine must connect it to these Secrets.
+        outage_gate: `gate` if evidence is stored in Secrets for registry outages; otherwise None. If it is set, the caller
+            must connect it to these Secrets: it assigns `read`, and in the operator also `writer`.
         credentials: Sigward's own registry credentials.
         source: The registries, accessed with these credentials.
     """
@@ -106,6 +106,7 @@ class Engine:
         self._policy_registries: frozenset[str] = frozenset()  # the registries that cluster policies name; set by `use`
         self._policy_hosts: frozenset[str] = frozenset()  # their API hosts
         resolver = SystemResolver(settings.limits, self._may_have_private_address)
+        # Tracks the registry hosts that do not answer at all, so that the gate need not wait for their timeouts.
         silent_hosts = SilentHosts(settings, self._is_policy_registry)
         self._transport = RegistryTransport(
             settings,
@@ -142,7 +143,8 @@ class Engine:
     def _export_quota(self, registry: str, login: str, part: str, value: int) -> None:
         """Export a registry's rate limit as a metric, if it is Docker Hub or the settings or a cluster policy name it.
 
-        Pods can name any number of further registries, and every registry would add a time series.
+        Pods can name any number of further registries, and every registry would add a time series. `login` (`true` or
+        `false`) and `part` (`limit` or `remaining`) are labels of the metric.
         """
         if registry in {DEFAULT_REGISTRY, *self._policy_registries, *self._settings.registries}:
             self._telemetry.set_rate_limit(registry, login, part, value)

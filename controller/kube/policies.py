@@ -58,8 +58,8 @@ class PolicyWatch:
         limits: Limits.
         telemetry: Exports the age of the policies, and counts failures.
         compile: Compiles documents to a snapshot. It is called in a thread.
-        use: Called on the event loop with every new snapshot.
-        namespaces_changed: Called with the names of namespaces that were created or deleted without a new snapshot.
+        use: Called on the event loop with every compiled snapshot.
+        namespaces_changed: Called instead of `use` if only namespaces have changed, with the created and deleted names.
 
     Attributes:
         current: The snapshot in force, with the present namespaces; None before the first.
@@ -80,9 +80,11 @@ class PolicyWatch:
         self._telemetry = telemetry
         self._compile = compile
         self._use = use
-        # Every change sets `_any_change`, which wakes `_run`. Unless only a namespace has changed, it also sets
-        # `_needs_compilation`. If such a change is not a tenant's, it sets `_cluster_change` too, which shortens the pause.
-        # `_run` clears both events after its pause. The flag is cleared when a compilation starts, and set again on failure.
+        # `_run` waits for a change, pauses to collect more changes, clears both events, and renews the snapshot.
+        # - `_any_change` is set by every change, and wakes `_run`.
+        # - `_needs_compilation` is set by every change except that of a namespace, and by a failed compilation. It is
+        #   cleared when a compilation starts.
+        # - `_cluster_change` is set if a change needs a compilation and is not a tenant's. It shortens the pause.
         self._needs_compilation = True
         self._any_change = asyncio.Event()
         self._settle_time = Backoff(_SETTLE, _LONGEST_SETTLE)
@@ -146,7 +148,7 @@ class PolicyWatch:
         return ""
 
     async def refresh(self) -> bool:
-        """Return False, for "nothing was reloaded". Only policies from files are polled; here the watches report changes."""
+        """Do nothing, and return False ("unchanged"). Callers poll this method because policies can also come from files."""
         return False
 
     def put(self, snapshot: Snapshot) -> None:

@@ -19,6 +19,7 @@ class ImageProblem(_ReportShape, frozen=True):
     kind: str
     place: str
     why: str
+    # Advice: what to do next.
     next: str
 
 
@@ -47,6 +48,7 @@ class ReportedWorkload(_ReportShape, frozen=True):
     namespace: str
     kind: str
     name: str
+    # The team that is responsible for the workload.
     owner: str
     state: ReportState
     denied: bool
@@ -67,6 +69,7 @@ class WorkloadsByState(TypedDict):
 class StateCounts(_ReportShape, frozen=True):
     """The number of workloads in a namespace or in the whole report, and the number in each state."""
 
+    # The namespace, or `all` for the whole report.
     name: str
     workloads: int
     states: WorkloadsByState
@@ -76,6 +79,7 @@ class ImprovementStep(_ReportShape, frozen=True):
     """A step that improves `workloads` workloads, most of which are in `state`. The most affected namespace is first."""
 
     title: str
+    # Advice: what to do next.
     next: str
     state: ReportState
     workloads: int
@@ -148,8 +152,10 @@ class ClusterReport(_ReportShape, frozen=True, tag_field="kind", tag="ClusterRep
     """Written by `report`. `gaps` describes workloads that are missing, and `notes` other limits of the report."""
 
     version: Literal[1]
+    # 3 if the report is incomplete: it has `gaps` or undecided workloads.
     exit_code: Literal[0, 3]
     created: str
+    # The sources of the workloads and of the policies, in words: a cluster, or file names.
     workloads_from: str
     policies_from: str
     total: StateCounts

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 _CHECK_INTERVAL: Final = 1.0
 """Seconds between two checks of the policy and certificate files."""
 _MODULES_DELAY: Final = 3.0
-"""Seconds after the start until unused modules are loaded. The first policies and requests go first."""
+"""Seconds after the start until `_load_remaining_modules` imports, so that it does not slow the first requests."""
 
 _LOG: Final = logging.getLogger("sigward")
 
@@ -161,8 +161,8 @@ class Replica:
         if options.cluster is not None:
             self._cluster = await self._connect_cluster(options.cluster)
             self.policies = self._cluster.policies
-            # `outage_gate` is set if the operator stores evidence in Secrets. The gate calls `read` to get that evidence
-            # when a registry is unavailable.
+            # Sigward's operator can copy signatures and attestations into Secrets. If that is enabled, `outage_gate` is
+            # the engine's gate, which evaluates images. It calls `read` to get the copies when a registry is unavailable.
             if self._engine.outage_gate is not None:
                 self._engine.outage_gate.read = self._cluster.shared_evidence(settings.cache.shared_secrets)
         if options.certificate is not None:
@@ -175,7 +175,7 @@ class Replica:
                 self.telemetry,
                 self._use_certificate,
             )
-            await self._certificate_watch.refresh()
+            await self._certificate_watch.refresh()  # loads the files again, and records their state to detect changes
         await self.policies.refresh()
 
     def _create_evaluator(self) -> Evaluator:
@@ -311,7 +311,7 @@ class Replica:
         # so it must count as missing until the next call.
         missing_roots = self._engine.missing_roots()
         await self._engine.recompile_if_roots_changed(self.policies)
-        if has_policies:
+        if has_policies:  # without policies `missing_roots` is empty, which must not count as "all roots have arrived"
             self._root_wait.update(missing_roots)
 
     async def _connect_cluster(self, options: ClusterOptions) -> "ReplicaCluster":

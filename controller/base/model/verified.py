@@ -31,14 +31,15 @@ class Signer(Struct, frozen=True, gc=False):
     """A signer. If a policy requires several signers, two signatures by the same signer count only once.
 
     Attributes:
-        id: Equal for two signatures by the same signer. For keys it is `key:sha256:<hex of SPKI>`.
+        id: Identifies the signer. For keys it is `key:sha256:<hex of SPKI>`.
         name: The signer's name for people.
         key: The SHA-256 (hex) of the public key that signed, if the format contains it. Two signers with the same key count
             only once. A signer may have several keys.
         other_keys: Further keys of the signer, such as the subkeys of an OpenPGP key, in the same form as `key`.
-        other_ids: Further IDs of the signer. Two signatures by the same signer have at least one of these IDs in common.
+        other_ids: Further IDs of an X.509 signer, whose `id` depends on the root that its chain ends at. Two signers with a
+            common ID count only once.
         identity: The verified subject of the certificate; empty without a certificate.
-        issuer: The authority that confirmed the identity; empty without a certificate.
+        issuer: The OIDC issuer or the CA that confirmed the identity; empty without a certificate.
         claims: The Fulcio extensions of a keyless signer's certificate, by their documented names.
     """
 
@@ -72,7 +73,10 @@ class Agreement(StrEnum):
 
 
 class Opinion(Struct, frozen=True):
-    """The second opinion on keyless evidence. `detail` is the library's error, or the form that it does not support."""
+    """The result of verifying keyless evidence a second time, with sigstore-python.
+
+    `detail` is the error of sigstore-python, or names the form of evidence that it does not support.
+    """
 
     result: Agreement
     detail: str = ""
@@ -104,10 +108,9 @@ class Verified(Struct, frozen=True, gc=False):
         statement: Further members of the statement, by their names in CEL expressions.
         annotations: The signed annotations of a signature.
         valid_until: When the fact must be verified again (POSIX seconds).
-        signed_name: The signed image name, if the format contains one (OpenPGP). The fact applies only to images with this
-            name: `decision/` compares it.
-        named_repositories: The repositories that a signature names for the image. They are compared with the image's name
-            only if the policy has the field `signedName`.
+        signed_name: The image name in an OpenPGP signature. The fact applies only to images with this name.
+        named_repositories: The repositories that a signature names for the image. Unlike `signed_name`, they are
+            compared with the image's name only if the policy asks for it (its field `signedName`).
         warnings: Failed checks that are only reported, because the Notary Project verification level does not enforce them.
         depends_on: The keys (`key:sha256:<hex of SPKI>`) and certificates (`certificate:sha256:<hex of DER>`) of the signer
             and its chain. If any of them is revoked, the fact satisfies no requirement.
@@ -120,7 +123,7 @@ class Verified(Struct, frozen=True, gc=False):
             which platform of an index it describes.
         payload_sha256: The SHA-256 (hex) of the statement's bytes.
         note: A remark for people about information that the statement lacks.
-        holder: The signed index or manifest, if the document has no signature of its own (`storedAs`).
+        holder: For a document without a signature of its own, such as an SBOM: the signed index or manifest that lists it.
         keyless_trust: The trust configuration (a `KeylessTrust`) with which a keyless authority verified the evidence.
             sigstore-python verifies with the same configuration. None if the authority is not keyless.
         second_opinion: The opinion of sigstore-python, if the setting `secondOpinion` asks for it.
@@ -242,7 +245,7 @@ class TrustedKey(Struct, frozen=True):
 
 @runtime_checkable
 class HasTrustedKeys(Protocol):
-    """An `EvidenceVerifier` that can list the keys or certificates that its policy names, for the status and warnings."""
+    """An `EvidenceVerifier` that can list the keys or certificates that its policy names, e.g. to report expiry."""
 
     @property
     def trusted(self) -> tuple[TrustedKey, ...]:
@@ -289,7 +292,8 @@ class EvidenceVerifier(Protocol):
 def fail_closed(verify: Callable[_P, _T]) -> Callable[_P, _T]:
     """Turn unexpected errors of `verify` into a refusal (`Internal`).
 
-    This includes panics of native code, which are no `Exception` (CVE-2026-44310).
+    This includes panics of Rust extensions, which derive from `BaseException`. `STOP_EXCEPTIONS`, such as a cancellation,
+    pass through.
     """
 
     @wraps(verify)

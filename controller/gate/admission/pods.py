@@ -46,8 +46,8 @@ _WITHOUT_IMAGES: Final = frozenset(
 EvaluatesAuto = Callable[[Subject], bool]
 """Whether to evaluate the placeholder `auto` in a template as an image.
 
-Usually `auto` is skipped, because the real image is evaluated in the Pod. It must be evaluated in the template if a
-policy may exempt the Pod.
+Usually `auto` is skipped, because the real image is evaluated when the Pod is created. But a policy's conditions could match
+the template and exempt its Pods. Then neither would be checked, so `auto` is evaluated in the template.
 """
 
 
@@ -61,7 +61,7 @@ class ImageTable:
     def __init__(self, paths: Sequence[ImagePath], limits: Limits) -> None:
         self._limit = limits.images_per_object
         self._paths = {kind: [FieldPath.parse(pointer)] for kind, pointer in BUILT_IN.items()}
-        self.entries = tuple(paths)  # the setting `imagePaths`, for the hints of the command line
+        self.entries = tuple(paths)  # the CLI reads these to suggest changes to the setting `imagePaths`
         for index, setting in enumerate(paths):
             entry = f"imagePaths[{index}]"
             kind, path = (setting.group, setting.kind), FieldPath.of(setting, entry)
@@ -89,7 +89,7 @@ class ImageTable:
         if not review.namespace and review.kind in BUILT_IN:
             raise Invalid(Code.INVALID_REVIEW, "is missing", field="request.namespace")
         old = review.old_object if review.operation is Operation.UPDATE else None
-        # This test parses no template, so even an object with malformed image fields can be relabelled or finalized.
+        # `_has_same_pod_specs` validates nothing, so an object with malformed image fields can still be relabelled.
         if isinstance(old, dict) and self._has_same_pod_specs(review.kind, review.object, old):
             return ()
         request = AdmissionRequest(
@@ -134,7 +134,7 @@ class ImageTable:
     def image_fields(
         self, kind: GroupKind, document: Mapping[str, Any], namespace: str, request: AdmissionRequest | None = None
     ) -> tuple[Subject, ...]:
-        """Return all images and placeholders. Each Pod template has at least one.
+        """Return all image fields, including placeholders. A Pod template without any image field is invalid.
 
         Args:
             kind: Group and kind.
@@ -174,11 +174,11 @@ class ImageTable:
         return _is_equal(new_specs, self._comparable_values(kind, old, member="spec"))
 
     def _comparable_values(self, kind: GroupKind, document: Any, member: str = "") -> list[Any]:
-        """Return the values at all paths of the kind; with `member`, only this member of a template."""
+        """Return the values at all paths of the kind; with `member="spec"`, only the `spec` of each template."""
         return [path.comparable_value(document, member=member) for path in self._paths_of(kind)]
 
     def _paths_of(self, kind: GroupKind) -> Sequence[FieldPath]:
-        if kind not in self._paths:  # the webhook configuration sends this kind, so it must be evaluated
+        if kind not in self._paths:  # refuse: admitting the object would leave its images unchecked
             raise Refused(
                 Code.UNKNOWN_KIND,
                 f"the Pod template of {describe_kind(kind)} is unknown; add it to the setting imagePaths, or remove this"

@@ -28,7 +28,7 @@ _KIND: Final = "AdmissionReview"
 _MAX_UID: Final = 256
 """Longest uid in characters. The API server's are UUIDs."""
 _MAX_DEPTH: Final = 1000
-"""The deepest nesting that the check for duplicate names accepts. Python 3.11 stops the JSON decoder at the same depth."""
+"""The deepest nesting that the check for duplicate names accepts."""
 
 _DECODER: Final = msgspec.json.Decoder()
 _ENCODER: Final = msgspec.json.Encoder()
@@ -190,8 +190,8 @@ def _is_free_of_duplicates(raw: bytes, encoded: bytes) -> bool:
     """
     if encoded == raw.rstrip():  # usual for requests of the API server
         return True
-    # Inside a string, `raw` may spell a quotation mark as \u0022, which `encoded` spells as \". This count can be too high
-    # (after an escaped backslash) but never too low, so it cannot hide a dropped name.
+    # A string in `raw` can spell a quotation mark as \u0022, which `encoded` spells as \". So count these too. The text
+    # \\u0022 is counted although it is no quotation mark. That is safe: a surplus in `raw` only makes this test fail.
     marks_in_raw = raw.count(b'"') + raw.count(b"\\u0022")
     return marks_in_raw == encoded.count(b'"')
 
@@ -328,7 +328,8 @@ def clean(text: str, limit: int) -> str:
 def pin_images(images: Iterable[tuple[Subject, Digest | None]]) -> tuple[dict[str, Any], ...]:
     """Return the patch that adds the digests to the image names.
 
-    A name stays as it is if it contains a digest, or if its tag could not be resolved (None). `/validate` then decides.
+    A name stays as it is if it contains a digest, or if its tag could not be resolved (None). The validating webhook runs
+    after the patch, and decides whether to admit the image.
     """
     pinned_names = []
     for subject, digest in images:

@@ -9,8 +9,9 @@ that secret.
 a login without rights. So a login is *accepted* only after it has read content of the repository. Only the "not found" of
 an accepted login ends the search at once. A login is a `Credential`, or None for the anonymous request.
 
-A *lookup* is all requests for an image or its evidence, with a common deadline. Its `Requesters` are the namespaces that
-wait for it. They also record the time that the lookup waits for Sigward itself, which is not blamed on the registry.
+A *lookup* is all requests for an image or its evidence, with a common deadline. Its `Requesters` object holds the
+namespaces that wait for it. That object also records delays that Sigward itself causes. A timeout from such a delay does not
+count as an outage of the registry.
 """
 
 import asyncio
@@ -41,7 +42,7 @@ evidence."""
 _REJECTION_CODES: Final = frozenset({Code.UNAUTHORIZED, Code.RATE_LIMITED})
 """Codes for an answer in which the registry rejects or limits the login."""
 _LOGIN_INDEPENDENT_CODES: Final = frozenset({Code.BUSY, Code.ADDRESS_NOT_ALLOWED, Code.BLOCKED})
-"""Codes that no other login may change: the request was not sent, or the registry blocks the content."""
+"""Codes after which no other login is tried: the request was not sent, or the registry blocks the content."""
 
 
 class RepositoryAccess(NamedTuple):
@@ -89,8 +90,8 @@ class AcceptedLogins:
         3. After a rejection (`Unauthorized` or a rate limit) the next login is tried. The same applies to any failure of a
            login that is not accepted: a tenant can write a login that makes the registry fail.
 
-        With `search`, a single request at a time searches for the login of a repository. Concurrent requests for the
-        repository wait for the result, so that they try a wrong login only once.
+        Trying the remaining logins is a *search*. With `search=True`, concurrent calls for a repository wait for the first
+        call's search, so that a wrong login is tried only once. With `search=False`, the call searches on its own.
 
         Raises:
             Undecided: No answer is conclusive. The message gives the number of logins that were tried.
@@ -129,8 +130,8 @@ class AcceptedLogins:
 class _Search:
     """A running search for the login of a repository.
 
-    `why` and `join` implement the protocol `Delay`. With it, a lookup that times out while it waits for the search can tell
-    whether Sigward or the registry was slow.
+    `why` and `join` implement the protocol `Delay`, which `Requesters.waiting` takes. A lookup that times out while it waits
+    for the search calls `why` to learn whether Sigward or the registry was slow.
     """
 
     requesters: Requesters
@@ -224,7 +225,7 @@ class _Attempt(Struct, Generic[T]):
             return was_accepted and code not in _REJECTION_CODES
 
     def _count_as_internal_delay(self) -> AbstractContextManager[None]:
-        """Count the time after a rejected login as a delay by Sigward, because the registry does answer.
+        """Once the registry has rejected a login, it is known to be up. So count further requests as a delay by Sigward.
 
         Otherwise a tenant could use up the time of an admission with wrong logins. The registry would count as unavailable,
         and `onUnavailable: Warn` would admit the image.

@@ -1,9 +1,10 @@
 """CEL expressions of Kyverno as trees (`Term`) that can be rewritten and printed.
 
-The import of an ImageValidatingPolicy calls `parse`, changes the tree with `rewrite`, and prints it with `to_text`.
+The importer translates the CEL of Kyverno's ImageValidatingPolicy into CEL for a Sigward policy, which has other variables.
+It calls `parse`, changes the tree with `rewrite`, and prints it with `to_text`.
 `a.b > 0` is `Term("call", "_>_", (Term("field", "b", (Term("name", "a"),)), Term("literal", 0)))`.
 
-The library of CEL's authors parses the text, and expands macros such as `all` to loops (cel-spec, langdef.md, "Macros").
+The CEL library parses the text, and expands macros such as `all` to loops (cel-spec, langdef.md, "Macros").
 This module restores the macros, so that the result can be printed as CEL again.
 """
 
@@ -81,7 +82,7 @@ def call(function: str, *arguments: Term) -> Term:
 
 
 def sigward_cel(text: str) -> Term:
-    """Return CEL of Sigward that is printed as it is. It must need no parentheses."""
+    """Return a term for CEL text that is already translated. It is printed verbatim, and never gets parentheses."""
     return Term("sigward", text)
 
 

@@ -92,8 +92,8 @@ class SignaturePacket(Struct, frozen=True):
     Attributes:
         head: The signed part: version, type, public-key algorithm, hash algorithm and hashed subpackets.
         hashed: The signed subpackets by type. Of several with the same type, the last applies (section 5.2.3.9).
-        all_subpackets: The signed and the unsigned subpackets together. They prove nothing: an attacker can change unsigned
-            values.
+        all_subpackets: The signed and the unsigned subpackets together. Use them only as hints, because an attacker can
+            change the unsigned subpackets.
         is_understood: Whether it has a creation time, and no unknown critical subpacket such as a critical notation.
         digest_start: The first two bytes of the hash.
         salt: The salt of version 6.
@@ -243,8 +243,8 @@ class KeyPacket:
     def needs_longer_hash(self, signature: SignaturePacket) -> bool:
         """Return whether the signature uses SHA-224 although the key needs a longer hash (sections 5.2.3.2 to 5.2.3.5).
 
-        The hash must be as long as the curve, or as the number `q` of a DSA key. All supported curves exceed 224 bits.
-        Sigward does allow SHA-256 with larger curves such as P-384: an image's digest is no stronger than that.
+        The RFC demands a hash as long as the curve, or as the number `q` of a DSA key. All supported curves exceed 224 bits.
+        Sigward enforces this only for SHA-224. SHA-256 is enough for every key, because an image's digest is no stronger.
         """
         if signature.hash_id != _SHA224 or self._algorithm in _RSA:
             return False

@@ -57,11 +57,14 @@ class RequiredSubject(Struct, frozen=True):
 
     @property
     def has_common_name(self) -> bool:
-        """Whether the subject names a single holder, and not only an organization."""
+        """Whether a common name is required, so that the identity is narrower than a whole organization."""
         return NameOID.COMMON_NAME.dotted_string in self.values
 
     def occurs_in(self, name: str) -> bool:
-        """Return whether a name (RFC 4514) has every value, ignoring case. Never use this to trust a signer."""
+        """Return whether a name (RFC 4514) has every value, ignoring case.
+
+        This is more lenient than `matches`. Use it only to exclude a signer, and never to trust a signer.
+        """
         attributes = set()
         # Each match is TYPE=VALUE, up to the next unescaped `,` or `+`.
         for kind, escaped in re.findall(r"(?s)(?:^|[,+])([\w.]+)=((?:\\.|[^\\,+])*)", name):
@@ -121,9 +124,9 @@ def parse_all(texts: Sequence[str], field: str = "") -> tuple[RequiredSubject, .
 def signer_ids(chain: Sequence[Certificate], anchors: Iterable[Certificate]) -> frozenset[str]:
     """Return the IDs of the signer `chain[0]`. An ID is a hash of the signer's subject and the name of a CA above it.
 
-    A threshold ("two of these signers") treats signers with a common ID as the same. A single ID per signer would not be
-    enough: a signer could supply chains that end at different anchors, such as an intermediate CA and its root, and count
-    twice. So the CAs are those of the chain, and the CAs above them among `anchors`.
+    A threshold ("two of these signers") treats signers with a common ID as the same. `anchors` are the trusted CA
+    certificates. A signer could supply chains that end at different anchors, such as an intermediate CA and its root, and
+    count twice. To prevent that, there is an ID for every CA of the chain, and for every CA above these among `anchors`.
     """
     ca_names = {canonical(certificate.parsed.issuer) for certificate in chain}
     subjects_and_issuers = [(canonical(anchor.parsed.subject), canonical(anchor.parsed.issuer)) for anchor in anchors]

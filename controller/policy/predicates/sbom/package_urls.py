@@ -1,6 +1,7 @@
 """Package URLs in canonical form (purl-spec, PURL-SPECIFICATION and the definition of each type).
 
-For example, `parse_purl("pkg:pypi/Zope.Interface@5.0").name` is `zope-interface`.
+For example, `parse_purl("pkg:pypi/Zope.Interface@5.0").name` is `zope-interface`. The *short name* is the name without its
+namespace: `core` for `@babel/core`.
 """
 
 import re
@@ -144,6 +145,7 @@ def parse_purl(text: str) -> PackageUrl | None:
     if "#" in name and kind not in _NAMED_AFTER_FILES:
         return None
 
+    # Some generators use their own spellings. JFrog Xray even writes the epoch of the version into the name.
     kind, name, epoch = standard_spelling(kind, name)
     details = {unquote(qualifier) for qualifier in qualifiers.split("&")}
     details.add(f"#{unquote(subpath)}")

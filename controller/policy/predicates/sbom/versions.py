@@ -5,8 +5,8 @@ Policy 5.6.12, rpm's rpmvercmp, apk-tools' version.c, Maven's "Version Order Spe
 Bitnami's go-version, R's `package_version`.
 
 Python cannot compare a number with a text. So a part of a version often becomes a `_VersionPart`, whose rank decides between
-parts of different kinds. If a longer version can be the older version (`1.0~rc1` before `1.0`), the key ends with a part
-that marks the end, and has a separate rank.
+parts of different kinds. Python also sorts a tuple before its longer continuations, but `1.0` is newer than `1.0~rc1`. So
+some keys end with an end marker, which ranks above a pre-release part and below a further number.
 """
 
 import re
