@@ -3,9 +3,11 @@
 They are read by name, and only in the workload's own namespace. They are cached for seconds only, so that a rotated secret
 is used soon. Workloads share registry lookups only if the contents of their pull secrets are equal.
 
-Each name yields a `PullSecret`, even if it gives no credentials. Its `cache_key` is a hash of the content. Its `note` says
-why it is unusable, for example because it does not exist. `read_failure` is set if the API server did not answer, so the
-content is unknown.
+Reading a pull secret always gives a `PullSecret`, in one of three states:
+
+- Usable: it has credentials, and its `cache_key` is a hash of the content.
+- Unusable, for example because the Secret does not exist: `note` says why, and `cache_key` is empty.
+- Unknown, because the API server did not answer: `read_failure` says why, and `cache_key` names the Secret.
 """
 
 import asyncio
@@ -45,13 +47,13 @@ _LOG: Final = logging.getLogger("sigward.pullsecrets")
 
 
 class PullSecretSources:
-    """Provides registry access with the credentials of a workload. A `Source` is such access: a client for registries.
+    """Provides a `Source`, a client for registries, that logs in with the credentials of a workload.
 
     Args:
         client: Reads Secrets and ServiceAccounts.
         controller_credentials: The controller's own credentials. They are tried after the pull secrets.
-        controller_source: Registry access with the controller's own credentials only.
-        source_with: Returns registry access with the given credentials.
+        controller_source: The source for workloads without pull secrets. It has only the controller's own credentials.
+        source_with: Creates a source with the given credentials.
         limits: `pull_secrets`, `pull_secret_age`, `pull_secret_stale`, `pull_secret_bytes`.
     """
 
@@ -76,9 +78,9 @@ class PullSecretSources:
         self._sources: LruCache[tuple[tuple[str, str], ...], Source] = LruCache(_CACHED_SOURCES, limits.pull_secret_bytes)
 
     async def of(self, workload: Workload, deadline: float) -> Source:
-        """Return registry access for a workload. If a pull secret cannot be read, lookups that need it are undecided."""
+        """Return the source for a workload. After a `read_failure`, lookups that need the secret raise `Undecided`."""
         secrets: tuple[PullSecret, ...] = ()
-        # There is a further attempt only after a timeout, if the API server has asked for a pause (`Retry-After`).
+        # `attempt_deadlines` yields another deadline only if the attempt timed out during a `Retry-After` pause.
         for attempt_deadline in self._client.attempt_deadlines(deadline):
             secrets = await self._pull_secrets(workload, attempt_deadline)
             if not any(secret.read_failure for secret in secrets):
@@ -92,7 +94,7 @@ class PullSecretSources:
         key = tuple((secret.cache_key, secret.note) for secret in secrets)
         entry = self._sources.get(key)
         if entry is None:
-            # The entry needs no time: the key changes with the contents, so an entry cannot become stale.
+            # `since`, the time of the entry, is never read: changed contents give a new key, so no entry becomes stale.
             entry = self._sources.put(key, self._new_source(secrets), since=0.0, weight=sum(map(_size, secrets)))
         return entry.value
 
@@ -147,7 +149,6 @@ class PullSecretSources:
             if entry is not None and entry.is_fresh(now, limits.pull_secret_stale):
                 return entry.value
             reason = Reason(error.reason.code, f"{object_name} could not be read", found=error.reason.found)
-            # The content is unknown, so the `cache_key` names the secret instead of a hash.
             return PullSecret(cache_key=f"away {object_name}", read_failure=reason)
 
     async def _fetch(self, resource: ApiResource, namespace: str, name: str, object_name: str) -> _Object:
@@ -163,7 +164,7 @@ class PullSecretSources:
             return _unusable_secret(f"{object_name} is too long to be read")
         if answer.status == NOT_FOUND:
             return _unusable_secret(f"{object_name} does not exist")
-        if answer.status == FORBIDDEN:  # `rbac.secrets` may exclude this namespace; the controller's own credentials remain
+        if answer.status == FORBIDDEN:  # the Helm value `rbac.secrets` may give Sigward no access in this namespace
             return _unusable_secret(f"{object_name} may not be read by Sigward (rbac.secrets)")
         value = answer.shallow_json()
         if resource is resources.SERVICE_ACCOUNTS:
@@ -178,7 +179,7 @@ class PullSecretSources:
         raw = docker_config(secret)
         if raw is None:
             return _unusable_secret(f"{object_name} is no pull secret")
-        # The hash has no salt, so that all processes have the same key for cached evidence. Never log it.
+        # The hash is a part of cache keys that replicas share, so it has no salt. Never log it: it derives from passwords.
         content_hash = hashlib.sha256(raw).hexdigest()
         try:
             config = DockerConfig.parse(raw, object_name, max_entries=self._limits.logins_per_secret)

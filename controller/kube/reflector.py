@@ -79,7 +79,9 @@ class WatchEvent(NamedTuple):
 async def open_watch(
     client: ClusterClient, path: str, query: Mapping[str, str], version: str, limits: Limits, accept: str, what: str
 ) -> AsyncIterator[AsyncIterator[bytes]]:
-    """Watch the collection at `path` from `version` on, and return the lines. `read_event` decodes them.
+    """Watch the collection at `path` from `version` on, and return the lines. `read_event` reads each decoded line.
+
+    `accept` is the media type to request. `what` names the watch in error messages.
 
     Raises:
         Gone: The version is too old.
@@ -216,7 +218,10 @@ class Reflector(Generic[V]):
         await cancel(task)
 
     async def _run(self) -> None:
-        """List, and then watch again and again. List anew if the version is lost, or `age` exceeds `watch_resume`."""
+        """List, and then watch again and again.
+
+        List anew if the version is lost, or if the API server has not confirmed the copy for `watch_resume` seconds.
+        """
         while True:
             try:
                 if not self._version or self.age > self._limits.watch_resume:
@@ -361,8 +366,9 @@ class Reflector(Generic[V]):
     def _length(self, value: Mapping[str, Any]) -> int:
         """Return the bytes that an object uses of the limit `cluster_list_bytes`.
 
-        With `metadata_only`, labels and annotations count. Otherwise they and the status are left out, because the copy of
-        a policy does not keep them. If they counted, a tenant could use up the limit with the annotations of one policy.
+        With `metadata_only`, labels and annotations count. Otherwise labels, annotations and status do not count. That rule
+        is made for Sigward's policies, which tenants write: their copy omits these parts, so a tenant must not be able to
+        use up the limit with huge annotations.
         """
         strip = resources.without_managed_fields if self.watched.metadata_only else resources.policy_fields
         return json_length(strip(self.watched.resource, value))

@@ -1,10 +1,10 @@
 """The namespaces that wait for a shared lookup, and the reasons for their wait.
 
 `Requesters` travels with a lookup, and has two jobs. It tells a `Budget` (`budgets.py`) to which namespaces the lookup may
-be charged. And it records when the lookup waits inside Sigward, for example in the queue of a budget.
+be charged. And it records *delays*: times in which the lookup waits inside Sigward, for example in the queue of a budget.
 
-The recorded waits matter after a timeout. If a registry does not answer, Sigward may use earlier evidence. It must not do so
-if the lookup spent its time in a queue of Sigward, which a tenant can fill on purpose. `delay_within` tells the cases apart.
+The delays matter after a timeout. If a registry does not answer, Sigward may use earlier evidence. It must not do so if
+the lookup spent its time in a queue of Sigward, which a tenant can fill on purpose. `delay_within` tells the cases apart.
 
 A `Budget` limits concurrent work, and a *share* is the part of it that a single namespace may use.
 """
@@ -22,10 +22,10 @@ NO_NAMESPACE: Final = ""
 
 
 class Delay(Protocol):
-    """A reason to wait that lies in Sigward and not in a registry."""
+    """A wait inside Sigward, for example for a budget, or for a login that another lookup has started."""
 
     def why(self) -> str:
-        """Return the reason for error messages; may be empty."""
+        """Return the reason for error messages; empty if the awaited work is itself waiting for the registry."""
 
     def join(self, namespace: str) -> None:
         """Add a namespace that requested the lookup after the delay began."""
@@ -86,7 +86,7 @@ class Requesters:
 
     @property
     def delay(self) -> str:
-        """Why the lookup waits for Sigward itself; empty if it waits for a registry, or does not wait."""
+        """The reason of the oldest delay in progress; empty if Sigward is not holding up the lookup."""
         return self._delays[0].why() if self._delays else ""
 
     def delay_within(self, seconds: float) -> str:
@@ -106,11 +106,11 @@ class Requesters:
             if registry_seconds < preparation_seconds and registry_seconds < half_of_timeout:
                 return preparation.description
 
-        # 2. The lookup is still waiting inside Sigward.
+        # 2. A delay is still in progress.
         if current_reason := self.delay:
             return current_reason
 
-        # 3. The last wait was cut off, or it ended so recently that the registry has had less than half of the timeout.
+        # 3. The last delay was cancelled, or it ended so recently that the registry has had less than half of the timeout.
         if self._last_delay_was_cancelled or now - self._last_delay_ended < half_of_timeout:
             return self._last_delay_reason
         return ""
@@ -119,8 +119,8 @@ class Requesters:
     def preparing(self, what: str) -> Iterator[None]:
         """Record the time inside the block as a step before the request, such as asking the shared cache.
 
-        Every lookup has this step, and it is usually short. So unlike `waiting`, it is blamed for a timeout only if it took
-        longer than the time that the registry had afterwards.
+        `what` describes the step in error messages. Such a step is normal, and usually short. So unlike a delay, it is
+        blamed for a timeout only if it took longer than the time that the registry had afterwards.
         """
         loop = asyncio.get_running_loop()
         started = loop.time()

@@ -3,7 +3,7 @@
 An *authority* is an entry of the policy that trusts some signers. `rule.of` selects the requirement's authorities by their
 *index* in `policy.authorities`. A *position* is an offset in `rule.of`, and every list "by authority" has that order.
 
-A *matching* maps the positions of as many authorities as possible to a different signer for every authority.
+A *matching* assigns each authority a signer of its own, for as many authorities as possible. It maps position to signer ID.
 
 An authority may have a *role*, and `rule.per_role` demands a number of authorities per role. An `AuthorityResult` is the
 result of verifying some evidence under one authority. Its *facts* are the signatures or attestations that were accepted.
@@ -75,7 +75,9 @@ def evaluate_signature(
 ) -> Evaluation:
     """Evaluate a requirement for signatures.
 
-    It passes if the fetched signatures suffice. If not, it is undecided as long as a lookup or a verification has no answer.
+    `findings` has the image's evidence with its verification results. Signatures that depend on a `revoked` key or
+    certificate do not count. The requirement passes if the fetched signatures suffice. If they do not, it is undecided as
+    long as a lookup or a verification has no answer.
     """
     all_results: list[AuthorityResult] = []
     any_age_by_authority: list[list[Verified]] = []  # the signatures that meet every condition except `minAge`
@@ -92,7 +94,7 @@ def evaluate_signature(
     quorum = _Quorum(policy, rule, any_age_by_authority)
     matching = quorum.sufficient_matching_at(findings.now)
     if matching is not None:
-        matched_signatures = []
+        matched_signatures = []  # one signature for every authority in the matching
         for position, signer_id in matching.items():
             by_signer = {quorum.canonical_ids[fact.signer.id]: fact for fact in valid_by_authority[position]}
             matched_signatures.append(by_signer[signer_id])
@@ -109,7 +111,8 @@ def evaluate_signature(
     expected = _describe_rule(policy, rule) + describe_conditions(rule, findings.reference)
     if reason := reasons.undecided_reason(findings, all_results, expected):
         return Evaluation("signature", Outcome.UNDECIDED, reason, checks)
-    # Sigward rejected an answer of the registry, for example at a size limit. That answer may have held the signature.
+    # Sigward rejected an answer of the registry, for example at a size limit. That answer may have held the signature, so
+    # the outcome is FAILED and not MISSING.
     if reason := reasons.rejected_lookup_reason(findings, expected):
         return Evaluation("signature", Outcome.FAILED, reason, checks)
     # At time infinity, every signature is old enough.

@@ -46,8 +46,8 @@ class Mirror(Struct, frozen=True):
         name: The name of the trusted root.
         url: An https, http or file URL.
         root: The TUF root metadata by which the repository is verified. TUF follows signed updates of it.
-        folder: The name of the folder for the metadata. If it is empty, the folder is called `name`.
-        proxy: The setting `proxy`.
+        folder: The last part of the path under which the caller stores the metadata. If it is empty, `name` is used.
+        proxy: The HTTP proxies for the downloads. `builtin` and `of` leave it None; their callers set it.
     """
 
     name: str

@@ -5,6 +5,8 @@
 - `SignerChanged`: a repository has a signer that never signed it before, in any namespace.
 - `SignerSpreading`: a signer begins to sign many further repositories within a day.
 - `OlderImage`: a namespace starts an image that is more than a day older than the last image of the same repository.
+
+The age of an image comes from its `date`: its earliest proven signing time, or else the time at which it first ran.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -56,7 +58,7 @@ class Histories:
     Attributes:
         namespaces: The histories by namespace and repository.
         unsaved: The namespaces whose history has changed.
-        full: The namespaces that had no room for a repository.
+        full: The namespaces in which a repository was not recorded, because of the limit `history_repositories`.
     """
 
     def __init__(self, limits: Limits) -> None:
@@ -69,14 +71,15 @@ class Histories:
     def add(self, sightings: Sequence[Sighting], now: datetime) -> Iterator[list[Change]]:
         """Record images that were found together, and yield a list of changes per image.
 
-        The order in which they were started is unknown. So the predecessor of an image is taken from the history as it was
-        before this call, and the signers of a repository that first appears in this call are no change.
+        The order in which these images were started is unknown, so their dates are not compared with each other. An
+        image's predecessor is the last image that its namespace ran from the repository before this call. A repository that
+        first appears in this call causes no `SignerChanged`.
         """
         self._reported = {key: at for key, at in self._reported.items() if now - at < _RECENT}
         last_images: dict[tuple[str, str], SeenImage] = {}  # by namespace and repository, before any sighting is stored
         for namespace, histories in self.namespaces.items():
             for repository, history in histories.items():
-                last_images[namespace, repository] = history.images[-1]  # the images are in the order of their start
+                last_images[namespace, repository] = history.images[-1]  # a history lists its newest addition last
         repositories = {repository for _, repository in last_images}
         for sighting in sorted(sightings, key=lambda seen: seen.image.date):
             changes = list(self._signer_changes(sighting, now, is_known_repository=sighting.repository in repositories))
@@ -84,7 +87,7 @@ class Histories:
                 changes += self._older_image(sighting, predecessor, now)
             self._store(sighting, now)
             changes = [change for change in changes if (change.reason, *change.about) not in self._reported]
-            # Bound the memory of `_reported` by the maximum number of Pods. Beyond it, a change may be reported again.
+            # `_reported` must not grow without bound. Once it is full, further changes may be reported repeatedly.
             if len(self._reported) < self._limits.scanned_pods:
                 self._reported.update({(change.reason, *change.about): now for change in changes})
             yield changes
@@ -104,7 +107,7 @@ class Histories:
             if signer.key in known_keys:
                 continue
             first_seen = self._first_seen(signer.key)
-            # A repository that first appears in this call has earlier signers, too: those of the sightings just stored.
+            # `earlier_signers` alone would not do: it also has the signers that this call of `add` has just stored.
             if is_known_repository and earlier_signers:
                 is_recent_signer = now - min(first_seen.values(), default=now) < _RECENT
                 yield _signer_changed(sighting, signer, earlier_signers, is_recent_signer=is_recent_signer)
@@ -170,8 +173,8 @@ class Histories:
         for signer in sighting.signers:
             known = signers.setdefault(signer.key, signer)
             is_new_image = sighting.image.digest not in images
-            # `builder` is the build system in the provenance of the signer's last new image. An image that is already in the
-            # history sets it only if it is still empty.
+            # `builder` names the build system, from an image's provenance. A new image replaces the signer's stored builder.
+            # An image that is already in the history only fills in a missing builder.
             builder = known.builder
             if signer.builder and (is_new_image or not builder):
                 builder = signer.builder
@@ -213,7 +216,7 @@ def _signer_changed(
 ) -> Change:
     """Return the change for a repository's new signer. `is_recent_signer`: the cluster first saw it within `_RECENT`."""
     image_signer_keys = {image_signer.key for image_signer in sighting.signers}
-    # The predecessor is the most recent signer, preferably a signer that has not signed this image.
+    # The text names a single earlier signer as `predecessor`: the last one seen, preferably one that did not sign the image.
     replaced_signers = [earlier for earlier in earlier_signers if earlier.key not in image_signer_keys]
     predecessor = max(replaced_signers or earlier_signers, key=lambda earlier: (earlier.last_seen, earlier.first_seen))
     predecessor_since = min(earlier.first_seen for earlier in earlier_signers if earlier.key == predecessor.key)

@@ -49,8 +49,10 @@ _DATA_WORD: Final = re.compile(r"\bData\b")
 _OBJECT_START: Final = re.compile(r"[\s\x00\ufeff\ufffd]*+\{")
 """The start of a JSON object, also as cosign stores a file in UTF-16."""
 _NOT_JSON: Final[list[dict[str, str]]] = [{}]
-"""Is hashed instead of a value that JSON cannot encode: CEL's marker `Unknown`, which replaces a text that is not available.
-A real value at that position is a text, so it never has the same hash as this list."""
+"""Stands in the hash input for `Unknown`, a value in a request that JSON cannot encode.
+
+`Unknown` replaces a text that Sigward did not keep, such as a very long annotation. No text has the same JSON as this list.
+"""
 
 
 class CompiledValidation(Struct, frozen=True):
@@ -86,8 +88,8 @@ class PathHashes:
     def of(self, path: Path, values: Mapping[str, Any]) -> str:
         """Return the hash of the value at `path`.
 
-        The hashes are cached by path, so `values` must be the same in every call. Only the variables of the image may
-        differ, because a request has several images. They are short, and are returned as text, without hash or cache.
+        A `PathHashes` serves a single request, and caches the hashes by path. The `image.*` variables are the exception,
+        because they differ between the images of a request. They are short, so their text is returned instead of a hash.
         """
         variable = _variable_of(path)
         if variable in IMAGE:
@@ -115,7 +117,7 @@ class ValidationAuthority:
         types: The predicate types to check. Statements of other types are returned unchanged.
         validations: The rules. All of them must be true.
         limits: `expression_steps`, `expression_now`, `attestation_bytes`.
-        is_namespaced: Whether the policy belongs to a namespace.
+        is_namespaced: Whether the policy belongs to a namespace. Callers run the rules of such policies in a separate pool.
     """
 
     __slots__ = (
@@ -181,11 +183,10 @@ class ValidationAuthority:
         """Verify a statement as `EvidenceVerifier.verify`. A result that violates a rule has `problem` set.
 
         Raises:
-            Refused: As the authority.
-            NeedsStatus: As the authority.
+            Refused: The inner authority refuses the evidence.
+            NeedsStatus: The caller must fetch a certificate's revocation status, and then call the exception's `resume`.
         """
-        # This is `self._check_facts(self._inner.verify(…), now)`. `map_facts` also runs the check if the verification is
-        # interrupted by `NeedsStatus` to fetch a certificate's revocation status, and resumed later.
+        # `map_facts` passes the result of `verify` to `_check_facts`, even if the result comes later, from `resume`.
         verify = partial(self._inner.verify, evidence, subject, now)
         return map_facts(verify, partial(self._check_facts, now=now))
 
@@ -269,7 +270,7 @@ def _is_unreadable(data: Any, rule: CompiledValidation) -> bool:
         return False
     if isinstance(data, str) and _OBJECT_START.match(data):  # it begins like a JSON object, but could not be decoded
         return True
-    # A rule that mentions `Data` is written for the wrapper, and can handle plain text in it.
+    # `Data` is no object, but for example plain text. Only a rule that contains the word `Data` is written for that.
     return not _DATA_WORD.search(rule.expression.text)
 
 

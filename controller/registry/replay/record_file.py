@@ -56,7 +56,7 @@ class _Model(BaseModel):
 
 
 class RefusedAnswer(_Model):
-    """The reason why an answer was refused while recording. The recorded answer is refused for the same reason."""
+    """The reason why an answer was refused while recording. A replay of the request raises the same error."""
 
     code: Code
     message: str
@@ -122,7 +122,7 @@ class RecordFile(_Model):
         stores: The answers of signature stores.
         statuses: The answers about certificates.
         trusted_roots: The trusted roots at that time, in Sigstore's format.
-        kms_keys: The public keys (PEM) that the policies named in key management services, by URI; None if disabled.
+        kms_keys: The public keys (PEM) that the policies named in key management services, by URI; None for a disabled key.
     """
 
     version: Literal[1]

@@ -4,11 +4,12 @@ They become *filters*: terms of a label selector, or conditions in CEL. An *entr
 `match` or `exclude`, such as `{resources: {namespaces: [shop]}}`. This entry becomes a term of `namespaceSelector`, and in
 `exclude` it becomes the opposite term.
 
-A field without an equivalent is left out of `match`. In `exclude`, the whole exclusion is left out. In both cases the policy
-checks more workloads than the rule, so it admits no further image. `run.stricter` records a note about that for the user.
+A field of `match` without an equivalent is left out. If `exclude` has such a field, the whole exclusion is left out. Both
+are safe: the policy then checks more workloads than the rule, and never fewer.
 
-A `Node` is a part of Kyverno's YAML. The import reports nodes that were never read; `mark_read` exempts a node from that.
-A `Draft` is the Sigward policy that is being built.
+`run` is the running import; `run.stricter` tells the user that the policy is stricter than the rule. A `Draft` is the
+Sigward policy that is being built. A `Node` is a part of Kyverno's YAML. The import reports nodes that were never read;
+`mark_read` exempts a node from that.
 
 The meaning of the fields is from https://kyverno.io/docs/policy-types/cluster-policy/match-exclude/.
 """
@@ -86,13 +87,13 @@ def _exclusions(run: Translation, exclude: Node, *, only_pods: bool) -> list[Fil
     exclusions: list[Filter] = []
     for entries in _entries(exclude):
         filters, untranslated = _read_filters(entries, only_pods=only_pods)
-        # In Kyverno, an empty entry excludes nothing, and neither does a list `all` that contains an empty entry. So a
-        # filter is used only if all entries are filled. If all entries are empty, nothing is lost, and no note is needed.
         filled_entries = [entry for entry in entries if _has_resources(entry)]
-        # Only a single filter is negated. The opposite of "A and B" is "not A or not B", which selectors cannot express.
-        if len(filters) == 1 and not untranslated and len(filled_entries) == len(entries):
+        # In Kyverno, an exclusion with an empty entry excludes nothing. So all entries must be filled.
+        # Several filters cannot be negated: the opposite of "A and B" is "not A or not B", which selectors cannot express.
+        can_be_negated = len(filters) == 1 and not untranslated and len(filled_entries) == len(entries)
+        if can_be_negated:
             exclusions.append(_opposite(filters[0]))
-        elif untranslated or filled_entries:
+        elif untranslated or filled_entries:  # otherwise the exclusion is completely empty, and needs no note
             run.stricter(entries[0], "this exclusion is left out", WIDER_MATCH_ADVICE)
     return exclusions
 
@@ -132,7 +133,7 @@ def _entries(node: Node) -> list[list[Node]]:
     `any: [a, b]` gives `[[a], [b]]`, and `all: [a, b]` gives `[[a, b]]`. Without both, the node itself is the only entry.
     """
     if node["any"].value or node["all"].value:
-        node["resources"].mark_read()  # Kyverno ignores it then, and stores it as an empty mapping
+        node["resources"].mark_read()  # beside `any` or `all`, Kyverno ignores `resources`
     if any_entries := list(node["any"]):
         return [[entry] for entry in any_entries]
     if all_entries := list(node["all"]):

@@ -1,8 +1,9 @@
 """The configuration of an X.509 authority, and the result of its checks. Notary Project and cosign signatures share both.
 
-`x509.py` builds an `X509Trust` from the policy. `notation.py` and `cosign_x509.py` verify a signature against it, and return
-a `TrustResult`. A *store* is a list of trust anchors. The *level* (Strict, Permissive, Audit) decides which failed checks
-refuse a signature, and which only cause a warning.
+An X.509 *authority* is an entry of a policy that trusts signers by their certificates. `x509.py` builds an `X509Trust` from
+it. `notation.py` and `cosign_x509.py` verify a signature against the `X509Trust`, and return a `TrustResult`. A *store* is a
+list of trust anchors. The *level* (Strict, Permissive, Audit) decides which failed checks refuse a signature, and which only
+cause a warning.
 """
 
 import math
@@ -116,12 +117,12 @@ class TrustResult(Struct):
         chain: The signer's chain.
         anchor: The trust anchor; None if the chain is not trusted and the level only warns about that.
         content: The parsed signed content.
-        signed_at: The earliest signing time that a timestamp or a log entry supports (POSIX seconds); None without proof.
-        existed_by: A time at which the signature existed for certain (POSIX seconds). It can be later than `signed_at`,
-            because it adds the inaccuracy of a timestamp. The revocation check compares it with the invalidity date.
+        signed_at: The earliest of the times in the signature's timestamps and log entries (POSIX seconds); None if none.
+        existed_by: A time at which the signature existed for certain (POSIX seconds); None without proof. It can be later
+            than `signed_at`, because timestamps are inaccurate. A CA's revocation with a later invalidity date is ignored.
         until: When the signature must be verified again (POSIX seconds).
         tsa_chains: The chains of the timestamp authorities that proved a time.
-        depends_on: The keys and certificates of logs and timestamp authorities, as in `Verified.depends_on`.
+        depends_on: The IDs of the keys and certificates of the logs and timestamp authorities. Policies can revoke them.
         warnings: The failed checks that the level does not enforce.
         signing_job: The job of AWS Signer, if the authority names signing profiles.
     """
@@ -203,7 +204,8 @@ def _without_text_after(block: bytes) -> bytes:
     """
     certificate, end, rest = block.partition(_END)
     has_damaged_begin_line = b"-----" in rest  # dashes that `read_store` did not recognize as the start of a block
-    last_line = rest.rpartition(b"\n")[2]  # any text here is on the same line as the next BEGIN, or ends without a newline
+    # Comments are whole lines. Text after the last newline is directly before the next BEGIN, or the file was cut off there.
+    last_line = rest.rpartition(b"\n")[2]
     if has_damaged_begin_line or last_line.strip():
         return block
     return certificate + end

@@ -30,7 +30,8 @@ class _IncomparableError(Exception):
 def check(chain: Sequence[Certificate]) -> None:
     """Check the names of every certificate against the constraints of every CA above it.
 
-    The constraints of the anchor apply, too (RFC 5937): an administrator sees them in the trust store and relies on them.
+    `chain` begins with the signer's certificate and ends with the trust anchor. The constraints of the anchor apply, too
+    (RFC 5937): an administrator sees them in the trust store and relies on them.
 
     Raises:
         Refused: `CertificateInvalid`, `LimitExceeded`.

@@ -1,9 +1,9 @@
 """Check a certificate chain for revocation, with answers that the caller fetches. This module does no I/O.
 
 The specification is the Notary Project's trust-store-trust-policy.md, "Certificate Revocation Evaluation". Certificates are
-checked from the root to the leaf. OCSP comes first, then revocation lists if OCSP does not settle the status. A certificate
-that names neither cannot be revoked. The answer "revoked" is accepted if the issuer, or a responder of the issuer, signed
-it. The answer "good" must also be free of faults: if it is too old, for example, the status is unknown.
+checked from the root to the leaf. OCSP comes first, then revocation lists (CRLs) if OCSP does not settle the status. A
+certificate that names neither cannot be revoked. The answer "revoked" is accepted if the issuer, or a responder of the
+issuer, signed it. The answer "good" must meet more conditions: if it is too old, for example, the status is unknown.
 
 The caller runs `examine` repeatedly. At first there are no answers, and the result lists the OCSP requests. The caller sends
 them and calls again with the answers in the `Inquiry`. That may yield further requests (a list, then its delta list), until
@@ -119,8 +119,8 @@ class _AnswerFailures:
         except Refused as error:
             if error.reason.code is Code.CERTIFICATE_REVOKED:
                 raise
-            # The refusal may mean that the limit of work for this evidence is used up, which is no fault of the answer.
-            # Spending nothing raises `LimitExceeded` again in that case, and otherwise has no effect.
+            # The number of signature verifications per image signature is limited. If `error` is due to that limit, it
+            # must not count as an unusable answer. `spend_work(0)` raises `LimitExceeded` then, and otherwise does nothing.
             spend_work(0)
             self._errors.append(self._unknown_status(str(error.reason)))
 
@@ -227,9 +227,9 @@ def _check_ocsp_response(
     """Return until when the certificate is good according to the response to `request`."""
     issuer = ca_chain[0]
     good_answer = ocsp.check(inquiry.answer(request), certificate, issuer, inquiry.now, inquiry.limits, inquiry.existed_by)
-    if good_answer.responder is None:
+    if good_answer.responder is None:  # signed by the CA itself, or by a responder with id-pkix-ocsp-nocheck
         return good_answer.until
-    # The CA has delegated the signing to a responder, and the responder's certificate needs a revocation check, too.
+    # A responder without that extension has signed, so the responder's certificate needs a revocation check, too.
     if is_responder:  # `certificate` already is that of a responder; do not follow a chain of responders
         raise answer_error("is signed by a responder that may itself be revoked", good_answer.responder.subject)
     return min(good_answer.until, _check_responder(good_answer.responder, ca_chain, inquiry))
@@ -310,8 +310,8 @@ def _find_hold(certificate: Certificate, full_list: crl.RevocationList, inquiry:
         crl_lookup.check_full_list(certificate, full_list, inquiry.existed_by)
     except Refused as error:
         if error.reason.code is not Code.CERTIFICATE_REVOKED:
-            # The full list does not show the status, for example because it has expired. A delta list may still revoke the
-            # certificate. Otherwise `check_delta_list` raises the error of an inconclusive full list again.
+            # The full list is unusable, for example because it has expired. Go on: a delta list may still show a revocation.
+            # This error is not lost, because `check_delta_list` checks the full list again before it reports "good".
             return None
         # `until` is when to check again: the list's next update for a hold, and infinity for any other revocation.
         is_permanent = math.isinf(error.until)

@@ -1,6 +1,6 @@
 """SPDX identifiers for the licence names and addresses that people and package managers write.
 
-Many packages have a name or an address instead of an identifier: "Apache License, Version 2.0",
+Many packages have a name or an address (URL) instead of an identifier: "Apache License, Version 2.0",
 "https://opensource.org/licenses/MIT", and "MPLv2.0" in RPM packages. `identifier_of` returns the identifier for such a name.
 
 A name without a version, such as "BSD License", names a *family* of licences. `possible_identifiers` lists its members.
@@ -21,7 +21,8 @@ _WORD: Final = re.compile(r"[a-z0-9]+(?:\.[0-9]+)*\+?")
 _IGNORED_WORDS: Final = frozenset({"the", "license", "licence", "licensed", "version", "v", "ver", "software", "under"})
 _VERSION: Final = re.compile(r"v?([0-9]+(?:\.[0-9]+)*)(\+?)")
 _BRACKETS: Final = re.compile(r"\(([^()]*)\)")
-# A GNU licence's normalised name. The groups: variant in words, variant as a letter, version, and ending.
+# A GNU licence's normalised name, such as `gnu lesser general public 2.1 or later` or `lgpl 2.1+`. The groups are the
+# variant in words (`lesser`), the variant as a letter (`l`), the version (`2.1`), and the ending (` or later`, `+`).
 _GNU: Final = re.compile(
     r"(?:gnu )?(?:(affero|lesser|library|library or lesser) (?:general public|gpl)|general public|(a?l?)gpl)"
     r" ([123]\.[01])( or later| or any later| or greater|\+| only)?"
@@ -122,12 +123,12 @@ def _by_address(address: str, *, has_fragment: bool) -> str:
     """Return the identifier of the licence at a normalised address; empty if it is unknown."""
     if identifier := license_addresses.KNOWN_ADDRESSES.get(address):
         return identifier
-    # A page without a version may show several licences, and a fragment (`#…`) may select any of them. SPDX's list has only
-    # one licence for the page, which may be the wrong one. So the list is not used for such an address.
+    # SPDX's list maps each address to one licence. But a page whose address has no version number may show several
+    # licences, and the fragment (`#…`) of the original URL may select another of them. Then the list is not used.
     is_ambiguous = has_fragment and not _VERSIONED_PAGE.search(address)
     if not is_ambiguous and address in _index().addresses:
         return _index().addresses[address]
-    page_name = license_addresses.identifier_in(address)
+    page_name = license_addresses.identifier_in(address)  # `mit` for `spdx.org/licenses/mit`
     return _canonical_expression(page_name) if page_name else ""
 
 

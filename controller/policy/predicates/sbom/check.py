@@ -75,13 +75,13 @@ class SbomRule(Struct, frozen=True):
         sbom = read_sbom(predicate)
         _check_format(sbom, context.predicate_type)
         evaluation = LicenseEvaluation(self.licences)
-        # The SBOM of an index may list only the images of its platforms. Such a document counts as a missing SBOM, and not
-        # as a failing SBOM. If it lists a denied image, it fails below instead.
+        # The SBOM of a multi-platform image may list only the images of its platforms, and no software. The problem
+        # `_LISTS_ONLY_IMAGES` counts as a missing SBOM, not as a failing one. An SBOM with a denied image fails below.
         if self._lists_only_permitted_images(sbom):
             return ReadResult(problem=_LISTS_ONLY_IMAGES)
 
-        # The result's `content` marks an SBOM that needs `allow_empty`, because an empty SBOM must not outweigh a failing
-        # SBOM of the same image. So first evaluate without `allow_empty`.
+        # An image may have several SBOMs. A passing SBOM can outweigh a failing one, but an empty SBOM must not. So the
+        # result must mark an empty SBOM, in `content`. To detect it, first evaluate without `allow_empty`.
         problem = self._first_violation(sbom, evaluation, allow_empty=False)
         is_empty = problem is not None and problem.expected == ALLOW_EMPTY  # the text of the reason "no components"
         content: tuple[str, ...] = ()
@@ -136,8 +136,8 @@ class SbomRule(Struct, frozen=True):
         if problem:
             return problem
 
-        # The operating system and layers need neither licence nor supplier. If the document lists nothing else, they do:
-        # otherwise it would pass without any licence.
+        # Components for the operating system or a layer need neither licence nor supplier. But if the document lists only
+        # such components, they are checked: otherwise the document would pass without any licence.
         packages_needing_licence = [package for package in packages if not package.is_system_or_layer]
         if not packages_needing_licence and not has_skipped_package:
             packages_needing_licence = packages
