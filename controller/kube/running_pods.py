@@ -53,9 +53,9 @@ class Pod(Struct, frozen=True):
         owner: The object that controls the Pod, or the Pod itself.
         subjects: The images, with the digest that runs if the kubelet has reported it.
         generation: Number of changes of the spec; None before Kubernetes 1.33, which does not count them.
-        waiting: Whether this is the template of a workload that lacks Pods, or of a CronJob.
+        waiting: For a template, whether its workload has Pods to create, or is a CronJob that is not suspended.
         refusal: For a template, Sigward's last denial of a Pod, if the status of the workload quotes it.
-        is_template: Whether this is a template. Unlike `waiting`, it is also true if the workload has all its Pods.
+        is_template: Whether this is a template, and not a real Pod.
         images: Parallel to `subjects`: the image in spec and status; None for an image volume. Empty for a template.
         is_mirror: Whether it has the annotation of a mirror Pod. Users can forge that, so it must never relax a check.
     """
@@ -126,7 +126,7 @@ async def list_objects(
         query = {**selector, "continue": token} if token else selector
         answer, size = await read_page(client, resource.path(namespace), query, size, limits, longest=limits.pods_page_bytes)
         # 410 Gone means that the token has expired. The response offers a replacement, which continues in the present state
-        # of the cluster. A replacement is not replaced again: then `answer.json()` below raises the error.
+        # of the cluster. If the replacement itself gets 410, `answer.json()` below raises the error.
         if answer.status == GONE and token != replacement_token:
             metadata = read_object(answer.body, answer.what).get("metadata")
             replacement_token = _text(metadata, "continue") if isinstance(metadata, dict) else ""
@@ -220,9 +220,9 @@ class PodWatch:
         resource: The watched resource.
     """
 
-    # The subclass for workloads overrides these two attributes and `_report`.
+    # A subclass watches workloads such as Deployments. It overrides these two attributes and `_report`.
     _query: Mapping[str, str] = NOT_FINISHED
-    _accept = METADATA_MEDIA_TYPE.format("")
+    _accept = METADATA_MEDIA_TYPE.format("")  # "" selects the media type of single objects, "List" that of a list
 
     def __init__(
         self,
@@ -244,7 +244,7 @@ class PodWatch:
         self._task: asyncio.Task[None] | None = None
 
     def start(self, version: str) -> None:
-        """Watch from `version` on, unless the watch from an earlier list still runs."""
+        """Watch from `version` on. A watch that still runs is kept, because it reports all these changes, too."""
         if self._task is None or self._task.done():
             self._version = version
             self._pause.reset()

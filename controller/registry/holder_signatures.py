@@ -31,7 +31,7 @@ from controller.registry.rounds import fetch_round
 from controller.verify.formats.stored_documents import signatures_in
 
 _SIGNATURE_SIZE_LIMIT: Final = "limits.signatureBytes"
-"""The name of the size limit for signatures. A longer layer is something else, for example an attestation with an SBOM."""
+"""The name of the size limit for signatures, as the message of an error has it."""
 _HOLDER_LISTING_PREFIX: Final = "signatures of "
 """Begins the names of a holder's listings. The holder's digest follows, to tell the listings of two holders apart."""
 
@@ -44,8 +44,8 @@ class HolderSignatures(Struct, frozen=True):
         attachments: The layers that may be signatures.
         gaps: Failed lookups that may hide a signature, and thus a document; and entries whose content was deleted.
         listed_digests: The digests of all entries in the tags and listings of the holder.
-        older_referrers: A gap with the referrers of an index that this round did not reach. If a scan is attached every
-            night, the signature of the index is soon among them.
+        older_referrers: A gap with the referrers of an index that this round did not reach. A round reads the newest
+            referrers. So if a scan is attached every night, the signature of the index soon ends up in this gap.
     """
 
     holder: Manifest
@@ -104,8 +104,10 @@ async def fetch_signatures(
 def _limits_for_holder(holder: Manifest, limits: Limits) -> Limits:
     """Return the limits for the search for a holder's signatures.
 
-    A round reads up to `documents_per_image` manifests. If they are holders themselves, they must share the limits of the
-    round. An index is the only holder in its round, so it keeps the full limits for referrers and bytes.
+    Every holder gets at most `signatures_per_document` signatures, because each is checked against all its documents.
+
+    A round reads up to `documents_per_image` manifests. If they are holders themselves, each gets only a part of the round's
+    referrers and bytes. An index is the only holder in its round, so it keeps these two limits in full.
     """
     lowered_limits = {"signatures_per_image": limits.signatures_per_document}
     if not holder.is_index:
@@ -162,8 +164,8 @@ def _may_hide_signature(gap: Gap) -> bool:
     # A failed request may hide anything. So may a limit that other content has used up (`hides_attestations`).
     if not gap.is_final or gap.hides_attestations:
         return True
-    # Content that exceeded a limit or was blocked may be a signature. The exception is content that exceeded the size limit
-    # for signatures. The message names the exceeded limit.
+    # Content that exceeded a limit or was blocked may be a signature. But a layer above the size limit for signatures is
+    # something else, such as an SBOM. Only the message tells which limit was exceeded.
     return gap.reason.code in {Code.LIMIT_EXCEEDED, Code.BLOCKED} and _SIGNATURE_SIZE_LIMIT not in gap.reason.message
 
 

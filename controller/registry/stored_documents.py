@@ -1,18 +1,22 @@
 """Fetch documents that are covered by the signature of their holder (`storedAs`). Nothing is verified here.
 
+A *document* is an SBOM, a scan or a statement without a signature of its own, such as BuildKit's provenance. Its *holder*
+is the manifest that contains it, or the index that lists this manifest. A *listing* is an index or a list of referrers, and
+an *entry* is a manifest in it. An *attachment* is a fetched layer that may be a signature. A *gap* records unread content.
+`hides_attestations` marks a gap that an attacker may have caused, to hide documents.
+
 Documents are fetched in batches, called *rounds*. A round reads up to `limits.documentsPerImage` manifests:
 
     1. Read each manifest, by its digest.
-    2. Fetch the signatures of its holder, which is the manifest itself or the index.
+    2. Fetch the signatures of its holder.
     3. Fetch the documents of the holders that have a signature, by their digests.
 
-Manifests beyond that limit are recorded in a gap, and later rounds read them (ADR 0026). The same applies to *older
-referrers*: referrers of a signed index that the first round did not reach. A signature of the index may be among them.
+Manifests beyond that limit are recorded in a gap, and later rounds read them (ADR 0026).
 
-Terms: a *document* is an SBOM, a scan or a statement without a signature of its own, such as BuildKit's provenance. Its
-*holder* is the manifest that contains it, or the index that lists this manifest. An *entry* is such a manifest in a listing.
-A *gap* records unread content. `hides_attestations` marks a gap that an attacker may have caused, to hide documents.
-An *attachment* is a fetched layer that may be a signature.
+If the index is the holder, step 2 reads only its newest referrers. Its signature may be among the others, the *older
+referrers*. They are recorded in a gap, too, and later rounds read them.
+
+At an admission, the caller caches the results, and falls back on that cache during an outage of the registry.
 """
 
 from collections.abc import Sequence
@@ -96,9 +100,9 @@ class DocumentSearch:
         source: The registries, or an OCI layout.
         query: The documents to search for.
         limits: Counts and sizes.
-        budget: The payload bytes of all lookups.
-        on_listed: Receives the digests of manifests that may hold documents, and the digests of their signatures.
-        on_listing: Receives each complete list of referrers, and of the signatures of a holder.
+        budget: Limits the bytes that all concurrent searches download.
+        on_listed: Receives the digests of listed manifests and of their signatures. The cache learns which of them it lacks.
+        on_listing: Receives each complete list of referrers or of a holder's signatures. The cache drops deleted entries.
     """
 
     def __init__(
@@ -157,9 +161,9 @@ class DocumentSearch:
         manifests = [entry for entry in entries if not is_holder_signature_entry(entry.listed)]
         results = await self._read_manifests(manifests)
         if self._index_signatures and self._index_signatures.older_referrers:
-            # An older referrer may be a signature of the index, which would cover these manifests too. But
-            # `_read_older_signatures` applies such a signature only to the manifests of the first round. So the results
-            # of these later manifests stay incomplete, and get a gap that no round closes.
+            # The index has older referrers, so it may have a signature that was not fetched. `_read_older_signatures` pairs
+            # such a signature only with the manifests of the first round. The manifests of this later round may thus lack a
+            # signature for good, and their results get a gap that no round closes.
             gap = _without_entries(self._index_signatures.older_referrers)
             results = {entry_id: replace(result, gaps=(*result.gaps, gap)) for entry_id, result in results.items()}
         if older_referrers := [entry for entry in entries if is_holder_signature_entry(entry.listed)]:
@@ -175,8 +179,8 @@ class DocumentSearch:
             index = await self._read_index()
             nested = await nested_indexes(self._source, repository, index, self._limits)
         except SigwardError as error:
-            # An index that is refused, for instance as too long, hides its documents. An outage does not: an index never
-            # changes, so it cannot have gained an entry that an earlier lookup has missed.
+            # An attacker can push an invalid or oversized index (`Refused`), to hide its documents. An outage hides nothing
+            # new: an index never changes, so a cached result still has all its entries.
             gap = gap_for_error(f"{repository} {listing_name}", error, hides_attestations=isinstance(error, Refused))
             return ManifestListing(entries=[], gaps=[gap])
         manifests = (manifest for any_index in (index, *nested) for manifest in buildkit.attestations(any_index))
@@ -237,7 +241,7 @@ class DocumentSearch:
     async def _read_manifests(
         self, entries: Sequence[UnreadEntry], index_signatures: HolderSignatures | None = None
     ) -> dict[str, Discovery]:
-        """Do steps 1 to 3. Without `index_signatures`, the newest signatures of a signed index are fetched."""
+        """Do steps 1 to 3. If the index is the holder, use `index_signatures`, or else fetch its newest signatures."""
         with current_lookup(self._limits.lookup_timeout) as lookup, ExitStack() as reservation:
             lookup.image_repository = self._query.image_repository
             if entries and self._query.place is DocumentPlace.SIGNED_INDEX:
@@ -255,7 +259,8 @@ class DocumentSearch:
                     fitting_entries.append(inspected)
                     size += inspected.size
 
-            # 3. Documents. Their bytes are reserved at once, so that two lookups cannot block each other.
+            # 3. Documents. All their bytes are reserved in one step. Otherwise two searches could each hold a part of the
+            # budget, and wait for the other's part.
             if self._budget and size:
                 registry = f"registry {entries[0].origin.repository.registry}"
                 reservation.enter_context(await self._budget.reserve(size, registry, current_requesters()))
@@ -278,7 +283,7 @@ class DocumentSearch:
 
         # `_index_signatures` is set only if the index is the holder. Otherwise the manifest itself is the holder.
         signatures = self._index_signatures or await self._fetch_holder_signatures(manifest)
-        # `unfetched` names the content that a failure leaves unusable: here the manifest and its holder's signatures.
+        # `unfetched` keeps the cache from counting the manifest and its holder's signatures as read after a failure.
         gaps = tuple(replace(gap, unfetched=(origin.manifest, *signatures.listed_digests)) for gap in signatures.gaps)
         if not signatures.attachments:
             # Unsigned documents are not fetched. Only their types are noted, so that a denial can mention them.
@@ -307,7 +312,7 @@ class DocumentSearch:
             query.image_repository,
             on_listing=self._on_listing,
         )
-        # Tell the cache about the signatures, too: a new signature can make a failing document count.
+        # Report the signatures, too: with a new signature, a cached result may lack a document that fails the policy.
         self._on_listed(signatures.listed_digests)
         return signatures
 

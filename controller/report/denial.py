@@ -7,7 +7,7 @@ command that can be pasted. Only the parts before the help are ever shortened.
 
 The message has at most `MAX_MESSAGE` characters. In this module, `room` is the number of characters that a part may use.
 A "finding" is one cause of a denial, and a "phrase" is its text: "policy, requirement: reason". The reason has the parts
-`expected` (what the policy requires) and `found` (what the image has).
+`expected` (what the policy requires) and `found` (what the image has). `finding.why` is the reason as text.
 """
 
 import re
@@ -40,7 +40,7 @@ _POINTER_LENGTH: Final = 80
 """Characters of a JSON pointer. A cut pointer is useless, and a pointer into a CronJob can have 64 characters."""
 _NAME_LENGTH: Final = 63
 _PLACE_LENGTH: Final = 130
-_ISSUER: Final = re.compile(r"(?<=\(issuer )[^,()]+(?=[,)])")
+_ISSUER: Final = re.compile(r"(?<=\(issuer )[^,()]+(?=[,)])")  # finds URL in the signer "SUBJECT (issuer URL)"
 _NEEDS_MANIFEST: Final = ". A policy reads the object: for the same result, give the command -f FILE instead of the image"
 
 
@@ -84,8 +84,8 @@ def _details(reports: Sequence[Report]) -> str:
 
     The command names the namespace with `-n`. Otherwise the namespace of the user's kubeconfig would select the policies.
 
-    Two kinds of image are left out: an image without a valid reference, and an image that is denied because its name lacks
-    a digest. The command does not check for a digest in the name.
+    Two kinds of image are left out, because the command cannot reproduce their denial: an image without a valid reference,
+    and an image that is denied because its name lacks a digest.
 
     The command gets the Pod's labels as flags, but not the Kubernetes object. Its result can differ if the labels are too
     long to be listed, or if a denying policy reads the object. A remark then advises to pass the manifest with `-f`.
@@ -195,10 +195,10 @@ def _found_problem(finding: Finding) -> str:
 
 
 def _fit_phrase(finding: Finding, room: int) -> str:
-    """Return the reason in at most `room` characters.
+    """Return the phrase of a finding in at most `room` characters.
 
-    The issuers are left out first, unless they are the problem. Then `found` is shortened, and then `expected`. Both keep
-    at least a quarter of the room.
+    The issuers in `expected` are left out first, unless a wrong issuer is the problem. Then `found` is shortened, and then
+    `expected`, each to no less than a quarter of the room. If the phrase is still too long, its end is cut off.
     """
     reason = finding.reason
 

@@ -82,7 +82,7 @@ class UnreadEntry:
         is_referrer: Whether `descriptor` is the manifest of a referrer.
         artifact_type: The artifact type of a layer's manifest.
         inherited: The annotations of a layer's manifest.
-        inherited_hash: Identifies `artifact_type` and `inherited`, which all layers of a tag share.
+        inherited_hash: A hash of `artifact_type` and `inherited`, for `id`. It is computed once for all layers of a tag.
     """
 
     origin: Origin
@@ -115,8 +115,10 @@ class Gap(Struct, frozen=True):
         per_round: The number of entries of `unread` that a round reads.
         weight: The memory of `unread` in bytes.
         unfetched: After a failed download: the digest of the referrer, or the digests of the blob and of its manifest.
+            After a temporary failure, the evidence cache notes them as listed but not read.
         listed: The entry that could not be fetched.
-        holder: The digest of a holder (see `HeldDocuments`), if the gap contains only unread signatures of this holder.
+        holder: The digest of a holder, if the gap is only about further signatures of this holder. A requirement that
+            needs just one trusted signature of the holder, and has it, can ignore the gap.
     """
 
     source: str
@@ -187,7 +189,7 @@ class Discovery(Struct, frozen=True):
         gaps: The sources that failed.
         referrers: All listed referrers, including the unread referrers.
         documents: Documents that are not signed themselves. A policy accepts them with the field `storedAs`.
-        unused_documents: Documents of the same kind that were listed but not read. They only help to explain a refusal.
+        unused_documents: Documents without their own signature that were found but not used. They help to explain a denial.
     """
 
     attachments: tuple[Attachment, ...]

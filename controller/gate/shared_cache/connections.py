@@ -90,7 +90,7 @@ class _Connection(Connection):
 
 
 class Connections:
-    """Sends commands. After a failure, the server is not contacted for `retryAfter`."""
+    """Sends commands. After a failure, the server is not contacted for the duration `sharedCache.retryAfter`."""
 
     def __init__(self, settings: SharedCacheSettings, limits: Limits, count_error: Callable[[str], None]) -> None:
         """Check the files for TLS and the login. This does not connect.
@@ -100,7 +100,7 @@ class Connections:
         """
         self._settings = settings
         self._count_error = count_error
-        # The resolver gives a host from the settings its own share of threads. The server is the only host resolved here.
+        # The resolver limits its DNS threads per domain, but per host for a configured host, such as this server.
         self._resolver = SystemResolver(limits, is_configured_host=lambda _: True)
         # The library creates the parser itself from a class, so the limit must be an attribute of that class.
         self._parser_class = type("Parser", (_BoundedParser,), {"max_string_bytes": settings.entry_bytes})

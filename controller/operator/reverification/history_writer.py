@@ -65,7 +65,11 @@ class HistoryWriter:
         self._due = asyncio.Event()
 
     def add(self, pod: Pod, reports: Sequence[Report]) -> None:
-        """Remember the signers of a Pod's images until `flush`."""
+        """Remember the signers of a Pod's images until `flush`.
+
+        The Pod template of a workload is skipped, because it does not run. To bound the memory, further sightings are
+        dropped while `limits.scannedPods` sightings wait.
+        """
         snapshot = self._policies.current
         if pod.is_template or snapshot is None:
             return
@@ -75,7 +79,7 @@ class HistoryWriter:
                 self._unflushed[_key(sighting)] = sighting, pod.owner
 
     def flush(self) -> None:
-        """End a round: compare and store its images."""
+        """Pass the collected sightings to `run`, which compares them with the histories and stores them."""
         self._flushed |= self._unflushed
         self._unflushed = {}
         self._due.set()
@@ -125,7 +129,7 @@ class HistoryWriter:
             for change in changes:
                 _sighting, workload = flushed[_key(change.sighting)]
                 self._report(workload, change)
-            await asyncio.sleep(0)  # a long round must not delay the renewal of the Lease
+            await asyncio.sleep(0)  # many sightings must not delay the renewal of the leader's Lease
         for namespace in history.full - full_before:
             _LOG.warning("the signer history of namespace %s is full (limits.historyRepositories)", namespace)
 
@@ -157,13 +161,14 @@ class HistoryWriter:
             return None
         now, origin = self._now(), self._settings.origin(report.reference)
 
-        # A signature may name the builder of the image. `max` picks any such name, and "" only if none has one.
+        # The builder is the build system that the provenance names. A single builder is recorded for all signers of the
+        # image. `max` picks a non-empty name if there is one.
         builder = max(signature.builder for signature in signatures)
         entry_by_signer = {signature.signer: seen_signer(signature.signer, builder, now) for signature in signatures}
-        # Several signers can have the same entry, for example one workflow that ran for different Git tags.
+        # Several signers can have the same history entry, for example one workflow that ran for different Git tags.
         distinct_entries = {entry.key: entry for entry in entry_by_signer.values()}
 
-        # A signer is confirmed if one of these policies lists it in `knownSigners`.
+        # A signer is confirmed if one of these policies lists it in `knownSigners`. It is then never reported as new.
         matched_ids = {result.policy for result in results}
         policies = [policy for policy in snapshot.policies if policy.known_signers and policy.id in matched_ids]
         confirmed = set()

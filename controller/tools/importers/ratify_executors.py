@@ -8,8 +8,9 @@ Sigward applies every matching policy. So every scope, of an executor or of a tr
 more specific scopes. Example: `example.com` and `example.com/shop` give two drafts: the repository, and the rest.
 
 A *draft* is a policy before its validation. `run` collects the drafts, and notes for the user. A *blocked* draft (one with
-`blockers`) refuses every image. `run.blocking_unread_fields` blocks the drafts if a field of the original was never read,
-because it may be a check. `run.attempt` reports an `UntranslatableError`, and blocks the draft that it was given, if any.
+`blockers`) refuses every image. `run.attempt` reports an `UntranslatableError`, and blocks the draft that it was given, if
+any. A `Node` is a field of the original, and remembers whether the importer has read it. A field that stays unread may be
+an unknown check, so `run.blocking_unread_fields` then blocks the drafts.
 
 The meaning of the fields is from https://github.com/notaryproject/ratify (internal/executor, internal/verifier,
 internal/policyenforcer/threshold).
@@ -63,8 +64,7 @@ def _add_drafts(run: Translation, executor: Node, name: str, executors: Mapping[
     first_draft = len(run.drafts)
     used: set[Node] = set()
     for scope in all_scopes:
-        # Another executor, or none, is responsible for this scope.
-        if _most_specific(executors, scope) is not executor:
+        if _most_specific(executors, scope) is not executor:  # another executor, or none, is responsible for this scope
             continue
         more_specific = [_images(inner) for inner in all_scopes if inner != scope and scope in _enclosing(inner)]
         draft = Draft(
@@ -170,7 +170,7 @@ def _images(scope: str) -> scopes.ImportedScope:
         return scopes.ImportedScope.exactly(scope if "/" in scope else f"{scope}/**")
     one_label = json.dumps(f"^[^.]+{scopes.glob_regex(scope.removeprefix('*'))}$")
     images = (ImageSet((f"{scope}/**",), f"image.registry.matches({one_label})"),)
-    return scopes.ImportedScope(images, images)  # exact: the possible matches are also the certain matches
+    return scopes.ImportedScope(images, images)  # the same set serves a draft's match and a draft's exclusions
 
 
 def _threshold_policy(executor: Node) -> Node:
@@ -194,21 +194,24 @@ def _named_verifiers(rule: Node, verifiers: Mapping[str, Node]) -> list[str]:
 
 
 def _require(run: Translation, draft: Draft, rule: Node, signer_names: Mapping[str, str]) -> None:
-    """Add the requirements for a rule, which names a verifier, or says that `threshold` of its `rules` must pass.
+    """Add the requirements for a rule of the threshold policy.
+
+    A rule names a verifier, or says that `threshold` of its nested `rules` must pass. Sigward can express "all of these
+    rules" and "N of these verifiers", but not "N of these groups of verifiers".
 
     `signer_names` has the authority of every verifier that has a signer for the draft's images.
     """
     rules = [rule] if rule["verifierName"] else list(rule["rules"])
     # Without a threshold, all rules must pass.
     needed = rule["threshold"].count() or len(rules)
-    if needed == len(rules) and not rule["verifierName"]:  # all must pass, as all requirements of a policy must
+    if needed == len(rules) and not rule["verifierName"]:  # all nested rules must pass: each adds its own requirements
         for inner in rules:
             _require(run, draft, inner, signer_names)
         return
     if not all(nested["verifierName"] for nested in rules):
         raise UntranslatableError(rule, "Sigward has no choice between sets of requirements", "name verifiers in its rules")
     for nested in rules:
-        # Only marks the field as read. In a rule that names a verifier, it has no effect.
+        # A threshold has no effect in a rule that names a verifier. It is read only so that it does not block the draft.
         nested["threshold"].count()
     verifier_names = [nested["verifierName"].text() for nested in rules]
     names = [signer_names[name] for name in verifier_names if name in signer_names]
@@ -224,9 +227,10 @@ def _authority(run: Translation, draft: Draft, verifier: Node, trust_policy: Nod
         return _notation_authority(run, trust_policy)
     if verifier["type"].text() != "cosign":
         raise UntranslatableError(verifier["type"], "only the verifiers notation and cosign are translated", "remove it")
+    # Only the `ignoreTLog` of a trust policy is translated. The verifier's field of the same name is dropped with a note.
     run.leave_out(verifier["parameters"], ["ignoreTLog"], "set it in each trust policy", NoteLevel.STRICTER)
     log, sct = not trust_policy["ignoreTLog"].flag(), not trust_policy["ignoreCTLog"].flag()
-    # `absent()` is an empty field in place of Rekor's address. It selects the public Sigstore instance.
+    # Ratify has no field for Rekor's address. `absent()` stands for that field, and selects the public Sigstore instance.
     instance = sigstore.Instance(trust_policy.absent(), log=log, sct=sct)
     if not trust_policy["keys"].value:
         identity = signers.identity(run, trust_policy, ("certificateOIDCIssuer", "certificateIdentity"), "Regex")

@@ -1,7 +1,8 @@
 """Builds Sigward's authorities (trusted signers) from the keys, identities and certificates of imported policies.
 
 The modules of all imported tools use it. `run` is the import, which collects notes for the user, and `node` is the field of
-the original that a note or error is about. Every function may raise `UntranslatableError`.
+the original that a note or error is about. `run.stricter` and `run.laxer` add a note that the result refuses or admits more
+images than the original. Every function may raise `UntranslatableError`.
 """
 
 import re
@@ -64,11 +65,11 @@ def public_keys(run: Translation, node: Node, text: str) -> list[Json]:
 def _check_markers(run: Translation, node: Node, text: str) -> None:
     """Reject or report PEM blocks that do not begin at the start of a line.
 
-    Go's `pem.Decode`, which the original tools use, skips such a block.
-    Sigward must not silently trust a key that they ignore.
+    Go's `pem.Decode`, which the original tools use, skips such a block. Sigward must not silently trust a key that they
+    ignore. If all blocks are merely indented, as often in YAML, that is probably an accident: they are accepted with a note.
+    All other cases are errors.
     """
-    # The text before each BEGIN on its line. If all blocks are merely indented, as often in YAML, they are accepted with a
-    # note.
+    # The text before each BEGIN on its line.
     prefixes = re.findall(r"^(.*?)-----BEGIN ", text, re.MULTILINE)
     follows_text = any(prefix.strip() for prefix in prefixes)
     is_partly_indented = any(prefixes) and not all(prefixes)
@@ -145,7 +146,8 @@ def _identity_matcher(exact: Node, regex: Node, *, wildcards: bool) -> Json:
     if not regex:
         return {"regex": glob_regex(across_segments(text))} if is_glob else {"exact": text}
     _compile_regex(regex, expression)  # raises if it is invalid
-    # Both fields must hold. If the plain value matches the expression, the value alone says the same.
+    # With both fields, the original requires both to match. Sigward takes only one. The plain value is enough if it matches
+    # the expression.
     if exact:
         if is_glob or not re2.search(expression, text):
             raise UntranslatableError(regex, "there is both a value and a regular expression", "remove one of them")

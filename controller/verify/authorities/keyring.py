@@ -36,8 +36,8 @@ _BLOCK_START: Final = re.compile(rb"(?=-----BEGIN PGP )")
 _LOOSE_ARMOR_LINES: Final = (re.compile(rb"BEGIN\W{1,4}PGP\b"), re.compile(rb"END\W{1,4}PGP\b"))  # match damaged lines, too
 # Control bytes that armor never has. UTF-16 text has them, and so has every binary key or signature in its version field.
 _CONTROL_BYTES: Final = re.compile(rb"[\x00-\x08]")
-# In UTF-8, these bytes start characters above U+07FF. Such characters appear if a file was converted from UTF-16 although
-# a part of it had another encoding.
+# If ASCII text is appended to a UTF-16 file, each pair of its bytes is decoded as one character above U+07FF. In UTF-8,
+# such a character starts with one of these bytes.
 _MISDECODED_UTF16: Final = re.compile(rb"[\xe0-\xff]")
 _KEY_PACKET_STARTS: Final = (b"\x98", b"\x99", b"\x9a", b"\xc6")  # the first byte of a public key (RFC 9580 section 4.2)
 _BINARY, _TEXT = 0, 1  # the types of signatures over documents (RFC 9580 section 5.2.1)
@@ -51,7 +51,7 @@ class VerifiedMessage(Struct, frozen=True):
         content: The signed bytes.
         signer: The certificate that signed.
         until: When the key or the signature expires (POSIX seconds).
-        key: The SHA-256 (hex) of the SubjectPublicKeyInfo of the key that signed.
+        key: The SHA-256 (hex) of the SubjectPublicKeyInfo of the key that signed; empty for a post-quantum key.
     """
 
     content: bytes
@@ -171,14 +171,14 @@ class KeyRing:
             raise _invalid_signature(signer, "a signature that is not about a document")
         if not signature.has_strong_hash:
             raise _invalid_signature(signer, "a weak hash such as SHA-1; sign with gpg's digest-algo SHA256")
-        # This check is here and not in `KeyPacket.verifies`, so that it does not apply to self-signatures. If a
-        # self-signature were rejected for its hash, the expiry that it states would be lost.
+        # Self-signatures are exempt from this check: rejecting one would lose the key expiry that it states.
         if state.key.needs_longer_hash(signature):
             raise _invalid_signature(signer, "SHA-224, which is too short for this key; sign with gpg's digest-algo SHA512")
         if not signature.is_understood:
             raise _invalid_signature(signer, "a critical notation, an unknown critical subpacket, or no creation time")
         if state.key.is_post_quantum or signer.primary.key.is_post_quantum:
-            # A signature can name every subkey, and the library tries them all. Count each against the verification limit.
+            # The library verifies the message and the self-signatures. A crafted signature can make it try every key of the
+            # certificate, so each key counts as one verification towards the work limit.
             spend_work(len(signer.keys))
             try:
                 result = self._library.verify(message, store=lambda _: [self._library_certificates[signer.fingerprint]])
@@ -221,7 +221,7 @@ def _normalize_armor(data: bytes, field: str) -> bytes:
     has_mixed_encodings = was_utf16 and _MISDECODED_UTF16.search(text) is not None
     if _CONTROL_BYTES.search(text) or has_mixed_encodings:
         raise _invalid(field, "binary data or another encoding beside an armored block", expected)
-    # More BEGIN or END lines of any spelling than correct BEGIN lines mean that the start of a block is damaged.
+    # Every block needs an intact BEGIN line. One is damaged or missing if the loose patterns find more BEGIN or END lines.
     block_count = len(_BLOCK_START.findall(text))
     if any(len(pattern.findall(text)) > block_count for pattern in _LOOSE_ARMOR_LINES):
         raise _invalid(field, "a block whose BEGIN line is missing, or has no-break spaces or other dashes", expected)

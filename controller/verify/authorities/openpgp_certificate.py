@@ -30,7 +30,7 @@ _SIGNING_FLAG: Final = 0x02  # section 5.2.3.29
 _REVOCATION_KEY: Final = 12  # a subpacket, section 5.2.3.23
 _V4_FINGERPRINT_DIGITS: Final = 40
 _KEY_ID_DIGITS: Final = 16
-_VERSION_3: Final = b"\x03"  # the first byte of an old signature, which counts only as a revocation
+_VERSION_3: Final = b"\x03"  # the first byte of a signature in an obsolete format, which `SignaturePacket` cannot parse
 
 _UNSUPPORTED_KEY: Final = f"is too weak or has an unsupported algorithm; the signer needs a key of {SUPPORTED}"
 _NO_SELF_SIGNATURE: Final = (
@@ -144,7 +144,8 @@ def _group_packets(packets: Iterable[tuple[str, bytes]]) -> list[_PacketGroup]:
     for tag, body in packets:
         if tag == "PublicKey":
             group = groups.setdefault(body, _PacketGroup(KeyPacket(body)))
-            current_signatures = []  # discarded: directly after a primary key, only direct signatures and revocations count
+            # A signature that needs a user ID or subkey is misplaced here. It goes into this list, which nothing reads.
+            current_signatures = []
         elif tag == "PublicSubkey":
             subkey = group.subkeys.setdefault(body, _Subkey(KeyPacket(body)))
             last_subkey = subkey.key
@@ -184,7 +185,7 @@ def _find_revoked_keys(revocation: _Revocation, groups: list[_PacketGroup]) -> l
     3. Otherwise the preceding key.
 
     Raises:
-        ValueError: The revocation follows another certificate than its issuer's, and has no usable hash to find the target.
+        ValueError: The revocation is outside its issuer's certificate, and has an unsupported form or hash algorithm.
     """
     preceding_key = revocation.preceding_key
     signature = SignaturePacket.parse(revocation.body)
@@ -299,7 +300,7 @@ def _is_supported(key: KeyPacket) -> bool:
 
 
 def _only_names_revoker(signature: SignaturePacket) -> bool:
-    """Whether it is the signature of gpg's `addrevoker`. It says nothing about expiry and usage, so it binds no key."""
+    """Whether it comes from gpg's `addrevoker`. Such a signature must not supersede one that states expiry or usage."""
     states_usage_or_expiry = Subpacket.KEY_FLAGS in signature.hashed or Subpacket.KEY_LIFETIME in signature.hashed
     return _REVOCATION_KEY in signature.hashed and not states_usage_or_expiry
 
@@ -322,8 +323,8 @@ def _newest_first(signature: SignaturePacket) -> tuple[float, ...]:
 def _is_made_by(key: KeyPacket, signature: SignaturePacket, signed: bytes) -> bool:
     """Return whether `key` made the self-signature `signature` over `signed`.
 
-    SHA-1 is accepted, because old keys of vendors have it. The key ring is a part of the policy, so an attacker who has
-    a collision would still have to change the policy.
+    SHA-1 is accepted, because old keys of vendors have it. A self-signature that was forged with a SHA-1 collision would
+    have to be in the key ring. The key ring is a part of the policy, and not an input from an attacker.
     """
     if not _may_be_issuer(key, signature):
         return False
@@ -339,7 +340,11 @@ def _may_be_issuer(key: KeyPacket, signature: SignaturePacket) -> bool:
 
 
 def _key_expiry(key: KeyPacket, self_signatures: list[SignaturePacket]) -> float:
-    """Return when a key expires: after the first stated lifetime, or when all `self_signatures` (newest first) expire."""
+    """Return when a key expires. `self_signatures` are sorted newest first.
+
+    The key's lifetime comes from the newest self-signature that states one. The key expires earlier if all its
+    self-signatures have expired.
+    """
     last_signature_expiry = max(signature.expires for signature in self_signatures)
     for signature in self_signatures:
         lifetime = signature.seconds(Subpacket.KEY_LIFETIME)

@@ -105,8 +105,8 @@ async def list_attachments(
     Args:
         source: The registries.
         reference: The image.
-        origin: Its original name, if the settings remap a mirror; otherwise `reference`. Evidence is stored under this
-            name, and OpenPGP signatures contain it.
+        origin: Its original name, if the settings remap a mirror; otherwise `reference`. Signatures and signed attestations
+            are searched under this name, and OpenPGP signatures contain it. All else is read from `reference`.
         snapshot: The policies; None to verify nothing.
         limits: Counts and sizes.
         now: Time of verification, POSIX seconds.
@@ -228,14 +228,14 @@ def _failure_reason(result: VerificationResult) -> Reason | None:
     """Return why the authority does not accept the evidence; None if it does."""
     if not isinstance(result, tuple):
         return result.reason
-    # A tuple has the facts that the authority has verified. The signature is valid, but a fact can still have a
-    # problem, such as a second opinion that disagrees. The problem of the first fact is shown.
+    # A tuple means that the signature is valid. Each fact in it is a verified signature or attestation with its signer.
+    # A fact can still have a problem, for example if sigstore-python rejects it. Only the first fact's problem is shown.
     first_fact = result[0]
     return first_fact.problem
 
 
 async def _referrers(source: Source, reference: Reference, image: Manifest) -> tuple[Descriptor, ...]:
-    """Return all referrers; none after an error. `discover_all` makes the same request, and reports the error as a gap."""
+    """Return all referrers. An error is dropped, because `discover_all` lists referrers, too, and reports its errors."""
     try:
         return await source.referrers(reference.repository, image.digest)
     except SigwardError:

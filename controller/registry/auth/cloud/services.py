@@ -58,8 +58,8 @@ class IdentityServices:
     def __init__(self, settings: Settings) -> None:
         self._limits = settings.limits
         self._proxies = Proxies(settings.proxy or ProxySettings())
-        # The callback tells the resolver whether an administrator has configured a host, which holds for all hosts here.
-        # The resolver then limits its DNS threads per host, and not per domain.
+        # The resolver limits its DNS threads per domain, but per host for a configured host. No tenant chooses the hosts
+        # of this module, so all of them count as configured.
         self._resolver = SystemResolver(self._limits, lambda _host: True)
         self._session: ClientSession | None = None
         self._tls_contexts: dict[tuple[bool, str | None], ssl.SSLContext] = {}
@@ -103,14 +103,14 @@ class IdentityServices:
             what: The purpose, for error messages.
 
         Raises:
-            Undecided: `Unreachable`, or `Unauthorized` for an answer that is too long.
+            Undecided: `Unreachable` without an answer. `Unauthorized` if the answer is too long, as for any unusable answer.
         """
         limits = self._limits
         proxy = None if local else self._proxies.proxy_for(url)
         # The outcome of the last attempt that has ended. This value remains if the time runs out during the first attempt.
         answer: Answer | _NoAnswer = _NoAnswer("no answer in time; a NetworkPolicy or firewall must allow this address")
-        # Within a running lookup, such as a registry request that needs this login, the deadline of that lookup applies.
-        # Otherwise `cloud_login_timeout` applies.
+        # A lookup is an operation with one deadline for all its requests, such as fetching an image's signatures. If a
+        # lookup needs this request, its deadline applies. Otherwise a new lookup starts, with `cloud_login_timeout`.
         with current_lookup(limits.cloud_login_timeout) as lookup, suppress(TimeoutError):
             async with asyncio.timeout_at(lookup.deadline):
                 for attempt in range(limits.retries + 1):
@@ -144,7 +144,7 @@ class IdentityServices:
                 "POST" if body else "GET", url, headers=headers, data=body, proxy=proxy, ssl=tls, allow_redirects=False
             ) as response:
                 return Answer(response.status, response.headers, await read_body(response, self._limits.token_bytes), url)
-        except TimeoutError:  # it must not be caught as an `OSError` below: a timeout ends the attempts in `ask`
+        except TimeoutError:  # ends the attempts in `ask`; if it were caught as an `OSError` below, `ask` would retry
             raise
         except ClientHttpProxyError as error:
             return _NoAnswer(f"HTTP {error.status} from the proxy")
