@@ -1,8 +1,8 @@
 """The tasks of the leading operator: this file creates them, connects them, and turns their warnings into Events.
 
-`process.py` creates a `Leader` when it wins the Lease. The tasks are connected by callbacks of `Leader`: a `_warn_of_...`
-method reports a problem, and a method or `asyncio.Event` wakes the dependent tasks. For example, a changed policy calls
-`_use_policies`, which wakes the status writer and starts a round of re-verification.
+`process.py` creates a `Leader` when it wins the Lease. The tasks get methods of `Leader` as callbacks. The `_warn_of_...`
+methods report problems, and the other callbacks wake dependent tasks. For example, a changed policy calls `_use_policies`,
+which wakes the status writer and starts a round of *re-verification*: all running images are verified again.
 """
 
 import asyncio
@@ -140,9 +140,9 @@ class Leader:
             self._notifier = Notifier(settings.notifications, limits, telemetry, proxy=settings.proxy)
 
     def _set_up_shared_evidence(self) -> None:
-        """Connect the outage gate, if it is enabled, to the Secrets that share registry answers with the webhook replicas.
+        """Store the answers of registries in Secrets, so that all replicas can verify images during a registry outage.
 
-        During a registry outage, this gate verifies images with the stored answers.
+        The engine's *gate* evaluates images. `outage_gate` is that gate if the settings enable these Secrets, else None.
         """
         self._evidence: EvidenceWriter | None = None
         outage_gate, settings = self._engine.outage_gate, self._settings
@@ -219,14 +219,14 @@ class Leader:
                     check = partial(
                         self._installation_check.run,
                         grace=self._settings.limits.webhook_grace,
-                        export=self._webhooks.set_open_start,  # reports "nothing is enforced yet" as drift
+                        export=self._webhooks.set_open_start,  # makes the watch report "nothing is enforced yet"
                         warn=self._warn_of_check,
                     )
                     group.create_task(run_with_restarts("installation check", check), name="installation check")
                 if self._notifier is not None:
                     group.create_task(run_with_restarts("notifications", self._notifier.run), name="notifications")
 
-                # The remaining tasks need policies, and kopf needs their kinds to be installed.
+                # The remaining tasks need policies. The observer watches them with kopf, so their CRDs must be installed.
                 while self._policies.current is None:  # noqa: ASYNC110 - this happens once, and a short delay does no harm
                     await asyncio.sleep(_POLICY_CHECK)
                 group.create_task(run_with_restarts("kopf", self._observer.run), name="kopf")
@@ -246,7 +246,7 @@ class Leader:
             self._telemetry.clear_leader_metrics()
 
     async def _reverify(self) -> None:
-        """Verify running images. A round does not wait for registries that do not answer: their images follow later."""
+        """Verify running images. A round does not wait for registries that are known to be down (`gate.unawaited`)."""
         with not_awaiting(self._engine.gate.unawaited):
             await self._reverification.run()
 
@@ -304,7 +304,7 @@ class Leader:
             running=self._reverification.running,
             root_of=root_of,
             outages=self._reverification.outages,
-            bypass=self._webhooks.bypass,
+            bypass=self._webhooks.bypass,  # why the API server does not send all Pods to the webhook, or None
             missing_requests=self._signing_requests.missing,
         )
 
@@ -313,6 +313,7 @@ class Leader:
         self._record_event(Regarding("v1", "Secret", name, namespace), reason, text, action="Certificate")
 
     def _warn_of_drift(self, resource: ApiResource, text: str) -> None:
+        """Report that a webhook configuration was changed, and sends fewer requests than the Helm chart specifies."""
         text = f"sends less to Sigward than the chart rendered: {text}"
         _LOG.error("%s %s %s", resource.kind, self._places.webhooks, text)
         regarding = Regarding(resource.api_version, resource.kind, self._places.webhooks)

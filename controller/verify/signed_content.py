@@ -89,8 +89,7 @@ class SignedContent(Struct, frozen=True):
             Refused: The evidence has a defect, or the statement is unreadable (`UnreadableStatement`).
         """
         # A defect is a fault in the unsigned wrapping, such as a malformed bundle. Anybody who can push to the registry can
-        # cause one, so the evidence is just refused. A `problem` (below) is in the signed bytes: it is the signer's fault,
-        # so its error carries the fact.
+        # cause one, so the evidence is refused without a fact.
         if evidence.defect:
             raise _refusal(evidence.defect, self.predicate_type)
         fact = Verified(
@@ -112,6 +111,8 @@ class SignedContent(Struct, frozen=True):
             valid_until=valid_until,
             warnings=warnings,
         )
+        # A `problem` is in the signed bytes, so it is the signer's fault. The error carries the fact, and a policy counts
+        # that fact as a failed attestation of this signer.
         if self.problem:
             raise UnreadableStatement(fact, self.problem)
         return fact
@@ -133,7 +134,8 @@ def signed_message(content: Content, digest: Digest) -> Message:
             return Message(raw=None, digests={digest.algorithm: bytes.fromhex(digest.hex)})
         case MessageSignature():
             digest.check(content.artifact or b"", "image manifest")
-            # `by_file_tool` is never set for an image. It allows further hashes for a file signed outside Sigstore.
+            # The command line also verifies ordinary files here. If a tool such as openssl signed the file (`by_file_tool`),
+            # ECDSA may use SHA-256, SHA-384 or SHA-512 on any curve (`any_hash`).
             return Message(content.artifact, any_hash=content.by_file_tool)
         case OpenPgpMessage() | NotationEnvelope():
             raise _wrong_format()
@@ -165,7 +167,8 @@ def _read_simple_signing(payload: bytes, digest: Digest, limits: Limits) -> Sign
     document = read_object(payload, _PAYLOAD, limit=limits.signature_bytes, fold_names=False)
     critical = object_member(document, "critical", _PAYLOAD)
     image = object_member(critical, "image", f"{_PAYLOAD}.critical")
-    # Cosign, written in Go, matches JSON names in any case. With both `type` and `Type`, it could read another value.
+    # Cosign matches these JSON names in any case: given both `type` and `Type`, it could read another value than Sigward.
+    # `fold_names` would refuse such pairs everywhere, but annotations in `optional` are allowed to have them.
     for part in (document, critical, image):
         check_unique_ignoring_case(part, _PAYLOAD)
     kind = string_member(critical, "type", f"{_PAYLOAD}.critical")
@@ -233,9 +236,9 @@ def _common_annotations(subjects: Sequence[statement.StatementSubject]) -> dict[
 def _read_malformed_statement(payload: bytes, digest: Digest, problem: Reason) -> SignedContent:
     """Return an unreadable statement as an attestation with a `problem`, if its type and its subject are certain.
 
-    An attacker can copy the statement of another image. So a statement with an uncertain type or subject is only refused,
-    like a statement about another image. The type `COSIGN_SIGN_PREDICATE` is refused, too: it is a signature, and not an
-    attestation.
+    A policy counts an attestation with a `problem` as failed, and may deny the image for it. An attacker must not be able to
+    cause that by copying the malformed statement of another image. So an uncertain type or subject raises a plain `Refused`,
+    which yields no fact. The type `COSIGN_SIGN_PREDICATE` raises it, too, because it marks a signature.
     """
     head = statement_head.read(payload)
     if head.predicate_type in {"", COSIGN_SIGN_PREDICATE} or not head.is_about(digest):
@@ -283,7 +286,7 @@ def message_of_another_image(content: Content, message: Message) -> OtherImage |
 
 
 def _wrong_format() -> Refused:
-    """OpenPGP messages and Notary Project envelopes are read by `openpgp.py` and `notation.py`."""
+    """Return the error for an OpenPGP message or a Notary Project envelope. This module reads neither."""
     return Refused(Code.WRONG_FORMAT, "not a format that is verified by a public key")
 
 

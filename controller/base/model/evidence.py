@@ -19,7 +19,7 @@ from controller.base.model.reference import Digest, Repository
 from controller.base.structs import replace
 
 COSIGN_SIGN_PREDICATE: Final = "https://sigstore.dev/cosign/sign/v1"
-"""The predicate type with which cosign 3 signs an image. Only a statement of this type satisfies `signature`."""
+"""The predicate type with which cosign 3 signs an image. Statements of all other types are attestations."""
 
 _NO_ANNOTATIONS: Final[Mapping[str, str]] = MappingProxyType({})
 
@@ -96,9 +96,9 @@ class MessageSignature(Struct, frozen=True):
         signature: The signature.
         artifact: The bytes of the manifest. The bundle lacks them, so this is None until they are fetched from the registry.
             Algorithms that sign the message instead of its hash need them.
-        by_file_tool: Always false for an image. `tools/artifacts/` uses this type for signed files, too, and sets the flag
-            for a plain or CMS signature by a tool outside Sigstore. The rules are then laxer: ECDSA may use the same SHA-2
-            hashes as RSA, and a timestamp may be encoded in BER instead of DER.
+        by_file_tool: Whether a general tool such as openssl made the signature. This occurs only when the command line
+            verifies an ordinary file, whose bytes then take the place of the manifest. ECDSA may then use SHA-256, SHA-384
+            or SHA-512 on any curve, and a timestamp may be encoded in BER instead of DER.
     """
 
     algorithm: str
@@ -212,13 +212,13 @@ class Holder(Struct, frozen=True):
         digest: The digest of the holder, which must be signed.
         attached_to: The image to which the document manifest belongs. For a referrer, this is the image that lists it as a
             referrer. For a manifest in an index, it is the platform image that the index entry points to.
-        subject: The image that the document claims to describe. It equals `attached_to`, except that a statement that is a
-            referrer of an index may name a single platform.
+        subject: The image that the document claims to describe. It equals `attached_to`, with one exception: an in-toto
+            statement that is attached to an index as a referrer may describe a single platform of that index.
         manifest_subject: The OCI field `subject` of the document manifest, if any. It must equal `attached_to` or `subject`.
         predicate_type: The type according to the document manifest; empty for a statement without an annotation.
         is_statement: Whether the document is an in-toto statement, and not a plain SBOM or scan.
         is_first_of_type: Whether no earlier layer of the document manifest has the same type.
-        signature: A signature of `digest`, not verified yet.
+        signature: An unverified signature of `digest`. None in the result of `Evidence.without_payload`.
     """
 
     place: DocumentPlace
@@ -237,8 +237,8 @@ class Evidence(Struct, frozen=True, gc=False):
 
     Attributes:
         id: A hash of the format, the content and the material, which is everything that an authority may read. So a
-            cached result can never be used for other bytes. With a `holder`, the hash covers the holder, its signature, and
-            the manifest digest and layer number that determine the content.
+            cached result can never be used for other bytes. Evidence with a `holder` is not made by `create`. Its hash
+            covers the holder, the holder's signature, and the manifest digest and layer number that determine the content.
         format: The format in which it is stored.
         origin: Its location.
         content: The signed content.

@@ -1,14 +1,16 @@
 """Fetch, verify and evaluate in further rounds, if an image has more evidence than the first round reads (ADR 0026).
 
-Example: an image is scanned every night, and has 300 attestations. The first round reads only the newest. The rest are
-*unread entries*: the registry has listed them, but they were not fetched. Every further round fetches and verifies some of
-them, until no unread entry can change a result.
+Example: an image is scanned every night, and has 300 attestations. The registry lists each as an *entry*: a referrer, or
+a layer of a cosign tag. The first round fetches only the newest entries. Every further round fetches and verifies some of
+the *unread* entries, until none of them can change a result.
 
-A *piece* is a single signature or attestation in an entry. A *location* is a repository in which evidence for a digest is
-searched. `Findings` has the pieces that were read so far, and *gaps*, which record failed lookups and unread entries.
+A *piece* is a single signature or attestation in an entry. `Findings` has the pieces that were read so far, and *gaps*,
+which record failed lookups and unread entries. A *location* is a repository in which evidence for a digest is searched: the
+image's own, or a *signature repository* that a policy names. A location with a `document_place` is searched for *documents*
+instead: unsigned SBOMs or scans inside a signed index or manifest.
 
-The rounds may end at any time, by a limit or by the deadline, and the verdict is still safe: a requirement that a further
-statement could fail does not pass while entries are unread.
+A limit or the deadline may end the rounds early. The verdict is still safe: a requirement does not pass while an unread
+entry could make it fail.
 """
 
 import math
@@ -79,13 +81,14 @@ class OlderEvidence:
     async def decide(self, pending: PendingVerdict, findings: Findings) -> Report:
         """Return the verdict, after reading until no unread entry can change it, or until a limit is reached.
 
-        A cached entry may have been deleted from the registry although it is still listed. So a piece that was fetched more
-        than `cache.evidenceTtl` ago is *expired*, and is fetched again if an outcome depends on it. Usually none does, and
-        hundreds of old scans need not be fetched again.
+        A registry may still list an entry whose content was deleted, so only fetching it shows that it exists. A piece
+        that was fetched more than `cache.evidenceTtl` ago is *expired*, and is fetched again if an outcome depends on it.
+        Usually no outcome does, so hundreds of old scans are taken from the cache.
         """
         ttl, now = self._settings.cache.evidence_ttl, self._clock()
 
-        # 1. Accept expired pieces from the cache. During an outage (`stale`) nothing can be fetched, so any age will do.
+        # 1. Accept expired pieces from the cache, up to the age `cache.maxStale`. `findings.stale` means that the registry
+        # is unavailable: then nothing can be fetched, so any age will do.
         max_age = math.inf if findings.stale else max(ttl, self._settings.cache.max_stale)
         result = await self._run_rounds(pending, findings, max_age)
         expired_ids = result.expired_ids(ttl, now)
@@ -117,7 +120,7 @@ class OlderEvidence:
         `refetch_ids` are not taken from the cache.
         """
         limits = self._settings.limits
-        caller = pending.caller.with_time_share(limits.further_share)
+        caller = pending.caller.with_time_share(limits.further_share)  # only this fraction of the remaining time
         authorities = [authority for policy in pending.policies for authority in policy.verifiers]
         rounds_left = dict.fromkeys(pending.locations, limits.evidence_rounds - 1)  # the first round is already done
         looked_up_in_cache: set[Location] = set()
@@ -173,7 +176,7 @@ def _needed_locations(
                 # `source_digests` are the digests (of the image or its platforms) that the result depends on.
                 if not _uses_location(policy, location) or manifest_findings.digest not in result.coverage.source_digests:
                     continue
-                if next_round(_evidence_at(manifest_findings, location).gaps):
+                if next_round(_evidence_at(manifest_findings, location).gaps):  # non-empty if entries are unread
                     yield location
 
 
@@ -188,7 +191,8 @@ def _may_change(rule: Rule, result: RequirementResult) -> bool:
         return True
     if isinstance(rule, CompiledVulnerabilities) and rule.vex:  # an unread OpenVEX statement may suppress the findings
         return True
-    # With `select: All`, a failing statement is final. A failure at a limit is not, and neither is any other outcome.
+    # `select: All` requires every statement to pass, so a single failing statement is final. `LIMIT_EXCEEDED` can merely
+    # mean that entries are unread, so it does not count as a failing statement.
     has_failing_statement = (
         result.outcome is Outcome.FAILED and result.reason is not None and result.reason.code is not Code.LIMIT_EXCEEDED
     )

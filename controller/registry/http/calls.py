@@ -3,7 +3,7 @@
 `transport.py` sends a `Call` and returns the `Answer`.
 
 Only two answers mean that the content is absent: a 404, and a 403 for a login that has been proven to work, which is how
-Artifactory reports a missing tag (`Answer.login_proven`). After any further error status, it is unknown whether it exists.
+Artifactory reports a missing tag (`Answer.login_proven`). Any other error leaves it unknown whether the content exists.
 """
 
 import json
@@ -89,7 +89,7 @@ class Call(Struct, frozen=True):
         for_token: Whether the request goes to a token service that the registry named.
         see_other: Whether to follow a 303, which leads to different content than the requested (RFC 9110, section 15.4.4).
         head: Whether the request is a HEAD.
-        is_long: Whether the answer is known to be long, such as an SBOM.
+        is_long: Whether the answer is known to be long, such as an SBOM. Long and short requests take turns in the queue.
     """
 
     endpoint: Endpoint
@@ -160,7 +160,7 @@ class Answer(Struct, frozen=True):
 
     @property
     def good(self) -> bool:
-        """Whether the answer holds the requested content. No request here expects a success status other than 200."""
+        """Whether the answer to a read holds the requested content. Not for an `Upload`, which gets 201 or 202."""
         return self.status == _OK
 
     @property

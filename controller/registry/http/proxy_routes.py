@@ -3,9 +3,9 @@
 A proxy resolves names itself, and may get another answer than Sigward. So there are two kinds of routes (ADR 0029):
 
 - By address, for a registry that a tenant has chosen: the proxy gets the checked address in place of the name.
-- By name, for a *trusted* registry and the hosts to which it leads: many proxies admit requests by name, and many networks
-  resolve public names only at the proxy. A registry is trusted if it is well known, or if the settings or a cluster policy
-  name it.
+- By name, for a *trusted* registry with its token service and redirect targets: many proxies admit requests by name, and
+  many networks resolve public names only at the proxy. A registry is trusted if it is well known, or if the settings or a
+  cluster policy name it.
 
 A host that is explicitly allowed a private address needs no check, so its route is always by name.
 
@@ -44,7 +44,7 @@ _WELL_KNOWN: Final = frozenset(
     {"docker.io", "ghcr.io", "quay.io", "registry.k8s.io", "gcr.io", "public.ecr.aws", "mcr.microsoft.com"}
 )
 _ADDRESS_CACHE_SECONDS: Final = 60.0
-"""Seconds for which the check of a name is used. Without it, every request on an open connection would wait for DNS."""
+"""Seconds for which a checked address is cached. Without the cache, every request would wait for DNS."""
 _UNRESOLVED: Final = ""
 """Takes the place of the address if Sigward cannot resolve a name, and leaves that to the proxy."""
 
@@ -85,7 +85,7 @@ class ProxyRoutes:
         self._trusted_registries = settings.trusted_registries
         self._endpoints = endpoints
         self._resolver = PublicResolver(resolver)
-        # The results of `_checked_address`, by host and `trusted`. The limit on cached tokens also serves as its size.
+        # The results of `_checked_address`, by host and `trusted`. The cache has the same size as the token cache.
         self._addresses: TTLCache[tuple[str, bool], str] = TTLCache(limits.tokens, _ADDRESS_CACHE_SECONDS)
         self._contexts: dict[Path | None, ssl.SSLContext] = {}
 
@@ -101,7 +101,7 @@ class ProxyRoutes:
         Raises:
             BlockedAddressError: The host has an address that must not be called.
             ResolverBusyError: For the reasons that `SystemResolver.resolve` lists.
-            Undecided: `Unreachable`: the name was not resolved, and the proxy may not resolve it.
+            Undecided: `Unreachable`: Sigward cannot resolve the name, and it is unsafe to leave that to the proxy.
         """
         proxy = self._proxies.proxy_for(url)
         if proxy is None:

@@ -113,7 +113,8 @@ def precondition(condition: Node, *, only_pods: bool) -> str:
     else:
         return ""
     words = value if isinstance(value, list) else [value]
-    # Kyverno compares text that starts with a digit as a quantity or duration, so that "1h" equals "60m".
+    # Kyverno compares text that starts with a digit as a quantity or duration, so that "1h" equals "60m". CEL would
+    # compare the texts, so such a value is not translated.
     are_words = all(isinstance(word, str) and re.fullmatch(r"(?![-+.0-9])[\w*?.-]*", word) for word in words)
     if not key or not are_words:
         return ""
@@ -123,7 +124,7 @@ def precondition(condition: Node, *, only_pods: bool) -> str:
             return "true" if always_holds else ""
         case ["request", "namespace"] | ["request", "object", "metadata", "namespace"]:
             subject = "namespace.name"
-        # Only with the default `|| ''`: without it, an absent label is an error in Kyverno, and not the empty text.
+        # The CEL reads an absent label as the empty text. Kyverno does so only if the key ends with `|| ''`.
         case ["request", "object", "metadata", "labels", label] if only_pods and key["default"] == "":
             subject = f'{kyverno_values.POD}.?metadata.?labels[?"{label}"].orValue("")'
         case _:
@@ -170,8 +171,8 @@ def _filtered_members_test(names: list[str], parts: dict[str, str | None], opera
     macro, must_be_among = _SET_OPERATORS[operator]
     items = "predicate" + _members(names)
     if (default := parts["default"]) is not None:
-        # Where Kyverno tests the default, the CEL tests an empty list. That is right only if both pass or both fail.
-        # `_is_among` cannot tell this for a default with wildcards, because Kyverno also uses the default as a pattern.
+        # If no item is left, Kyverno tests the default, but the CEL tests an empty list. So both must give the same result.
+        # A default with wildcards is not translated: Kyverno also uses it as a pattern, which `_is_among` does not do.
         default_passes = _is_among(default, words) == must_be_among
         empty_list_passes = macro == "all"
         if default_passes != empty_list_passes or re.search(r"[*?]", default):
@@ -191,8 +192,8 @@ def _comparison(field: str, operator: str, value: object) -> str:  # noqa: PLR09
             return scopes.cel_matches(field, scopes.across_segments(text))
         case "Equals" | "Equal", str() | int() | float():
             return f"{field} == {_constant(value)}"
-        # Text that starts like a number is not translated. Kyverno compares it as a quantity or duration, so "1h" equals
-        # "60m", and an inequality of texts would admit more.
+        # Kyverno compares text that starts like a number as a quantity or duration: "1h" equals "60m". Comparing the texts
+        # makes `Equals` stricter, which is safe. It would make `NotEquals` laxer, so such a value is not translated.
         case "NotEquals" | "NotEqual", str(text) if not re.match(r"[-+.0-9]", text):
             return "!" + scopes.cel_matches(field, scopes.across_segments(text))
         # Only a size is certain to be a number. A field may hold the text "5", for which `!= 5` would be true in CEL.

@@ -5,8 +5,8 @@ log), the certificates of Fulcio (the CA), and so on. Sigward takes these only a
 them, adds the TrustRoot to the import, and returns an authority (a trusted signer) that names it.
 
 `run` is the import, which collects resources and notes for the user. `node` is the field of the original that a note is
-about. A `draft` is a future policy. If the original makes a check that Sigward lacks, `run.block_missing_check` lets the
-draft refuse every image, unless the user has given up that check.
+about. A `draft` is a future policy. If the original makes a check that Sigward lacks, `run.block_missing_check` makes the
+draft refuse every image, unless the user has waived that check with `--without`.
 """
 
 import base64
@@ -51,7 +51,7 @@ def log_entries(run: Translation, node: Node, pem: str, url: str = "") -> list[J
     The original tools ignore further PEM blocks, too (cosign, pkg/cosign/tlog.go, `AddTransparencyLogPubKey`).
     """
     entries = []
-    for translated_key in signers.first_key(run, node, pem):
+    for translated_key in signers.first_key(run, node, pem):  # a list with exactly one key
         block = translated_key.get("pem", "")  # a reference to a KMS or Secret has no PEM, and fails to parse
         try:
             key = keys.parse(block.encode())
@@ -130,7 +130,9 @@ def check_public(url: Node, service: str) -> None:
 
 
 class Instance(Struct, frozen=True):
-    """A Sigstore instance, as cosign's options describe it. Keys and certificates are PEM; empty means the public instance.
+    """A Sigstore instance, as cosign's options describe it.
+
+    Keys and certificates are PEM, and empty if the original does not give them. Without any, this is the public instance.
 
     Attributes:
         url: The field with the address of Rekor; it may be absent.
@@ -153,7 +155,7 @@ class Instance(Struct, frozen=True):
     tsa: str = ""
 
     def log_root(self, run: Translation, draft: Draft, node: Node) -> str:
-        """Return the name of the trusted root whose log must contain a signature by a key; empty if it needs no entry."""
+        """For signatures by a key: return the name of the trusted root with the required log; empty if none is required."""
         if self.tsa:  # Sigward cannot demand a timestamp for a signature by a key
             run.block_missing_check([draft], node, "signing-time")
         if not self.log:
@@ -169,14 +171,15 @@ class Instance(Struct, frozen=True):
         demands_both_or_neither = self.log == bool(self.tsa)
         if demands_both_or_neither:
             run.block_missing_check([draft], node, "signing-time")
-        # The original gives no keys, so it means the public instance.
+        # An original without keys and certificates uses the public instance.
         if not (self.fulcio or self.rekor or self.ct_log or self.tsa):
             check_public(self.url, "rekor")
             if not self.sct:
                 run.stricter(node, "certificates of the public instance need an SCT", "its Fulcio adds one to each")
             return signers.keyless_authority(run, node, identities, PUBLIC)
         needs_log = self.log or not self.tsa  # without a timestamp, only the log can prove the time
-        # A private instance needs its CA, and the key of each log that is checked. It cannot be mixed with public keys.
+        # A private instance needs its CA, and the key of each log that is checked.
+        # A missing key is not taken from the public instance.
         lacks_rekor_key = needs_log and not self.rekor
         lacks_ct_log_key = self.sct and not self.ct_log
         if not self.fulcio or lacks_rekor_key or lacks_ct_log_key:

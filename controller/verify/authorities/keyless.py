@@ -124,7 +124,8 @@ class KeylessAuthority:
     def recognizes_signer(self, fact: Verified) -> bool:
         """Return whether an identity has the signer's subject, regardless of issuer, claims and trusted root.
 
-        `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.
+        `fact` may come from another authority. This is used to notice that the requester of a signature has approved their
+        own request. It never grants trust.
         """
         subjects = (trusted.subject for trusted in self._identities if not trusted.matches_any_subject)
         return any(subject.matches_in_any_case(fact.signer.identity) for subject in subjects)
@@ -173,6 +174,7 @@ class KeylessAuthority:
             # 4. Chain.
             trusted_chain = self._find_chain(root, leaf, supplied, verified_proofs, now)
         except Refused as error:
+            # These steps fail for a signature from another Sigstore instance. In that case, name that instance.
             raise error.advising(_other_instance_advice(leaf, root) or error.reason.advice) from None
 
         # 5. Identity.
@@ -203,7 +205,7 @@ class KeylessAuthority:
                 signer,
                 depends_on=trusted_chain.depends_on,
                 signed_at=validity.earliest(verified_proofs.times),
-                # A proven time never changes. Without one, the fact counts only while everything is valid.
+                # Checks at a proven time hold forever. Checks at `now` hold until the first certificate, CA or log expires.
                 valid_until=float("inf") if verified_proofs.times else validity.earliest_end(trusted_chain.periods),
                 warnings=warnings,
             )
@@ -264,7 +266,7 @@ class KeylessAuthority:
 def _refuse_root_in_bundle(certificates: Sequence[Certificate]) -> None:
     """Refuse a root certificate: a bundle "MUST NOT include the root" (sigstore_bundle.proto, x509_certificate_chain).
 
-    Cosign's older formats usually include it, and may. That is harmless: no certificate of the evidence is a trust anchor.
+    Only bundles have this rule. Cosign's older formats usually include the root, but it is never used as a trust anchor.
     """
     for certificate in certificates:
         if certificate.self_issued:

@@ -46,7 +46,7 @@ class OpenPgpAuthority:
 
     @property
     def trusted(self) -> tuple[TrustedKey, ...]:
-        """Return the usable primary keys and subkeys that can be written as SubjectPublicKeyInfo."""
+        """Return the usable primary keys and subkeys. Post-quantum keys have no `spki_sha256`, and are left out."""
         trusted = []
         for certificate in self._ring.certificates:
             for state in certificate.keys.values():  # a primary key or subkey, with its expiry and revocation
@@ -59,7 +59,8 @@ class OpenPgpAuthority:
     def recognizes_signer(self, fact: Verified) -> bool:
         """Return whether the key ring contains a key of the signer, even if that key is revoked or unusable.
 
-        `fact` may come from another authority. Approval rules use this to recognize a signer, never to grant trust.
+        `fact` may come from another authority. This is used to notice that the requester of a signature has approved their
+        own request. It never grants trust.
         """
         for certificate in self._ring.certificates:
             if fact.signer.key in _key_hashes(certificate) or fact.signer.id == f"openpgp:{certificate.fingerprint}":
@@ -85,7 +86,7 @@ class OpenPgpAuthority:
 
     @fail_closed
     def verify_document(self, evidence: Evidence, digest: Digest, now: float) -> tuple[Verified, ...]:
-        """Verify a signature over the bytes with this digest. Files are signed in this way; images never are.
+        """Verify a signed file instead of an image. The message holds no claim, but the file, whose hash must be `digest`.
 
         Raises:
             Refused: A check failed.
@@ -116,7 +117,7 @@ class OpenPgpAuthority:
             digest=digest,
             authority=self.name,
             signer=signer,
-            claim=Claim.SIGNATURE,  # the kind of fact; this enum is not the JSON claim
+            claim=Claim.SIGNATURE,  # as opposed to an attestation
             evidence=evidence.id,
             origin=evidence.origin,
             format=evidence.format,

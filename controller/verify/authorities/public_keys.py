@@ -167,7 +167,8 @@ class KeyedAuthority:
                 refusal = merge_refusals(refusal, error)
         if refusal and not passed_keys:
             raise refusal
-        # A key that was left out may become valid later (`refusal.until`). The evidence must be verified again at that time.
+        # A key that was left out may pass later, for example when its validity begins (`refusal.until`). It would then add a
+        # fact, so the facts of the other keys expire at that time, and the evidence is verified again.
         next_check = refusal.until if refusal else math.inf
 
         # 3. Content.
@@ -275,8 +276,8 @@ def _list_keys(names: Sequence[str]) -> str:
 def describe_signer(evidence: Evidence) -> str:
     """Describe the signer of an untrusted signature, by the key in its log entry or else by the hint to its key.
 
-    The result is only a claim for the error message. Verifying the signature with that key would gain nothing, because
-    the key is untrusted, and an attacker could choose a key that is slow to verify with.
+    The result is unverified, and serves only for error messages. The signature is not checked against that key: the key is
+    untrusted anyway, and an attacker could choose a key that is slow to verify with.
     """
     logged = _logged_key(evidence)
     if logged:

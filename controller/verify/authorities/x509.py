@@ -81,9 +81,9 @@ class X509Authority:
             stores: At least one anchor in `ca` or `signing_authority`.
             identities: The trusted subjects; None trusts every certificate under the anchors.
             level: Which checks are enforced. `Audit` accepts untrusted chains with a warning.
-            revocation: How revocation is checked; None leaves it to the level.
+            revocation: How revocation is checked. None means `Strict` at level `Strict`, and only warnings at other levels.
             root: The logs and timestamp authorities for cosign signatures. Without it, log entries are ignored.
-            log_required: Whether a log of `root` must contain the signature. No Notary Project signature is in a log.
+            log_required: Whether a log of `root` must contain the signature. If so, Notary Project signatures are refused.
             revoked: SHA-256 (hex) of revoked certificates (DER) or keys (SubjectPublicKeyInfo).
             limits: Bounds for the evidence.
             verify_timestamp: When a Notary Project signature needs a timestamp, if `stores` has a `tsa`.
@@ -196,7 +196,8 @@ class X509Authority:
         """
         trust = self._trust
         warnings = [refusal.reason for refusal in result.warnings]
-        # `until` is when the fact must be verified again. A check that failed with a warning may pass at a later time.
+        # `until` is when the fact must be verified again. `result.warnings` are failed checks that the level does not
+        # enforce. Such a check may pass after its own `until`, and the warning must then disappear.
         until = result.until
         for refusal in result.warnings:
             until = min(until, refusal.until)
@@ -204,7 +205,8 @@ class X509Authority:
         # Level Audit accepts chains without a trusted anchor (`anchor` is None). Those are not checked for revocation: an
         # attacker may have chosen the URLs in their certificates, so Sigward must not call them.
         if trust.revocation is not Revocation.SKIP and result.anchor is not None:
-            # `existed_by` is a proven time at which the signature existed. A certificate may have become invalid only later.
+            # `existed_by` is a proven time at which the signature existed. A revocation with a later invalidity date does
+            # not affect the signature.
             inquiry = Inquiry(answers, now, result.existed_by, trust.limits)
             outcome = _check_statuses(result, inquiry, _enforced_revocation(trust))
             if outcome.requests:
@@ -240,7 +242,7 @@ def _is_listed_profile(profile_arn: str, trusted_arns: Sequence[str]) -> bool:
 
 
 def _enforced_revocation(trust: X509Trust) -> Revocation | None:
-    """Return the policy's revocation mode, or else the level's default. Permissive and Audit enforce nothing (None)."""
+    """Return the policy's revocation mode. If it sets none: `Strict` at level Strict, else None, which only warns."""
     if trust.revocation is None and trust.level is Level.STRICT:
         return Revocation.STRICT
     return trust.revocation
@@ -250,7 +252,7 @@ def _check_statuses(result: TrustResult, inquiry: Inquiry, mode: Revocation | No
     """Apply the revocation mode to the status of all certificates.
 
     Mode `Strict` raises for a revoked certificate and for an unknown status. Mode `Soft` raises for a revoked certificate,
-    and warns about an unknown status. Without a mode, both are warnings.
+    and warns about an unknown status. With `mode` None, both are warnings.
     """
     try:
         statuses = _examine_chains(result, inquiry)

@@ -4,8 +4,8 @@ The library `cryptography` parses them. This module accepts exactly one certific
 key and signature algorithm, and without duplicate extensions. Unknown critical extensions are listed for the caller.
 
 `parse` returns a `Certificate` with the values that the checks of chains and identities need, including Fulcio's extensions.
-The parameter `what` always is the certificate's name in error messages. `spend_work` adds up the effort of verifying one
-signature or attestation, so that an attacker cannot cause unlimited work (`keys/work.py`).
+The parameter `what` always is the certificate's name in error messages. `spend_work` counts the CPU work that a single
+signature or attestation causes, and raises at a limit. So an attacker cannot cause unlimited work.
 """
 
 import base64
@@ -73,8 +73,8 @@ _KNOWN_CRITICAL: Final = frozenset(
         ExtensionOID.SUBJECT_KEY_IDENTIFIER,
         ExtensionOID.AUTHORITY_KEY_IDENTIFIER,
         ExtensionOID.NAME_CONSTRAINTS,
-        # Certificate policies have no effect unless a policy is required (RFC 5280 section 6.1.5 (g)). Sigward requires
-        # none. A CA can require a policy by critical policy constraints; that extension is not listed, and so is refused.
+        # The next three matter only if the verifier or a CA requires a certificate policy (RFC 5280 section 6.1.5 (g)).
+        # Sigward requires none. A CA would use the critical extension "policy constraints", which is reported as unknown.
         ExtensionOID.CERTIFICATE_POLICIES,
         ExtensionOID.POLICY_MAPPINGS,
         ExtensionOID.INHIBIT_ANY_POLICY,
@@ -121,7 +121,7 @@ class Certificate:
         issuer: The name of the issuing CA for messages (RFC 4514).
         self_issued: Whether subject and issuer have the same name, as in a root certificate.
         is_authority: Whether it is a CA certificate.
-        path_length: The maximum number of CAs below it.
+        path_length: The maximum number of CAs below it; None if it sets no limit.
         may_sign_certificates: Whether its key usage allows it to issue certificates.
         may_sign: Whether its key usage allows digital signatures.
         usages: The extended key usages; None without that extension.

@@ -7,7 +7,7 @@ The JSON mapping of protobuf allows several spellings of the same message. This 
 - enum values by name or number;
 - null for an absent member.
 
-A member that the specification does not have is refused, as in sigstore-go, because it could restrict the known members.
+An unknown member is refused, as in sigstore-go. A later version may define it as a restriction that must not be ignored.
 """
 
 from collections.abc import Collection, Mapping
@@ -70,10 +70,10 @@ def parse(attachment: Attachment, limits: Limits) -> Evidence:
 
 
 def known_material(document: dict[str, Any], limits: Limits) -> Material:
-    """Return the material of a bundle that `parse` has rejected, without the members that it does not know.
+    """Return the certificates, log entries and timestamps of a bundle that `parse` has rejected.
 
-    The material consists of the certificates, log entries and timestamps of the signature. `damaged.py` needs it to
-    find out whether a trusted signer made the rejected bundle.
+    Unknown members of `verificationMaterial` are skipped. The result shows whether a trusted signer made the bundle. If so,
+    the attestation is reported as malformed instead of missing. The bundle is refused in either case.
 
     Raises:
         Refused: For the reasons that `parse` lists.
