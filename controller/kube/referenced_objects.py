@@ -1,12 +1,12 @@
 """Secrets and ConfigMaps that policies name, such as public keys. They are polled by name (ADR 0018).
 
-The policies in force must depend only on the cluster's objects, so a changed key has to be noticed. `PolicyWatch`
-names the objects with `follow`, and gets their data from `documents`. A poll asks only for the metadata. The data is
-requested at first, and after the version has changed.
+A change in such an object must reach the compiled policies. The caller (`PolicyWatch`) names the objects with `follow`, and
+gets their data from `documents`. A poll asks only for the metadata. The data is requested at first, and after the version
+has changed. Only the `keys` that policies name are kept, such as `cosign.pub`. Their values are the object's `texts`.
 
-Tenants decide how many objects they name, how long the objects are, and how often they change. So the namespaces share a
-rate and a size limit. Objects that cluster-scoped policies name have separate limits, which no tenant can use up. The
-`scope` of an object selects its limits: it is a namespace, or `CLUSTER`.
+A *tenant* is a namespace with its own policies (TrustPolicies). Tenants decide how many objects they name, how long the
+objects are, and how often they change. So the namespaces share a rate and a size limit. Objects that cluster-scoped policies
+name have separate limits, which no tenant can use up. An object's `scope` selects its limits: a namespace, or `CLUSTER`.
 """
 
 import asyncio
@@ -192,6 +192,7 @@ class ReferenceWatch:
         due_objects = [referenced for referenced in idle if referenced.due_at <= now]
         self._start_cluster_requests([referenced for referenced in due_objects if referenced.scope == CLUSTER])
         self._start_tenant_requests([referenced for referenced in due_objects if referenced.scope != CLUSTER], now)
+        # Leave out the objects whose requests have just been started.
         next_due_at = min((referenced.due_at for referenced in idle if not referenced.is_being_read), default=now + _POLL)
         return min(max(next_due_at - now, _TICK), _POLL)
 
@@ -251,9 +252,10 @@ class ReferenceWatch:
             self._woken.set()
 
     def _charge_bytes(self, namespace: str, length: int) -> None:
-        """Pause the requests of a namespace after a response: at a share of 100 kB per second, 50 kB cost half a second.
+        """Pause the requests of a namespace after a response, so that it stays within its equal share of the byte rate.
 
-        Responses with only metadata are charged as well, because annotations can be long.
+        With a share of 100 kB per second, a response of 50 kB causes a pause of half a second. Responses with only metadata
+        count as well, because annotations can be long.
         """
         now = time.monotonic()
         bytes_per_second = self._limits.referenced_bytes_per_second / max(1, len(self._turns))
@@ -302,7 +304,7 @@ class ReferenceWatch:
             _LOG.warning("%s: not read, %s: %s", referenced, effect, reason)
         old_texts = referenced.texts
         referenced.failure = reason
-        if referenced.confirmed_at is None:  # without this reason, the object would seem to be absent
+        if referenced.confirmed_at is None:  # never read: store an error per key, because `texts` of None means "absent"
             referenced.texts = unread_placeholder(referenced, reason)
         pause = min(FIRST_RETRY_PAUSE * 2**referenced.failures, self._limits.watch_retry_longest)
         referenced.failures = min(referenced.failures + 1, 16)  # capped, so that the power of two above stays small

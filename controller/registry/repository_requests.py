@@ -3,8 +3,10 @@
 `client.py` chooses the host and the login. `_send` is the only path to the transport, and answers login challenges.
 `referrer_listing.py` lists referrers with these requests.
 
-In all methods, `what` names the requested content in error messages. `proof` finds out whether a 403 for an image's evidence
-means that the evidence is absent (`absence.py`).
+In all methods, `what` names the requested content in error messages.
+
+*Evidence* is an image's signatures and attestations. Some registries answer 403, and not 404, if evidence is absent. After
+such a 403, `proof` requests the image itself with the same login. If that succeeds, the evidence counts as absent.
 """
 
 from collections.abc import Awaitable
@@ -34,7 +36,7 @@ _MANIFEST_LIMIT_NAME: Final = "limits.manifestBytes"
 
 
 class RepositoryRequests(Struct, frozen=True):
-    """Reads manifests and blobs. All methods except `request` raise `Undecided` if the host rejects the login.
+    """Reads manifests and blobs. A rejected login raises `Undecided`; only `request` returns a 401 or 403 as an answer.
 
     Attributes:
         transport: Sends the requests.
@@ -63,7 +65,7 @@ class RepositoryRequests(Struct, frozen=True):
         accept = media_types.ACCEPT_BY_DIGEST if isinstance(name, Digest) else media_types.ACCEPT_MANIFEST
         is_image_tag = isinstance(name, str) and proof is None
         if is_image_tag:
-            # Send a GET directly. `request` would first try a HEAD and a cached manifest at a registry with a pull quota.
+            # Send a GET directly. To save pull quota, `request` might send a HEAD first and return a cached manifest.
             url, limit = self.url_of(f"manifests/{name}"), self.transport.limits.manifest_bytes
             answer = await self._send(Call(self.endpoint, url, what, limit, _MANIFEST_LIMIT_NAME, accept))
         else:
@@ -84,7 +86,7 @@ class RepositoryRequests(Struct, frozen=True):
         # The answer to a HEAD has no body, and so needs no limit.
         call = Call(self.endpoint, url, what, limit=0, limit_name="", accept=media_types.ACCEPT_MANIFEST, head=True)
         answer = await self._send(call)
-        # After an error that a GET would only repeat, stop here. Any other unusable answer leads to the GET at the end.
+        # A "final" answer is an error that a GET would only repeat. Any other unusable answer leads to the GET at the end.
         if answer.is_final_for_head:
             if answer.absent:
                 return None
@@ -160,6 +162,7 @@ class RepositoryRequests(Struct, frozen=True):
         if proof is None:
             return answer
 
+        # If only a renewed token can read the image, the 403 may be due to the old token. `proof` then repeats the request.
         def repeat_as(renewed: SentAs) -> Awaitable[Answer]:
             return self.request(path, what, limit=limit, limit_name=limit_name, accept=accept, sent_as=renewed)
 
@@ -182,7 +185,8 @@ class RepositoryRequests(Struct, frozen=True):
         endpoint, repository, login = self.endpoint, self.repository, self.login
         url, authenticator = call.url, self.transport.authenticator
 
-        # 1. Send the request with the `Authorization` header that the host probably requires. The header may be empty.
+        # 1. Send the request with the `Authorization` header that the caller has chosen (`sent_as`), or else with the header
+        # that the host probably requires. The header may be empty.
         if sent_as:
             header = sent_as.authorization
         else:
@@ -266,7 +270,7 @@ class RepositoryRequests(Struct, frozen=True):
         """Return the address of a path below the repository."""
         # No encoding is needed: the path consists of valid names and digests, or comes encoded from a Link header.
         target = f"/v2/{self.repository.path}/{path}"
-        if "?" in path or "/." in path:
+        if "?" in path or "/." in path:  # a query, or possibly a dot segment such as `/..`
             return self.endpoint.url.join(URL(target, encoded=True))
         return self.endpoint.url.with_path(target, encoded=True)  # faster than `join`, but takes no query
 

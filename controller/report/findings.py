@@ -52,7 +52,7 @@ _CODES_WITH_SPECIFIC_ADVICE: Final = frozenset({Code.NOT_INSTALLED, Code.INTERNA
 OUTCOME_MESSAGES: Final = frozenset({"missing", NOT_MET})
 """Messages that only repeat that a requirement did not pass. `expected` and `found` of the reason have the details."""
 _LONG_DIGEST: Final = re.compile(r"(?<!key:)(?<!x509:)\b(sha(?:256|512):[0-9a-f]{12})[0-9a-f]{52,}\b")
-"""A digest to shorten. The name of a signer stays whole, because users copy it into `knownSigners`."""
+"""A digest to shorten. After `key:` or `x509:` it identifies a signer, and stays whole so that users can copy it."""
 
 
 class Finding(Struct, frozen=True):
@@ -99,9 +99,8 @@ class Finding(Struct, frozen=True):
         cause = reason.cause or reason
         if cause.advice:
             return self.situation.adapt(Step(cause.advice))
-        # `choose_step` searches the text `expected` for keywords. For a definite finding, it looks for the kind of the
-        # trusted signers, such as "OpenPGP key", which is in the reason. For an unknown result, it looks for details such
-        # as the name of a missing setting, which are only in the cause.
+        # `choose_step` picks its advice by keywords in `expected`. A definite finding needs the kind of the trusted signers,
+        # such as "OpenPGP key", which `reason` names. An unknown result needs the missing setting, which `cause` names.
         expected = reason.expected if self.is_definite else cause.expected
         authorities = "\n".join(self.authorities)
         predicate_type = next(iter(self.situation.demand.predicate_types), "")
@@ -110,7 +109,7 @@ class Finding(Struct, frozen=True):
 
     @property
     def why(self) -> str:
-        """The reason in short: without "missing" if the expected evidence is named, and with shortened digests."""
+        """A short text for the reason: what was expected and what was found, with shortened digests."""
         reason = self.reason
         text = str(reason)
         if reason.message == UNDECIDED and reason.found:  # the expected evidence is not the problem
@@ -145,7 +144,7 @@ def shown_outcome(result: RequirementResult) -> Outcome:
     """
     if result.outcome is not Outcome.MISSING:
         return result.outcome
-    # Without any evidence, the message is "missing". It is `NOT_MET` if the authorities have rejected the evidence.
+    # The outcome MISSING has the message `NOT_MET` if evidence was found, but the `checks` of its signer failed.
     has_untrusted_evidence = result.reason is not None and result.reason.message == NOT_MET and bool(result.checks)
     return Outcome.FAILED if has_untrusted_evidence else Outcome.MISSING
 
@@ -157,6 +156,7 @@ def findings(report: Report, effect: Effect) -> tuple[Finding, ...]:
     """
     merged: dict[tuple[Code, str, str, bool], Finding] = {}
     for finding in _each_finding(report, effect):
+        # A finding about the whole image has no platforms, and is not merged with a finding about some platforms.
         key = (finding.reason.code, str(finding.reason), finding.requirement, bool(finding.platforms))
         if key not in merged:
             merged[key] = finding

@@ -115,6 +115,7 @@ class AdmissionHandler:
         if request.method != "POST":
             return error_answers.plain_text(HTTPStatus.METHOD_NOT_ALLOWED, "an AdmissionReview is sent with POST")
         started = asyncio.get_running_loop().time()
+        # The API server waits `total` seconds. The last `margin` seconds are reserved for sending the answer.
         total, margin = read_timeout(request.rel_url.raw_query_string, self._limits)
         call = _Call(path, started, deadline=started + total - margin, cancel_at=started + total - margin / 2)
         self.in_flight += 1
@@ -149,7 +150,7 @@ class AdmissionHandler:
         return web.Response(body=encode(call.header, answer), content_type="application/json")
 
     async def _read_body(self, request: web.BaseRequest, path: str) -> bytes:
-        """Read the body, within the memory budget that all requests share.
+        """Read the body. All bodies that are still arriving share a memory budget.
 
         Memory is reserved as bytes arrive, not by `Content-Length`. Otherwise a client could announce a large body, send
         nothing, and block other requests.
@@ -207,8 +208,8 @@ class AdmissionHandler:
     async def _validate_added(self, call: _Call, review: Review) -> ReviewAnswer:
         """Evaluate the images that the request adds. Images in mode Audit may be finished after the answer."""
         evaluator = self._evaluator
-        # A sidecar injector replaces the placeholder image `auto` in each Pod. In a template, `auto` is evaluated only if
-        # the Pod itself might escape evaluation.
+        # `auto` is a placeholder image that a sidecar injector replaces in each Pod. In a Pod template, it is evaluated only
+        # if `evaluates_auto` returns true.
         subjects = evaluator.table.added_images(review, evaluates_auto=self._pod_may_be_exempt)
         if not subjects:
             return ReviewAnswer(allowed=True)  # the request starts no image that does not run already
@@ -232,16 +233,16 @@ class AdmissionHandler:
         answer = evaluator.make_answer(call.reports)
         is_denied = any(report.verdict is Verdict.DENY for report in call.reports)
         # A last guard against a bug that would admit an image. `_answer` turns the exception into a denial.
-        contradicts_reports = answer.allowed == is_denied
+        contradicts_reports = answer.allowed == is_denied  # admitted despite a denial, or denied without one
         if len(call.reports) != len(subjects) or contradicts_reports:
             raise AssertionError("the answer does not follow from one report per image")
         return answer
 
     def _pod_may_be_exempt(self, subject: Subject) -> bool:
-        """Whether an image must be evaluated in the template, because its evaluation cannot be left to the Pods.
+        """Whether the Pods of a template might not be evaluated, so that this image must be evaluated in the template.
 
-        That is so if the setting `evaluateOwnedReplicaSets` turns such shortcuts off, if the policies are not loaded, or if
-        a policy's conditions could match the template and yet exempt its Pods.
+        A policy whose conditions read the object or the request may match the template and not its Pods. The result is also
+        true while the policies are not loaded, and if the setting `evaluateOwnedReplicaSets` forbids relying on the Pods.
         """
         evaluator = self._evaluator
         snapshot = evaluator.snapshot()
@@ -257,7 +258,7 @@ class AdmissionHandler:
         """
         candidates = [self._evaluator.gate.candidates(subject, snapshot) for subject in subjects]
         for policies in candidates:
-            if policies.has_audit:
+            if policies.has_audit:  # a shortcut: without any policy in mode Audit, no image gets a provisional report
                 return self._audits.provisional(subjects, candidates, snapshot)
         return {}
 
@@ -268,6 +269,7 @@ class AdmissionHandler:
         now = asyncio.get_running_loop().time()
         if snapshot is None or now >= call.deadline:
             return ()
+        # The evaluation should return by `deadline`. If it does not, it is cancelled at the later `call.deadline`.
         deadline = min(now + self._limits.restart_warning_wait, call.deadline)
         try:
             async with asyncio.timeout_at(call.deadline):
@@ -340,7 +342,7 @@ class AdmissionHandler:
             if request_verdict is Verdict.WARN:
                 for exception in policy.exceptions:
                     self._telemetry.excepted.labels(exception.name, str(policy.policy)).inc()
-            # `enforced` is the result if all modes were Enforce.
+            # `enforced` is not a boolean: it is the policy's effect, or the image's verdict, if all modes were Enforce.
             would_deny_if_enforced = policy.enforced is Effect.DENY and policy.effect is not Effect.DENY
             # Count it only if Enforce would change the image's verdict, so not if the image is denied anyway.
             if would_deny_if_enforced and report.enforced is not report.verdict:

@@ -129,8 +129,8 @@ class Overview:
         resources: Policies, exceptions and trusted roots.
         pods: The Pods of the replicas and of the operator.
         leader: The Pod that holds the operator's Lease.
-        certificate: Which certificate was read: the serving certificate, or else its CA.
-        expires: When that certificate expires (POSIX seconds).
+        certificate: The label of the certificate that was read: "serving certificate", "authority in caBundle", or empty.
+        expires: When that certificate expires (POSIX seconds); None if no certificate was read.
         drift: Differences of the webhook configurations that admit more than the chart does.
         checked: Whether the installation check ran, which tests that the API server gets an answer from the webhook.
         failure: Why that check failed.
@@ -170,6 +170,7 @@ class Overview:
             return False
         if signing_overview.problems(self.signing):
             return False
+        # A replica whose metrics could not be read is left out of the comparison.
         replicas_with_metrics = [pod for pod in self.replicas if len(pod.metrics) == len(_METRICS)]
         policy_hashes = {pod.metrics[_POLICY_HASH_METRIC] for pod in replicas_with_metrics}
         return len(policy_hashes) <= 1
@@ -314,7 +315,7 @@ async def _read_certificate(client: ClusterClient, installation: Installation, o
         if certificates:
             overview.certificate, overview.expires = "serving certificate", certificates[0].expires
             return
-    # The Secret has no certificate, or `part` has caught the error from reading it.
+    # This is reached if the Secret has no certificate, or if it could not be read: `overview.part` suppresses that error.
     with overview.part("caBundle"):
         configuration = await _get(client, resources.VALIDATING_WEBHOOKS.path(name=installation.name))
         for hook in configuration.get("webhooks") or ():
@@ -327,8 +328,10 @@ async def _read_certificate(client: ClusterClient, installation: Installation, o
 async def _read_drift(client: ClusterClient, installation: Installation, overview: Overview) -> None:
     """Note in `overview` where the webhook configurations admit more than the chart's rendered configurations.
 
-    The chart stores its rendered configurations in the ConfigMap. If they cannot be read, `MINIMAL_WEBHOOKS` is expected
-    instead: the API server must send Pods to Sigward. This also sets `overview.reverifies`, and runs the installation check.
+    The chart stores its rendered configurations in the installation's ConfigMap. If they cannot be read, the comparison uses
+    `MINIMAL_WEBHOOKS`, which demands only that the API server sends Pods to Sigward.
+
+    The objects that are read here also serve to set `overview.reverifies` and to run the installation check.
     """
     expected = MINIMAL_WEBHOOKS
     with overview.part("configmap"):
@@ -362,8 +365,8 @@ async def _check_installation(
 ) -> None:
     """Note in `overview` whether the webhooks still skip Pods after the first installation, and whether they answer.
 
-    A first installation has an "open start": the match condition named `OPEN_START_CONDITION` makes the webhooks skip Pods
-    while a certain RoleBinding exists. That RoleBinding is deleted once the API server reaches the webhook.
+    A first installation has an "open start", so that an unreachable webhook cannot stop all new Pods: the match condition
+    `OPEN_START_CONDITION` skips Pods until the API server has reached the webhook. A start that is still open is drift.
     """
     if any(entry.get("name") == OPEN_START_CONDITION for hook in hooks for entry in hook.get("matchConditions") or ()):
         with overview.part("open start"):

@@ -1,7 +1,7 @@
 """Fetch the OCI configuration (user, labels, entrypoint) of an image or of its platforms, for the requirement `config`.
 
 A configuration is fetched only if a policy has this requirement. It is read from the repository that the workload names, by
-the digest in the manifest. The bytes of a digest never change, so it is cached without a time limit.
+the digest in the manifest. The bytes of a digest never change, so the cache in memory has no time limit.
 
 A `Layout` holds the manifests that were read for an image, and the policies that match it. A `Caller` is the request that
 needs the image, with its registry client (`source`), namespace and deadline.
@@ -51,10 +51,9 @@ class ImageConfigs:
         self._parser = ThreadPoolExecutor(1, thread_name_prefix="configs")
 
     def start_fetching(self, layout: Layout, caller: Caller) -> Layout:
-        """Return the layout with its `configs`, if a policy needs them.
+        """Start to fetch the configurations if a policy needs them, and return the layout with that task in `configs`.
 
-        They are fetched at the same time as the evidence, so that both have the full time. The task ends by
-        the caller's deadline.
+        The task runs while the caller fetches the evidence (signatures and attestations). It ends by the caller's deadline.
         """
         if not reads_configs(layout.policies) or layout.error:
             return layout
@@ -63,8 +62,8 @@ class ImageConfigs:
     def report_expires(self, layout: Layout, *, passed: bool) -> float:
         """Return until when a report may be cached (POSIX seconds), as far as configurations are concerned.
 
-        A configuration never changes, but a missing configuration may still be pushed. So the report gets the same time to
-        live as evidence.
+        A report may have failed for a missing configuration, which can still be pushed. So a report that depends on
+        configurations expires like a report that depends on evidence: `refusal_ttl` after a failure, else `evidence_ttl`.
         """
         if not reads_configs(layout.policies):
             return math.inf
@@ -75,11 +74,10 @@ class ImageConfigs:
         """Request the manifest again from time to time, so that the configuration stays available for registry outages.
 
         The operator stores the answers of registries, to use them during an outage (`outage.py`). It drops a stored
-        configuration unless the registry has recently answered a request about the image.
+        configuration unless the registry has recently answered a request about the image. But manifests and configurations
+        are cached in memory without a time limit, so they cause no further requests.
 
-        If a policy needs evidence (signatures or attestations), the regular lookups of evidence are such requests, and this
-        method does nothing. Otherwise the registry would never be asked again, because manifests and configurations are
-        cached without a time limit.
+        If a policy needs evidence, this method does nothing: evidence is requested again regularly, and that is enough.
         """
         if layout.configs is None or any(policy.evidence_kinds for policy in layout.policies.evaluated):
             return
@@ -140,6 +138,7 @@ class ImageConfigs:
         if len(content) <= limits.large_payload_bytes:
             config = parse()
         else:
+            # If the lookup times out in this block, the error names this delay and does not blame the registry.
             with current_requesters().waiting(InternalDelay("a long configuration is being read")):
                 config = await asyncio.get_running_loop().run_in_executor(self._parser, parse)
         self._configs.put(key, config, self._clock(), config.weight)
@@ -153,7 +152,8 @@ class ImageConfigs:
 
         if self._shared is None:
             return await fetch(caller.source)
-        # Reuse another replica's answer for this name if it is at most `evidence_ttl` old. Otherwise `fetch` is called.
+        # Unlike the cache in memory, the shared cache needs a maximum age. `fetch` gets a `source` that replays another
+        # replica's answer if that is at most `evidence_ttl` old, and otherwise a `source` that asks the registry.
         name = ("config", str(repository), str(descriptor.digest), str(descriptor.size))
         content, _ = await self._shared.run(caller, AcceptedAnswers(name, self._settings.cache.evidence_ttl), fetch)
         return content

@@ -1,11 +1,12 @@
 """Resolve image references to digests, and read the manifests that an index lists.
 
-A tag may move, so its digest is cached for `cache.tagTtl`. The bytes of a digest never change, so manifests are cached
-without a time limit. Failed lookups are never cached.
+Two caches are in memory. A tag may move, so its digest is cached for `cache.tagTtl`. The bytes of a digest never change, so
+manifests are cached without a time limit. Failed lookups are never cached. Replicas may also share the registry's answers
+through a third cache, `shared`, in which every answer has a maximum age.
 
 A digest is *announced* if the registry only stated it in a header, and *read* if Sigward fetched the manifest and hashed it.
 An announced digest is enough if it will be written into the Pod (*pinning*), because then the node runs exactly the digest
-that was verified. A Pod that is evaluated with its tag needs a digest that was read.
+that was verified. A Pod that still has only its tag when it is evaluated is *unpinned*, and needs a digest that was read.
 
 A registry *blocks* an image if it refuses to serve it by a rule of its own, for example because of vulnerabilities.
 """
@@ -148,8 +149,8 @@ class DigestResolver:
     def tag_expires(self, source: Source, reference: Reference, digest: Digest, *, in_pod: bool) -> float:
         """Return until when `reference` is known to name `digest` (POSIX seconds); 0 if the tag has moved since.
 
-        The caller caches its report until then. `in_pod` says that the report is for a Pod, and needs a digest that was
-        read. The result is then also 0 if the cached digest is only announced.
+        The caller caches its report until then. `in_pod` says that the report is for an unpinned Pod. The result is then
+        also 0 if the cached digest is only announced.
         """
         if reference.digest:
             return math.inf
@@ -194,9 +195,9 @@ class DigestResolver:
     async def platforms(
         self, caller: Caller, repository: Repository, index: Resolved, *, is_volume: bool = False
     ) -> tuple[PlatformManifest, ...]:
-        """Read the manifest of every entry that a node can start, or mount if the image `is_volume`.
+        """Read the manifest of every platform. Artifacts are left out, unless the image is mounted (`is_volume`).
 
-        The type that the index states for an entry is only a hint, so the manifest itself decides.
+        Only the manifest itself shows whether it is an artifact. The media type that the index states for it is not trusted.
         """
         limit = self._settings.limits.platforms_per_index
         if len(index.platforms) > limit:
@@ -230,22 +231,20 @@ class DigestResolver:
         return PlatformManifest(name, manifest, digest)
 
     async def _is_artifact(self, caller: Caller, repository: Repository, manifest: Resolved) -> bool:
-        """Whether no runtime would start this manifest.
+        """Whether this manifest is an artifact, such as an SBOM, which no runtime would start.
 
-        Both must be true: the manifest has the media types of an artifact, and its configuration has no platform or file
-        system. `artifact_config` is the descriptor of that configuration; it is None for any other media types.
-
-        The manifest cache holds only `Resolved` values. So the answer is cached as a copy of the manifest under a separate
-        key: the copy keeps `artifact_config` for True, and has None there for False.
+        An artifact has the media types of an artifact, and a configuration without a platform or a file system.
 
         Raises:
             Undecided: Its configuration was not read in time.
         """
         config = manifest.artifact_config
-        if config is None:
+        if config is None:  # the manifest does not have the media types of an artifact
             return False
-        if runnable.is_empty(config):
+        if runnable.is_empty(config):  # the digest is that of a well-known empty configuration
             return True
+        # The configuration must be fetched. The result is cached under its own key in `_manifests`, which holds only
+        # `Resolved` values. So `classify` returns a manifest, and removes its `artifact_config` if it is not an artifact.
         key = (caller.source.scope, repository, manifest.digest, "config")
 
         async def classify() -> Resolved:
@@ -281,17 +280,21 @@ class DigestResolver:
             cache.put(key, resolved, since)
             return resolved
 
+        # `key` identifies the entry in the memory `cache`, and `shared_name` the answer in the shared cache.
         kind = "digest" if digest_suffices else "manifest"
-        name = (kind, str(reference.repository), str(reference.digest or reference.wanted_tag))
-        ttl = self._settings.cache.evidence_ttl if reference.digest else self._settings.cache.tag_ttl
-        # Announced and read digests are shared under different names, but fill the same local entry. Accept no shared answer
-        # that is older than this entry, or the tag could move back to a previous digest.
-        earlier = cache.get(key)
-        not_before = earlier.since if earlier else 0.0
+        shared_name = (kind, str(reference.repository), str(reference.digest or reference.wanted_tag))
+        max_age = self._settings.cache.evidence_ttl if reference.digest else self._settings.cache.tag_ttl
+        # A tag has one `key`, but two shared names, one per `kind`. The answer under this name may be older than the entry
+        # that the other name has filled. Such an answer is not accepted, or the tag could move back to a previous digest.
+        in_memory = cache.get(key)
+        not_before = in_memory.since if in_memory else 0.0
         if self._blocked.find(caller.source, reference):
             not_before = math.inf  # accept no shared answer: only the registry can lift its block
         fetch_from_source = partial(self._fetch, reference, digest_suffices=digest_suffices)
-        resolved, shared_at = await self._shared.run(caller, AcceptedAnswers(name, ttl, not_before), fetch_from_source)
+        # `shared_at` is the time of another replica's answer, or None if this replica has asked the registry.
+        resolved, shared_at = await self._shared.run(
+            caller, AcceptedAnswers(shared_name, max_age, not_before), fetch_from_source
+        )
         cache.put(key, resolved, since if shared_at is None else shared_at)
         return resolved
 

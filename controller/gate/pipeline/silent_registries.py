@@ -1,13 +1,13 @@
 """Evaluate images without waiting for a registry that is known not to answer (ADR 0057).
 
-A *gate* evaluates images (*subjects*) against the policies. The webhook replicas and the operator use this one. *Earlier
-evidence* is signatures and attestations that were cached or stored before an outage.
+A slow or failed lookup makes a registry a *suspect*: Sigward starts to probe it (`registry/silence.py`). The registry is
+*silent* while it answers no probe. Without this module, every Pod would wait for a silent registry until its deadline.
 
-Only the waiting is left out: a lookup starts as usual, but the request gets at once the timeout that it would otherwise get
-at its deadline. `OutageGate` then decides whether earlier evidence may be used, as in every outage.
+A *gate* evaluates images (*subjects*) against the policies. With the gate in this module, a lookup in a silent registry
+starts as usual, but times out at once. As after any timeout, the base class `OutageGate` then decides whether to use
+*earlier evidence*: signatures and attestations that were cached or stored before the outage.
 
-A registry is *silent* if it does not answer Sigward's own probes (`registry/silence.py`). A slow or failed lookup makes it a
-*suspect*, which starts the probes. Without this gate, every Pod would wait until the deadline during such an outage.
+The gate runs in the webhook replicas (`is_replica`), which admit Pods, and in the operator, which checks running images.
 """
 
 import asyncio
@@ -35,8 +35,7 @@ class SilenceAwareGate(OutageGate):
     """Starts probes for slow registries, and admits images with earlier evidence at once while their registries are silent.
 
     Attributes:
-        unawaited: Describes the lookups in silent registries. Inside `not_awaiting(unawaited)`, they time out at once. The
-            operator uses this for all its work, because it admits nothing.
+        unawaited: Describes the lookups in silent registries. Inside `not_awaiting(unawaited)`, they time out at once.
     """
 
     def __init__(
@@ -62,7 +61,8 @@ class SilenceAwareGate(OutageGate):
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
     ) -> tuple[Report, ...]:
         """Return a report for every subject, in order."""
-        # The operator already calls this inside `not_awaiting`. And while no host is probed, no registry is silent.
+        # The operator calls this inside its own `not_awaiting`, so even `_evaluate_waiting` skips its waits for silent
+        # registries. A replica needs the rest of this method only while a host is probed: otherwise no registry is silent.
         if not self._is_replica or not self._hosts.is_probing:
             return await self._evaluate_waiting(subjects, snapshot, source, deadline)
         is_silent = [self._has_only_silent_registries(subject, snapshot) for subject in subjects]
@@ -110,7 +110,7 @@ class SilenceAwareGate(OutageGate):
         finally:
             timer.cancel()
         for subject, report in zip(subjects, reports, strict=True):
-            # A report that may be cached is never from an outage, so the first test is only a shortcut.
+            # `cached_until` is a fast test before `is_outage`: it is 0 for every report from an outage.
             if not report.cached_until and is_outage(report, UNANSWERED):
                 self._suspect_registries([subject], snapshot)
         return reports

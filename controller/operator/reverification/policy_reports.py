@@ -32,7 +32,7 @@ _RETRY: Final = 30.0
 """Seconds before a failed read of the APIs or reports, or a failed deletion of obsolete reports, is repeated."""
 _WORST_FIRST: Final = ("fail", "error", "warn", "pass")
 _UNKNOWN_HASH: Final = ""
-"""Stands for a report of an earlier leader. It equals no hash, so that report is rewritten or deleted."""
+"""Stands for a report that was already in the cluster. It equals no real hash, so the report is rewritten or deleted."""
 _LOG: Final = logging.getLogger("sigward.reports")
 
 
@@ -48,7 +48,7 @@ class ReportResult(Struct, frozen=True):
 
 
 ResultsOf = Callable[[Collection[str] | None], Mapping[str, Sequence[ReportResult]]]
-"""Returns the results by namespace, for the given namespaces, even those without results. None selects all with results."""
+"""Returns the results by namespace. Every given namespace is a key, even without results. None asks for all results."""
 
 
 class Reports:
@@ -157,7 +157,7 @@ class Reports:
         self._written_hashes[namespace] = digest
 
     async def _delete_obsolete(self) -> None:
-        """Delete our reports of the API that is no longer used, because they are no longer updated."""
+        """Delete Sigward's reports in `_obsolete_apis`. An API stays in that list if its reports could not be deleted."""
         obsolete, self._obsolete_apis = self._obsolete_apis, ()
         for resource in obsolete:
             try:

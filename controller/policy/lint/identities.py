@@ -4,9 +4,10 @@ The *subject* of a CI workflow is `https://github.com/OWNER/REPOSITORY/.github/w
 its *head* is the part before the `@`. Every user of github.com and gitlab.com can register an owner. So the regex
 `https://github.com/acme.*` is a mistake: it also matches the workflows of `acme-evil`.
 
-`lint/authorities.py` calls the public functions. They use two heuristics: they look for wildcards in the owner's part of the
-pattern, and they try example subjects on it. In the examples, `zq` stands for a name that another person can register.
-Tenants write the patterns, so the work is limited: `spend` counts steps, and raises when too many are used.
+The argument `subject` is the policy's pattern for subjects. The checks look for wildcards in the owner's part of the
+pattern, and try example subjects on it. In the examples, `zq` stands for a name that another person can register.
+
+A pattern may come from an untrusted user, so the work is limited: `spend` counts steps, and raises when too many are used.
 """
 
 import re
@@ -147,7 +148,7 @@ def _regex_has_wildcard_owner(rest: str) -> bool:
 
 
 def _is_wildcard(token: str) -> bool:
-    """Whether a token of a regular expression stands for more than a single fixed character."""
+    """Whether a token of a regular expression allows arbitrary names. `?` does not: `acmes?` allows two fixed names."""
     if token.startswith("["):
         return not _SAME_LETTER.fullmatch(token)
     if token.startswith("\\"):
@@ -283,8 +284,8 @@ def is_impossible_issuer(issuer: IdentityPattern) -> bool:
 def is_impossible_subject(subject: IdentityPattern, issuer: IdentityPattern) -> bool:
     """Whether no workflow of the issuer can have this subject. This reports only certain cases, for known issuers.
 
-    Usually, the user copied a regular expression from a cosign command. Cosign searches for it anywhere in the subject, but
-    here the whole subject must match.
+    The usual cause is a regular expression copied from a cosign command. Cosign searches for it anywhere in the subject, but
+    Sigward matches the whole subject. So `https://github.com/acme/` works in cosign, and matches nothing in Sigward.
     """
     text = subject.text.replace("\\", "").removeprefix("^")
     host = _find_workflow_host(text, issuer)
@@ -296,6 +297,7 @@ def is_impossible_subject(subject: IdentityPattern, issuer: IdentityPattern) -> 
         ends_with_slash = text.rstrip("$").endswith("/")
         cannot_match_a_ref = frozenset("*+{@").isdisjoint(text)  # it has neither an @ nor a repetition
         return ends_with_slash or cannot_match_a_ref
+    # A glob or an exact text must spell out the structure of a subject: its `@` and its slashes.
     path = text.removeprefix(f"https://{host}")
     # A subject of GitLab has `//` between the project and the file. A glob may write it as `/*/`.
     has_file_separator = host != "gitlab.com" or re.search(r"/\*?/", path) is not None

@@ -1,13 +1,14 @@
 """Translates the `verifyImages` rules of Kyverno's ClusterPolicy and Policy into drafts of Sigward's policies.
 
 A policy has rules, and a rule has a list `verifyImages`. An item of this list (called `check` here) names images, and the
-signers (attestors) and attestations that they need. An item becomes a draft per alternative in the rule's `match`,
-and further drafts for namespaces in which it is enforced by an override. `kyverno_cel` shares the public functions.
+signers (attestors) and attestations that they need. A rule's `match` selects workloads by one or more alternatives, and an
+item becomes a draft for each alternative. An *override* (`validationFailureActionOverrides`) changes the action for some
+namespaces. An override that enforces adds further drafts.
 
 A *draft* is a future Sigward policy, and `run` collects the drafts and the notes for the user. `run.stricter` and
-`run.laxer` note that the translation refuses or admits more images than the original. A check that cannot be translated
-*blocks* its draft, which then refuses all its images until a person completes it. `run.attempt` blocks the draft if the code
-inside it cannot translate a part. A field that is never read blocks, too; `mark_read` prevents that for a harmless field.
+`run.laxer` note that the translation refuses or admits more images than the original. A part that cannot be translated
+*blocks* its draft, which then refuses all its images until a person completes it. `with run.attempt` does this for errors in
+its body. A `Node` is a field of the original. A field that is never read blocks, too, unless `mark_read` exempts it.
 
 To *pin* a Pod means to add the verified digest to the names of its images.
 
@@ -110,7 +111,7 @@ def add_drafts(run: Translation, base: Draft, options: Node, narrower: Sequence[
     if not drafts:
         run.note(base.node, "this refuses no image, so it needs no policy", "Sigward pins only images that a policy checks")
     for draft in drafts:
-        # A draft with a namespace becomes a TrustPolicy. That lacks these two features, so they are reported and removed.
+        # A draft with a namespace becomes a TrustPolicy, which has no `namespaceSelector` and no signature repositories.
         if draft.namespace and (draft.selectors.get("namespaceSelector") or any(draft.repositories)):
             problem = "a TrustPolicy selects no namespaces and reads no further repositories"
             run.stricter(draft.node, problem, "write a ClusterTrustPolicy for these")
@@ -155,7 +156,7 @@ def _scope(run: Translation, glob: Node, naming: scopes.Naming) -> scopes.Import
 def _translate_rule(run: Translation, document: Node, rule: Node, name: str) -> None:
     """Add the drafts for all items of a rule's `verifyImages`."""
     spec = document["spec"]
-    # The first two change no verdict. `context` defines variables, which are reported where a key or condition uses them.
+    # These fields need no translation. A variable from `context` is handled where a key or a condition uses it.
     for field in ("skipBackgroundRequests", "reportProperties", "context"):
         rule[field].mark_read()
     for other in ("mutate", "validate", "generate"):
@@ -225,8 +226,8 @@ def _enforcing_copies(run: Translation, draft: Draft, overrides: Iterable[Node])
 
 def _add_requirements(run: Translation, draft: Draft, check: Node, context: Node) -> None:
     """Add the signers, signatures and attestations of the item `check` to the draft. `context` has the rule's variables."""
-    # `SigstoreBundle` gets two notes. Stricter: Kyverno takes any bundle for a signature, even one with only provenance.
-    # Laxer: Kyverno reads only bundles, and Sigward reads the other formats, too.
+    # With `SigstoreBundle`, Sigward is stricter: Kyverno takes any bundle for a signature, even one with only provenance.
+    # Sigward is also laxer: it accepts signatures in other formats, too.
     if check["type"].choice("Cosign", "SigstoreBundle", "Notary") == "SigstoreBundle" and check["attestors"].value:
         kyverno_attestations.report_bundles(run, check["attestors"])
     if check["type"].text() == "SigstoreBundle":

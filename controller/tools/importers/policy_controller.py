@@ -8,7 +8,7 @@ The controller's ConfigMap sets the action for images that no policy matches.
 may admit more. A check that cannot be translated *blocks* its draft, which then refuses every image that it matches.
 `with run.attempt(node, draft)` turns an `UntranslatableError` into a note, and blocks the draft if one is given.
 A field that is never read might be a check, so it blocks the draft, too. `mark_read` declares a field as handled.
-`roots` has the `spec` of the original TrustRoots, by name.
+A `Node` is a field of the original. `roots` has the `spec` of the original TrustRoots, by name.
 
 The meaning of the fields is from https://github.com/sigstore/policy-controller/tree/v0.13.1 (pkg/apis/glob/glob.go,
 pkg/webhook/validator.go).
@@ -100,7 +100,8 @@ def _add_policy(run: Translation, document: Node, roots: Mapping[str, Node]) -> 
 
     entries = list(spec["match"].mark_read())
     pod_selectors = [selectors.terms(entry["selector"]) for entry in entries if _is_for_pods(entry)]
-    # Sigward's objectSelector sees the labels of Pods, so it is equivalent only if every entry of `match` is for Pods.
+    # The entries of `match` are alternatives, so each becomes a draft. Sigward's objectSelector sees only Pod labels.
+    # If an entry is for another kind, a single draft without a selector applies to all workloads.
     if entries and len(pod_selectors) == len(entries):
         for terms in pod_selectors:
             run.add(replace(draft, selectors={"objectSelector": terms}))
@@ -109,7 +110,8 @@ def _add_policy(run: Translation, document: Node, roots: Mapping[str, Node]) -> 
     matches_every_pod = not entries or any(not terms for terms in pod_selectors)
     if matches_every_pod:
         return images
-    # The original checks only some workloads. Excluding its images would admit them unchecked in all other workloads.
+    # The original checks these images only in some workloads, and treats them as unmatched in the others. An exclusion from
+    # the draft for unmatched images would apply to all workloads, so return no images.
     problem = "the policy applies to every kind of workload, and its images still count as unmatched"
     run.stricter(spec["match"], problem, "narrow match, and exclude the images from policy-controller-unmatched")
     return []
@@ -141,8 +143,8 @@ def _add_authorities(run: Translation, draft: Draft, authorities: Node, roots: M
         with run.attempt(node):
             authority = _authority(run, draft, node, roots)
             attestations = [_attestation(run, draft, item) for item in node["attestations"]]
-            # A further authority becomes an alternative only if it demands the same as the first, and at most one
-            # attestation. With two, Sigward would accept them from different authorities, and the original would not.
+            # `names` collects the authorities of which any one suffices. They must all demand the same single attestation,
+            # or none. With two attestations, Sigward would accept them from different authorities, unlike the original.
             is_compatible = attestations == required_attestations and len(required_attestations) <= 1
             if names and not is_compatible:
                 problem = "this alternative is left out: Sigward has no choice between sets of requirements"
@@ -206,7 +208,7 @@ def _log_root(run: Translation, authority: Node, roots: Mapping[str, Node]) -> s
     # For a policy of API version v1beta1, policy-controller ignores a `ctlog` without `url`
     # (pkg/apis/policy/v1alpha1/clusterimagepolicy_conversion.go).
     run.stricter(reference, "policy-controller ignores a ctlog without url in v1beta1", "check that you sign with a log")
-    # Ignore it too if it only repeats the root of the keyless CA. For any different root, the log is still demanded.
+    # Like the original, demand no log if the reference only repeats the root of the keyless CA. A different root is kept.
     if authority["keyless"]["trustRootRef"].text() == reference.text():
         return ""
     return log_root
@@ -226,6 +228,7 @@ def _keyless(run: Translation, draft: Draft, authority: Node, log_root: str, roo
         raise UntranslatableError(
             authority, "CA, log and timestamps have different trusted roots", sigstore.TRUST_ROOT_ADVICE
         )
+    # `keys` lists the CAs and logs of the original TrustRoot. GitHub's instance has neither a Rekor log nor a CT log.
     keys = roots[reference.text()]["sigstoreKeys"] if reference.text() in roots else None
     lacks_logs = root == GITHUB or bool(keys and not keys["tLogs"].value)
     lacks_ct_logs = root == GITHUB or bool(keys and not keys["ctLogs"].value)
@@ -236,7 +239,8 @@ def _keyless(run: Translation, draft: Draft, authority: Node, log_root: str, roo
         raise UntranslatableError(node, "the TrustRoot has no log for SCTs", "add ctLogs, or set insecureIgnoreSCT")
     if ignores_sct and not lacks_ct_logs:
         run.leave_out(node, ["insecureIgnoreSCT"], "an SCT is needed if the trusted root has CT logs", NoteLevel.STRICTER)
-    # Sigward accepts either a log entry or a timestamp as proof of the signing time.
+    # Sigward accepts either a log entry or a timestamp as proof of the signing time. `has_equivalent` says whether that is
+    # as strict as the original. If not, the draft is blocked.
     if timestamp:
         # The original demands a timestamp. Sigward does so only if the root has no log.
         has_equivalent = lacks_logs
@@ -248,7 +252,7 @@ def _keyless(run: Translation, draft: Draft, authority: Node, log_root: str, roo
     if not has_equivalent:
         run.block_missing_check([draft], timestamp or node, "signing-time")
     identities = [signers.identity(run, item) for item in node["identities"]]
-    # An authority that demands a timestamp gets `transparencyLog: Optional`.
+    # If the original demands a timestamp, that proves the signing time, so no log entry is demanded.
     return signers.keyless_authority(run, node, identities, root, log=not timestamp)
 
 

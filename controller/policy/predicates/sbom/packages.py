@@ -4,7 +4,9 @@ A `DeniedPackage` is one entry of the policy, such as `pkg:npm/lodash@<4.17.21`.
 with all entries: by its package URL, by the source package that it is built from, and by its plain name. In doubt, a
 component is denied. The methods `candidates_by_…` search many components at once, to find the few that need `hits`.
 
-The *short name* of a package lacks the namespace: `log4j-core` for `org.apache.logging.log4j/log4j-core`.
+The *short name* of a package lacks the namespace: `log4j-core` for `org.apache.logging.log4j/log4j-core`. The namespace of a
+Java archive is its *group*. A *generator* is the tool that wrote the bill, such as Syft. It may have to guess a group.
+The *plain name* of a component is its field `name`. `kind` is the type of a package URL, such as `npm`.
 """
 
 import re
@@ -88,7 +90,7 @@ class DeniedPackage(Struct, frozen=True):
     ) -> DenialMatch | None:
         """Return the match if this entry denies the package, else None.
 
-        If the component states a different version than its package URL, both versions must be permitted.
+        `component_version` is the version that the component states beside its package URL. Either version can match.
         `is_group_certain` says that the group of a Java archive is not a generator's guess.
         """
         if package.kind != self.kind or not self._matches_name(package, is_group_certain=is_group_certain):
@@ -124,7 +126,7 @@ class DeniedPackage(Struct, frozen=True):
         is_only_wildcard = not short_name.strip("*")  # `org.acme/*` must not deny every archive without a group
         if not is_only_wildcard and java_groups.lacks_group(package):
             return True
-        # The archive states another group. A certain group is no wrong guess, and a pattern cannot be tested for similarity.
+        # The archive states another group. It matches only if it may be a wrong guess for a denied group without `*`.
         if is_group_certain or "*" in group:
             return False
         # With a pattern such as `org.ow2.asm/*`, the matching short name proves little: the group must be nearly equal.
@@ -218,7 +220,7 @@ class DeniedPackages:
             yield from self._purl_hits(package, component) or self._source_hits(package, component.source)
         if component.is_described_image:  # the image `nginx:latest` is not a package `nginx` of an unknown version
             return
-        # Check the plain name, too, unless it only repeats a package URL.
+        # Check the plain name, too, unless it repeats the name in a package URL, or is only an alias for that package.
         for package in packages:
             if package.has_name(component.name) or _is_npm_alias(package, component.reference):
                 return
@@ -298,7 +300,7 @@ class DeniedPackages:
         return positions
 
     def _wildcard_candidates_by_purl(self, purls: Sequence[str]) -> set[int]:
-        """Return the positions of the package URLs that may match a wildcard entry, or have an unregistered type."""
+        """Return the positions of the package URLs that may match a wildcard entry, or have a non-standard type."""
         keys = _search_keys(purls)
         positions: set[int] = set()
         searches = {(f"pkg:{entry.kind}/", entry.search_text) for entry in self._wildcard_entries}
@@ -311,14 +313,16 @@ class DeniedPackages:
 
 
 def _packages_of(component: Component) -> list[PackageUrl]:
-    """Return the valid package URLs of a component, and further spellings of a name with `#`, which could hide a package."""
+    """Return the valid package URLs of a component. A name with `#` is also returned without its `#` parts."""
     packages = []
     for purl in component.purls:
         package = parse_purl(purl)
         if package:
             packages.append(_complete_name(package, component.name))
     with_hash = [package for package in packages if "#" in package.name]
-    if with_hash:  # `shop##2/web` is also checked as `shop/web`, and as `shop`
+    # Generators take names from files such as Tomcat's `shop##2.war`, which is version 2 of `shop`. So that an entry for
+    # `shop` matches, `shop##2/web` is also checked as `shop/web`, and as `shop`.
+    if with_hash:
         packages += [replace(package, name=re.sub("#[^/]*", "", package.name)) for package in with_hash]
         packages += [replace(package, name=package.name.partition("#")[0]) for package in with_hash]
     return packages
