@@ -96,7 +96,8 @@ class RegistryClient:
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
-        # `data` has the payload of a cosign signature if the caller could compute it from the image's name and digest.
+        # The payload of a cosign signature can often be predicted from the image's name and digest. The caller then puts it
+        # into `descriptor.data`, which saves the download.
         if descriptor.data is not None and len(descriptor.data) <= limit:
             descriptor.digest.check(descriptor.data, "predicted payload")
             return descriptor.data
@@ -189,8 +190,8 @@ class RegistryClient:
                     note = self._credentials.note(repository_at_host)
                     logins, note = self._transport.with_cloud_login(endpoint, logins, note)
                     requests = RepositoryRequests(self._transport, endpoint, repository_at_host, login=None, note=note)
-                    # A single login needs no choice. But if a pull secret was unreadable, the right login may be in it.
-                    # `_try_logins` then raises that error if the single login gets no content.
+                    # A single login is used directly, unless a pull secret was unreadable (`read_failure`). That secret
+                    # might hold a better login, so `_try_logins` raises `read_failure` instead of reporting absent content.
                     if len(logins.candidates) == 1 and not logins.read_failure:
                         content = await read(requests.with_login(logins.candidates[0]))
                     else:
@@ -212,8 +213,9 @@ class RegistryClient:
     ) -> T | None:
         """Call `read` with several logins until an answer is conclusive. The login that worked last time is tried first.
 
-        Before evidence is read, a login that can read the image is searched for: GitHub answers 404 for content that a
-        login may not read, so the image would seem unsigned. `holds_image` is false for a repository with evidence only.
+        GitHub answers 404 if a login lacks the right to read, so a wrong login would make the image seem unsigned. Before
+        evidence is read, a working login is therefore searched for, unless the transport remembers one (it is *accepted*).
+        `holds_image` is false if the evidence is stored in a separate repository, apart from the image.
 
         Raises:
             Undecided: No login can read the image, or no answer is conclusive.
@@ -223,7 +225,7 @@ class RegistryClient:
         if evidence_of and len(logins.candidates) > 1 and not accepted_logins.accepted_among(access, logins):
             await self._find_login_for_image(requests, access, logins, evidence_of, holds_image=holds_image)
         # With `search`, only one read at a time tries the logins, and concurrent reads wait for its result. Reads of
-        # evidence do not need this: they have already shared `_find_login_for_image` if the login was in doubt.
+        # evidence do not need this, because their search is `_find_login_for_image` above.
         return await accepted_logins.try_logins(
             access, logins, lambda login: read(requests.with_login(login)), search=evidence_of is None
         )
@@ -231,7 +233,10 @@ class RegistryClient:
     async def _find_login_for_image(
         self, requests: RepositoryRequests, access: RepositoryAccess, logins: Logins, image: Digest, *, holds_image: bool
     ) -> None:
-        """Search for a login that can read the image; the transport remembers it. All reads of a lookup share the search."""
+        """Search for a login that works; the transport remembers it. All reads of a lookup share the search.
+
+        The test reads the image. In a separate repository for evidence there is no image, so the test lists the tags.
+        """
 
         async def test_login(login: Login) -> bool:
             if holds_image:
@@ -254,8 +259,8 @@ class RegistryClient:
                 if is_block(error):
                     raise
             except Undecided as error:
-                # The error is ignored only in a repository with evidence only. The test there lists tags, and a login may
-                # lack that right and still read manifests. `BUSY` comes from Sigward's own limits, and not from the login.
+                # A failure to list tags is ignored, because a login without that right might still read the evidence.
+                # `BUSY` is always raised: Sigward's own limits stopped the test, so it says nothing about the logins.
                 if holds_image or error.reason.code is Code.BUSY:
                     raise
 

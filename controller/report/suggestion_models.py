@@ -1,4 +1,8 @@
-"""The JSON document of `sigward suggest`. The rules of `output_models` apply."""
+"""The JSON document of `sigward suggest`. The rules of `output_models` apply.
+
+The command surveys the signatures and attestations of images, and suggests policies. It rates the result on two scales:
+`Level` counts only the evidence of the images, and `MaturityLevel` also considers enforcement in the cluster.
+"""
 
 from typing import Literal
 
@@ -46,8 +50,8 @@ class UnreadImages(Struct, frozen=True):
 
     registry: str
     code: str
-    problem: str
-    next: str
+    problem: str  # the error message for the first of the `images`
+    next: str  # advice for the user
     images: list[str]
 
 
@@ -85,9 +89,9 @@ class Level(Struct, frozen=True):
     """A step in the adoption of evidence. `missing` is the number of images that need the step `next`."""
 
     level: int
-    name: str
+    name: str  # the goal, such as "All have an SBOM"
     missing: int
-    next: str
+    next: str  # the action that reaches the goal, such as "attest an SBOM"
 
 
 class MaturityLevel(Struct, frozen=True, rename="camel"):
@@ -97,12 +101,12 @@ class MaturityLevel(Struct, frozen=True, rename="camel"):
     name: str
     goal: str
     state: LevelState
-    observed: str
-    not_observable: str
+    observed: str  # a description of what the survey found
+    not_observable: str  # the parts of the goal that a survey cannot check
 
 
 class Maturity(Struct, frozen=True, rename="camel"):
-    """`level` and all below it are reached; null if even the first is unknown. None up to `atMost` is missed."""
+    """The true level lies between `level` (confirmed) and `atMost` (possible). `level` is null if level 1 is unknown."""
 
     level: int | None
     at_most: int
@@ -110,7 +114,7 @@ class Maturity(Struct, frozen=True, rename="camel"):
 
 
 class Suggestion(Struct, frozen=True, rename="camel", tag_field="kind", tag="Suggestion"):
-    """Written by `suggest`. `yaml` contains the policies. `steps` are the `levels` for the fully read images alone."""
+    """Written by `suggest`. `yaml` contains the policies. `levels` counts all images, `steps` only fully read images."""
 
     version: Literal[1]
     exit_code: Literal[0, 1, 3]
@@ -121,11 +125,11 @@ class Suggestion(Struct, frozen=True, rename="camel", tag_field="kind", tag="Sug
     images: list[SurveyedImage]
     policies: list[SuggestedPolicy]
     open_repositories: list[OpenRepository]
-    level: int
-    levels: list[Level]
-    gaps: list[str]
+    level: int  # the last of the `levels` before the first incomplete level
+    levels: list[Level]  # an image that could not be read counts as lacking evidence
+    gaps: list[str]  # the workloads that could not be read
     yaml: str
     maturity: Maturity
-    steps: list[Level]
+    steps: list[Level]  # the same goals as in `levels`, counted without the `unread` images
     unexpected_signers: list[UnexpectedSigner]
     unread: list[UnreadImages]

@@ -111,6 +111,8 @@ class ProxySettings(SettingsPart):
     ca_file: Path | None = Field(
         default=None, description="PEM bundle with the CA of the proxy. It is trusted only for requests through the proxy."
     )
+    # A proxy that resolves a name itself may reach a private address, and an attacker can choose the registry of an image.
+    # So the proxy gets the host name only for a trusted registry. Otherwise it gets a public address that Sigward resolved.
     trusted_registries: tuple[str, ...] = Field(
         default=(),
         description=(
@@ -128,7 +130,9 @@ class ProxySettings(SettingsPart):
 
 
 def check_remap(prefixes: dict[str, str]) -> dict[str, str]:
-    """Check the setting `remap`. Keys and values are a registry, or complete segments of a canonical repository name.
+    """Check the setting `remap`, which maps a mirror (key) to its origin (value): `harbor.example.com/hub: docker.io`.
+
+    Both are prefixes of canonical repository names: a registry host, optionally followed by whole path segments.
 
     Raises:
         ValueError: A prefix is not canonical. It would match no repository, and so silently have no effect.

@@ -29,7 +29,7 @@ def hinted_type(evidence: Evidence) -> str | None:
     The hints are unsigned annotations, the place of storage and the unverified payload, so they only serve to word messages.
     If the evidence has a verification result, call `stated_type`, which prefers the signed type.
     """
-    if evidence.holder:  # a document without a signature of its own, such as an SBOM inside an index
+    if evidence.holder:  # the evidence is an unsigned document, such as an SBOM, and `holder` is the signed object around it
         return evidence.claimed_type or None
     if evidence.format not in {Format.BUNDLE, Format.COSIGN_ATTESTATION}:
         return COSIGN_SIGN_PREDICATE
@@ -48,7 +48,8 @@ def stated_type(result: AuthorityResult) -> str | None:
     """Return the type of a statement: from the signed bytes if a trusted signer has made them, else from its hint."""
     if result.facts:
         return result.facts[0].predicate_type or COSIGN_SIGN_PREDICATE
-    # A refusal has a type only if the signature was valid. It is empty if the statement could not be read.
+    # The `predicate_type` of a refusal is None unless the signature was valid; the hint is then used. It is "" if the
+    # signature was valid but the statement was unreadable; the type is then unknown.
     if isinstance(result.verification, Refused) and result.verification.predicate_type is not None:
         return result.verification.predicate_type or None
     return hinted_type(result.evidence)
@@ -163,8 +164,8 @@ def rejected_lookup_reason(findings: Findings, expected: str) -> Reason | None:
 def too_much_evidence_reason(findings: Findings, expected: str) -> Reason | None:
     """Return a reason if a limit has left attestations unread; otherwise None.
 
-    Callers use it to withhold a pass. A failing statement may be unread: an attacker who can push but not delete could
-    hide it by pushing many more attestations.
+    The requirement must not pass then, because an unread attestation might fail it. Otherwise an attacker could hide a
+    failing scan by pushing attestations until the limit is reached.
     """
     for gap in findings.rejected_gaps:
         if gap.hides_attestations:

@@ -38,8 +38,8 @@ from controller.policy.compile.requirements import CompiledAttestation, Compiled
 from controller.policy.predicates.image_config import ImageConfig
 
 _ASKED_LATE: Final = Reason(Code.BUSY, "no time was left to read the platforms; the next attempt starts with them")
-"""Replaces the timeout of a registry that was asked late. If we reported that as an outage, a tenant could use up the time
-with a slow policy, and `onUnavailable: Warn` would admit the image."""
+"""Replaces a timeout if Sigward had used much of the request's time before it asked the registry. If that counted as an
+outage, a tenant could use up the time with a slow policy, and `onUnavailable: Warn` would admit the image."""
 
 _COMPLETE: Final = Depth.PLATFORM_EVIDENCE
 """The greatest depth. A layout also gets it if nothing is left to read: for a single image, or after an error."""
@@ -140,7 +140,11 @@ class Layout(Struct, frozen=True):
 
 
 class Layouts:
-    """Reads layouts. With `explains`, it names the platforms of an index in every report, and not only in refusals."""
+    """Reads layouts.
+
+    `entries` is the size of the cache of needed depths. With `explains`, manifests that only improve a message are read for
+    every result, even for a pass.
+    """
 
     def __init__(self, digests: DigestResolver, entries: int, *, explains: bool) -> None:
         self._digests = digests
@@ -170,10 +174,10 @@ class Layouts:
         return await self._read_to_depth(caller, layout, max(minimum_depth, last_needed_depth))
 
     async def read_manifest_for_outage(self, caller: Caller, layout: Layout) -> Layout:
-        """Read the manifest in advance if a requirement's documents may name platforms.
+        """Read the manifest while the registry answers, so that it is cached during a later outage.
 
-        This prepares for an outage, in which the manifest cannot be fetched. A verdict on incomplete evidence then depends
-        on whether the image is an index, because an unread document might be about a platform.
+        This is needed only for documents that name the digest which they describe (`reads_image_digests`). In an index, such
+        a document might describe a single platform. Only the manifest tells whether the image is an index.
         """
         for policy in layout.policies.evaluated:
             for requirement in policy.requirements:
@@ -232,7 +236,7 @@ class Layouts:
         if depth <= layout.depth:
             return layout
         try:
-            # `revocable=True` would refuse an index with an unsupported child digest. Only revocation checks need that.
+            # Reads the manifest and its nested indexes. `revocable=False`: no children are checked for revocation here.
             manifest = await self._digests.with_children(caller, layout.reference, layout.manifest, revocable=False)
         except (Refused, Undecided) as error:
             return replace(layout, depth=_COMPLETE, error=error)
@@ -321,7 +325,7 @@ def _combines_index_and_platforms(policies: MatchedPolicies) -> bool:
 
 
 def _reads_documents(policies: MatchedPolicies) -> bool:
-    """Whether a policy accepts unsigned documents (`storedAs`)."""
+    """Whether a policy accepts documents that are not attestations (`storedAs`), such as BuildKit's SBOM in an index."""
     return any(policy.document_places for policy in policies.evaluated)
 
 

@@ -6,9 +6,9 @@ A compilation does no I/O, so these objects reach it in three steps:
 2. The caller fetches them, reduces them with `keep_referenced_texts`, and adds them to the documents.
 3. The compilation reads the texts from `ReferencedObjects`, which records every read.
 
-A *document* is a Kubernetes object as parsed JSON, from a directory or a cluster. The *snapshot* (all compiled policies)
-depends only on the documents. In this module, a *key* is a key in an object's `data`; only a *KMS key* is a cryptographic
-key. `policy_namespace` is the namespace of a TrustPolicy, and empty for cluster-scoped resources.
+A *document* is a Kubernetes object as parsed JSON, from a directory or a cluster. In this module, a *key* is a key in an
+object's `data`, and a *text* is its value. Only a *KMS key* is a cryptographic key. `policy_namespace` is the namespace of a
+TrustPolicy, and empty for cluster-scoped resources.
 """
 
 import hashlib
@@ -189,7 +189,7 @@ ReferencedTexts = Mapping[str, Mapping[str, str | Reason]]
 
 
 def keep_referenced_texts(value: Mapping[str, Any], keys: MaxBytesByKey, *, secret: bool) -> ReferencedTexts:
-    """Return only the referenced texts of an object, and leave out texts that are too long."""
+    """Reduce the Secret or ConfigMap `value` to the texts in `keys`. A text that is too long is replaced by a `Reason`."""
     texts: dict[str, dict[str, str | Reason]] = {}
     for field, is_base64 in _is_base64_by_field(secret=secret).items():
         for key, max_bytes in keys.items():
@@ -252,8 +252,8 @@ class ReferencedObjects:
 
     Every read is recorded for two purposes:
 
-    - `used_hashes` covers all reads. It is part of the snapshot's fingerprint, the hash by which replicas are compared.
-    - `recording_inputs` covers the reads of a single policy. The cache compiles the policy again only if an input changed.
+    - `used_hashes` covers all reads. It is part of the hash that shows whether replicas have the same compiled policies.
+    - `recording_inputs` covers the reads of a single policy. The compiled policy is reused until such an input changes.
     """
 
     __slots__ = ("_hash_by_source", "_input_versions", "_kms_keys", "_objects")
@@ -299,7 +299,7 @@ class ReferencedObjects:
 
     @contextmanager
     def recording_inputs(self) -> Iterator[dict[ExternalInput, InputVersion]]:
-        """Record the external inputs that are read within the context, including trusted roots."""
+        """Yield a dictionary that collects the inputs of all `record_input` calls within the context."""
         outer_inputs, self._input_versions = self._input_versions, {}
         try:
             yield self._input_versions
@@ -316,7 +316,7 @@ class ReferencedObjects:
         return input_versions.get(source)
 
     def record_input(self, source: ExternalInput, version: InputVersion) -> None:
-        """Record an external input."""
+        """Record a read. Trusted roots are read by `Roots` (`roots.py`), which reports them here too."""
         self._input_versions[source] = version
 
     @property

@@ -87,8 +87,8 @@ def read_scope(run: Translation, node: Node, name: str) -> scopes.ImportedScope:
         scope = scopes.ImportedScope.exactly(*filter(scopes.is_pattern, (canonical, f"{canonical}/**")))
     if registry == host:
         return scope
-    # The scope has a spelling such as `index.docker.io`. Sigward applies it to `docker.io` too, and the original may not.
-    # So its images are checked, but wider scopes do not exclude them.
+    # The host is an alias such as `index.docker.io`, which Sigward reads as `docker.io`. The original might apply a wider
+    # scope to images of `docker.io` instead. So no image is *certainly* in this scope, and the wider drafts apply as well.
     run.stricter(node, f"Sigward reads {host} as {registry}, so this scope exempts nothing", f"write {registry}")
     return scopes.ImportedScope(possible=scope.possible, certain=())
 
@@ -130,10 +130,10 @@ def signed_name(run: Translation, draft: Draft, node: Node, kind: str, remap: No
     """Translate `signedIdentity`, which says how the image name inside a cosign signature must match the image.
 
     Return the value for Sigward's `signedName`, which compares only the repository; empty if the name is not compared.
-    `kind` is the type of the `signedIdentity`, and `remap` has the prefixes of `remapIdentity`.
+    `node` is the `signedIdentity`, and `kind` is its type. `remap` is the field that contains `prefix` and `signedPrefix`.
     """
-    # With `--without signed-name`, the user gives up the comparison, and `block_missing_check` only notes that. Without
-    # this flag, it blocks the draft, because Sigward cannot compare names in the way of this `kind`.
+    # The name is not compared in two cases. If the user passed `--without signed-name`, `block_missing_check` only adds a
+    # note. Otherwise Sigward does not support this `kind`, and the call blocks the draft.
     if "signed-name" in run.without or kind not in _COMPARED_BY_REPOSITORY:
         run.block_missing_check([draft], node.mark_read(), "signed-name")
         return ""
@@ -193,8 +193,8 @@ def _sigstore_authority(run: Translation, draft: Draft, node: Node) -> Json:
     ca = "\n".join(map(signers.as_text, _read_contents(run, fulcio, "ca")))
     if further_rekor_keys and not rekor:  # the first of several keys is empty, which would turn off the log check
         raise node.invalid("a public key of Rekor in each file")
-    # policy.json has no field for the address of Rekor, so `node.absent()` gives an empty one. It also checks no SCT (the
-    # proof that a certificate is in a CT log).
+    # policy.json has no field for the address of Rekor, so `node.absent()` gives an empty one. `sct` is off because
+    # podman does not check that a certificate is in a certificate transparency log.
     instance = sigstore.Instance(
         node.absent(), log=bool(rekor), sct=False, rekor=rekor, further_rekor=further_rekor_keys, fulcio=ca
     )

@@ -2,7 +2,7 @@
 
 An installation has *verifiers* (notation, cosign, or a plugin) for an artifact type, and *providers* with their keys
 and certificates. Its *policy* maps artifact types to `any` or `all`: how many artifacts of the type must pass. A type that
-the policy names is required. If it names no type of signature, a signature for either verifier is enough.
+the policy names is required. If it names no type of signature, either a notation or a cosign signature is enough.
 
 A verifier gives *drafts* (future policies) for its scopes (image patterns). A part without a translation *blocks* drafts:
 they then refuse all their images. `run` collects the drafts, and the notes for the user. An input field that is never read
@@ -31,7 +31,7 @@ _STORED_DOCUMENTS_ADVICE: Final = (
     "sign such documents, and require them with storedAs (docs/guides/policies/stored-documents.md)"
 )
 _CHART_KEY: Final = "/usr/local/ratify-certs/cosign/cosign.pub"
-"""The chart names this file even if its values have no key."""
+"""Ratify's Helm chart sets this path as the cosign key, even if the user supplied no key and the file does not exist."""
 
 
 class _RatifyVerifier(Struct, frozen=True):
@@ -94,8 +94,8 @@ def _report_untrusted_signatures(
     for artifact_type in artifact_types:
         quantifier = quantifiers.get(artifact_type, default)
         all_must_pass = quantifier.choice("all", "any") == "all"
-        # Even with the default `any`, every type that an image has must pass. So an untrusted notation signature refuses an
-        # image that has a trusted cosign signature.
+        # A type that the policy does not name falls under `default`. Such a type must pass if the image has it, even with
+        # `any`. So Ratify refuses an image with a trusted cosign signature and an untrusted notation signature.
         every_type_must_pass = has_several_types and quantifier is default
         if all_must_pass or every_type_must_pass:
             problem = "an image with a trusted signature passes, even if it has an untrusted one, too"
@@ -152,11 +152,11 @@ def _translate_signature_verifiers(
 ) -> list[str]:
     """Add the drafts for the verifiers of signatures, and return their artifact types.
 
-    `required` has the types that Ratify's policy names. Notes about the whole installation point to `origin`.
+    The keys of `required` are the types that Ratify's policy names. Notes about the whole installation point to `origin`.
     """
     verifiers = [verifier for verifier in installation.verifiers if verifier.node["name"].text() in _SIGNATURE_TYPES]
     if not any(artifact_type in required for artifact_type in _SIGNATURE_TYPES.values()):
-        verifiers = _without_unused(run, verifiers)
+        verifiers = _without_unused(run, verifiers)  # no type is required, so images can do without any one verifier
     artifact_types = [_SIGNATURE_TYPES[verifier.node["name"].text()] for verifier in verifiers]
     is_any_required = any(artifact_type in required for artifact_type in artifact_types)
     # Of two verifiers for the same type, Ratify may use either, so an image must pass both.
@@ -174,7 +174,7 @@ def _translate_signature_verifiers(
         verifier_scopes = _add_drafts(run, installation, verifier, artifact_type)
         drafts = run.drafts[first_draft:]
         drafts_by_verifier.append(drafts)
-        # Some scopes have no exact pattern in Sigward. The certain images are those that Ratify is sure to match.
+        # If a scope has no exact pattern in Sigward, its draft matches more than the images that Ratify certainly matches.
         certain_images = set(scopes.certain_images(verifier_scopes))
         exact_drafts += [draft for draft in drafts if certain_images.issuperset(draft.images) and not draft.blockers]
         covered += verifier_scopes

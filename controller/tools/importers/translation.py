@@ -4,6 +4,8 @@ Every tool's module gets the shared `Translation` (always called `run`). It adds
 per part of the original that has no exact equivalent. A check that cannot be translated *blocks* its drafts: their
 policies refuse every image that they match, until a person completes them. So an import never drops a check silently.
 
+A `Node` is a field of an input file. It counts as *read* once an importer has accessed it, or has called `mark_read`.
+
     with run.blocking_unread_fields([document]):  # a field that is not read blocks the drafts
         draft = run.add(Draft(document, "shop", images))
         with run.attempt(document["key"], draft):  # an UntranslatableError blocks the draft
@@ -73,9 +75,8 @@ class UntranslatableError(Exception):
 class ImageSet(Struct, frozen=True):
     """The images that match any of the `patterns` and also the optional CEL `condition`.
 
-    A condition must be false for every image outside the `patterns`. Example: the pattern `*.acme.example/**` with a
-    condition that the registry is `acme.example` with exactly one label in front. So a policy can exclude such a set with
-    `!(condition)` alone, without the patterns.
+    A condition narrows patterns that are too wide. It must describe the set by itself, and so be false for every image
+    outside the `patterns`, because a policy excludes such a set with `!(condition)` alone.
     """
 
     patterns: tuple[str, ...]
@@ -105,9 +106,8 @@ class Draft:
         blockers: The untranslated checks. If there are any, the policy refuses every image that it matches.
         origin: Further texts that identify the original, such as its kind: `("ClusterImagePolicy",)`. Two originals may
             have the same `name`.
-        is_for_unmatched: Whether this is the policy that refuses a tool's unmatched images. It keeps its name, without
-            a hash suffix, even if a second draft has the same name.
-        keep_tag_reason: The reason of `unsafeKeepTag`; empty if Pods are pinned.
+        is_for_unmatched: Whether this policy refuses the images that no rule of the original matches.
+        keep_tag_reason: The reason for `unsafeKeepTag`, which leaves the tags in Pods unpinned; empty to omit that field.
     """
 
     node: Node
@@ -225,7 +225,7 @@ class Translation:
     def report_missing_check(self, node: Node, check: str, problem: str, advice: str) -> None:
         """Like `block_missing_check`, but only report the draft as laxer.
 
-        Use this if an image needs a trusted signature even without the check.
+        Use this if the translated policy demands a trusted signature anyway, and lacks only this additional check.
         """
         if check in self.without:
             self._note_waived(node, check)

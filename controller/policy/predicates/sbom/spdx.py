@@ -1,8 +1,10 @@
 """Read the packages of SPDX documents in JSON, 2.2 and 2.3 (spdx.github.io/spdx-spec), and the image that they describe.
 
-The *roots* are the packages that the document describes, usually the image. `components` reads packages individually.
-`_build_columns` gives the same values for many packages at once, so that a `ComponentFilter` can skip the packages that meet
-the policy. In all functions, `label` is the name of the document in error messages, such as "the SBOM".
+The *roots* are the packages that the document describes, usually the image. In all functions, `label` is the name of the
+document in error messages, such as "the SBOM".
+
+Reading every package into a `Component` is slow. So `components` takes a filter, `choose`, that skips the packages that
+clearly meet the policy. The filter decides from *columns*, such as the list of all names, which `_build_columns` supplies.
 """
 
 import re
@@ -103,8 +105,8 @@ def _read_package(package: Mapping[str, Any], roots: frozenset[str], extracted_l
         # An operating system or a layer needs no licence. If it states one, it counts as an ordinary package.
         is_system_or_layer=not licences and _is_system_or_layer(purpose, purls),
         source=source_in_source_info(text(package.get("sourceInfo"))),
-        # The name of the described image is not compared with the denied packages. So this test is stricter than
-        # `is_root_image`, which any root with a digest passes: the root must state the purpose CONTAINER.
+        # This flag exempts the name from the policy's list of denied packages. So a digest, which is enough for
+        # `is_root_image`, is not enough here: the root must state the purpose CONTAINER.
         is_described_image=is_root and purpose == _CONTAINER_PURPOSE,
         is_container=purpose == _CONTAINER_PURPOSE,
         is_source_code=purpose == "SOURCE",
@@ -150,7 +152,8 @@ def _is_layer(purl: str) -> bool:
 def _build_columns(table: ComponentRows, roots: frozenset[str], extracted_licences: LicencesByReference) -> Columns:
     """Return a list per field, such as all names, in the order of the packages. `table` has a row per package.
 
-    `must_read` has the positions of the packages that a filter must not skip. Files and roots are always among them.
+    `must_read` has the positions of the packages that a filter must not skip: roots, entries with the purpose FILE or
+    DEVICE, and packages with unusual references.
     """
     purls, must_read = _purl_column(table.column("externalRefs"))
     purposes = table.texts("primaryPackagePurpose")
@@ -194,7 +197,7 @@ def _purl_column(reference_lists: Sequence[Any]) -> tuple[list[str], set[int]]:
 
     # The references of all packages form a single table. `package_positions` tells to which package a row belongs.
     table = ComponentRows.from_json(list(chain.from_iterable(reference_lists)))
-    if table is None:
+    if table is None:  # the references do not fit into columns, for example because one of them is not an object
         return purls, set(range(len(reference_lists)))
     package_positions = [position for position, references in enumerate(reference_lists) for _ in references]
     kinds = table.texts("referenceType")
@@ -256,6 +259,7 @@ def root_ids(document: Mapping[str, Any], label: str) -> frozenset[str]:
 
 
 def _is_image(package: Mapping[str, Any]) -> bool:
+    """Whether a package has a SHA-256 digest in its package URL or version, or has the purpose CONTAINER."""
     has_digest = any(sha256_in_purl(purl) for purl in _purls(package)) or bool(sha256_in_text(package.get("versionInfo")))
     return has_digest or text(package.get("primaryPackagePurpose")).upper() == _CONTAINER_PURPOSE
 
