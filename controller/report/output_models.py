@@ -52,6 +52,7 @@ class Check(Shape, frozen=True):
     """The result of an authority for a piece of evidence. If it is verified, `signer` is set and `reason` is null."""
 
     authority: str
+    # A description of the signers that the authority trusts.
     trusts: str
     evidence: str
     format: str
@@ -190,6 +191,7 @@ class Impact(Shape, frozen=True, tag_field="kind", tag="Impact"):
     result: Result
     exit_code: ExitCode
     summary: Summary
+    # Workloads with an image that no cluster policy matches.
     unmatched: int
     workloads: list[RunningWorkload]
     gaps: list[str]
@@ -267,6 +269,7 @@ class Tree(Shape, frozen=True, tag_field="kind", tag="Tree"):
     digest: str
     media_type: str
     platforms: list[str]
+    # Whether a key was given or a policy matches the image. Otherwise no attachment was verified.
     judged: bool
     attachments: list[Attachment]
     gaps: list[Gap]
@@ -281,9 +284,11 @@ class Bundle(Shape, frozen=True, tag_field="kind", tag="Bundle"):
     exit_code: ExitCode
     digest: str
     signer: str
+    # `signature` or `attestation`.
     claim: str
     predicate_type: str
     reason: Reason | None
+    # In a file with several bundles: the line of the verified bundle, or else of the first. 0 for a single bundle.
     line: int
 
 
@@ -301,6 +306,7 @@ class Scenario(Shape, frozen=True):
     name: str
     lesson: str
     expected: str
+    # The actual verdict.
     came: str
     as_expected: bool
     response: Response
@@ -313,6 +319,7 @@ class Demo(Shape, frozen=True, tag_field="kind", tag="Demo"):
     version: Version
     exit_code: ExitCode
     scenarios: list[Scenario]
+    # The result of `batch` for the demo's release manifest; None if `--only` leaves it out.
     release: Batch | None
 
 

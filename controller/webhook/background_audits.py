@@ -1,8 +1,10 @@
-"""Images that only policies in mode Audit match: no evidence can deny them, so the answer does not wait (ADR 0022).
+"""Evaluates an image in the background if all policies that match it are in mode Audit (ADR 0022).
+
+No evidence can deny such an image, so the answer to the API server need not wait for a slow registry.
 
 `handler.py` first gets a *provisional* report for such an image, which says that it was not evaluated. The real evaluation
 starts as a task. If it ends within `limits.auditWait`, its reports are used for the answer. Otherwise the answer uses the
-provisional reports, and the audit line is written when the task ends.
+provisional reports, and `handler.py` writes the request's line in the audit log when the task ends.
 """
 
 import asyncio
@@ -37,7 +39,7 @@ class PendingAudit(Struct, frozen=True):
     positions: Sequence[int]
 
     def merged(self, reports: Sequence[Report]) -> tuple[Report, ...]:
-        """Replace the provisional reports of a request by the results of the task, if it has any."""
+        """Replace the provisional reports of a request by the results of the task, if the task has succeeded."""
         if not self.task.done() or self.task.cancelled() or self.task.exception() is not None:
             return tuple(reports)
         results = dict(zip(self.positions, self.task.result(), strict=True))
@@ -80,9 +82,9 @@ class BackgroundAudits:
             if selector is None or selector.workload is not workload:  # each Pod template has its own labels
                 selector = PolicySelector(workload, snapshot, self._limits, self._clock())
             matched_policies = selector.select(policies, subject.image, reference)
-            # `would_pin` is true for every policy that evidence can make deny or warn: its mode is not Audit, or it revokes
-            # digests.
-            if any(policy.would_pin for policy in matched_policies.all):
+            # `would_pin` is true if a policy's mode is not Audit, or if it revokes digests, which denies in every mode.
+            may_deny_or_warn = any(policy.would_pin for policy in matched_policies.all)
+            if may_deny_or_warn:
                 continue
             # It may be unknown whether a policy matches, because the labels of a new namespace are not read yet. If that
             # decides whether the image is refused as unmatched, the answer must wait for the real evaluation.

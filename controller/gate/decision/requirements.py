@@ -4,7 +4,8 @@ A requirement passes if the fetched evidence satisfies it. It fails only if ever
 undecided.
 
 The *outcome* is Pass, Missing, Failed or Undecided. The policy turns the outcome into an *effect*: ignore, audit, warn or
-deny. A result has two effects: `effect` is the real effect, and `enforced` is the effect if all modes were Enforce.
+deny. The mode (Audit, Warn or Enforce) limits the effect to `requirement.ceiling`. A result has two effects: `effect` is the
+real effect, and `enforced` is the effect if the mode were Enforce.
 
 A *fact* is a verified signature or statement. A *check* is the line of the report that says why a piece of evidence was
 accepted or rejected.
@@ -49,12 +50,13 @@ def evaluate_requirement(
 
     A signer is *new* if an authority trusts it, but the policy's `spec.knownSigners` does not list it. If the policy's
     `newSigners` warns or denies, the requirement is evaluated a second time, without the evidence of new signers. The
-    stricter result applies. So the evidence of a new signer can fail an image, but cannot give it a clean pass.
+    stricter result applies. So an image that passes only because of a new signer gets a warning or a denial.
     """
     result = _evaluate_rule(policy, requirement, findings, revoked)
     if policy.new_signers < Effect.WARN:
         return result
     known_signers_result = _evaluate_rule(policy, requirement, refuse_new_signers(policy, findings), revoked)
+    # The result depends on the statements that decided either evaluation.
     result = replace(result, deciding_evidence=result.deciding_evidence | known_signers_result.deciding_evidence)
     if known_signers_result.outcome is Outcome.PASS:
         return result
@@ -73,7 +75,6 @@ def _apply_new_signers(
     `result` is the evaluation with all trusted signers, and `known_signers_result` the one without the new signers.
     `policy.new_signers` is Warn or Deny here.
     """
-    # `ceiling` is the strictest effect that the mode allows.
     new_signer_effects = Effects(effect=min(policy.new_signers, requirement.ceiling), enforced=policy.new_signers)
     if result.outcome is not Outcome.PASS:
         # Neither evaluation passes, so report `result`. Without the new signers, the outcome may differ and have a
@@ -83,7 +84,8 @@ def _apply_new_signers(
     # From here on, the requirement passes only because of a new signer.
     if policy.new_signers is not Effect.WARN and known_signers_result.outcome is Outcome.UNDECIDED:
         # Some evidence could not be read, and it may be by a known signer. So the denial is not certain: the result is
-        # undecided, and gets the policy's effect for an undecided result.
+        # undecided. Its effects start at those of the pass, and rise to the policy's effects for an undecided result, but
+        # not beyond the effect of `newSigners`.
         undecided_result = replace(
             known_signers_result, effect=result.effect, enforced=result.enforced, signed=result.signed
         )
@@ -160,7 +162,7 @@ def _evaluate_digests(rule: CompiledDigests, findings: Findings) -> Evaluation:
 def _summarize_warnings(facts: Sequence[Verified]) -> Reason | None:
     """Return the first warning of the passing facts, with the number of further warnings; None if there is no warning.
 
-    An authority warns if it reports a failed check without rejecting the signature (Notary Project levels).
+    A fact has a warning if a Notary Project verification level only logs a failure, such as an expired signature.
     """
     warnings = [warning for fact in facts for warning in fact.warnings]
     if not warnings:
@@ -207,7 +209,7 @@ def _passing_signers(evaluation: Evaluation) -> tuple[SignedBy, ...]:
 
 
 def _required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement) -> Demand:
-    """Return the evidence that a requirement asks for. A refusal builds its advice from this."""
+    """Return the evidence that a requirement asks for. The advice in a denial or a warning is built from it."""
     rule = requirement.rule
     if not isinstance(rule, CompiledSignature | CompiledAttestation):
         return Demand()
@@ -220,7 +222,7 @@ def _required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement)
 def result_without_evidence(
     policy: CompiledPolicy, requirement: CompiledRequirement, outcome: Outcome, reason: Reason
 ) -> RequirementResult:
-    """Return the result for an image or platform of which a needed part was not read. Only `unsafeAllowUnsigned` passes."""
+    """Return a result with the caller's `outcome`, without evaluating evidence. `unsafeAllowUnsigned` still passes."""
     match requirement.rule:
         case CompiledAllowUnsigned() as rule:
             return allow_unsigned(requirement, rule)

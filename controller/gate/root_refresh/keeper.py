@@ -62,11 +62,11 @@ class RootKeeper:
 
     Args:
         roots: The roots at the start.
-        mirrors: The repositories from which roots are refreshed. Their roots may be missing at the start.
+        mirrors: The TUF repositories from which roots are refreshed. A mirror's root need not be among `roots`.
         settings: Interval, timeout and maximum age.
         limits: Bounds for the fetched files.
-        confirmed: By name, when an earlier process fetched a root (POSIX seconds). A root that is not listed counts as
-            fresh at the start.
+        confirmed: By name, when an earlier process fetched a root (POSIX seconds). For the other `roots`, the age that
+            `maxStale` limits starts at 0.
         observe: Called after every refresh, for metrics and alerts.
         changed: Called after a refresh that changed a root, so that the policies are compiled again.
         clock: Returns POSIX seconds.
@@ -138,7 +138,7 @@ class RootKeeper:
         return name in self._fetched_names
 
     def failures(self) -> Mapping[str, Reason]:
-        """Return why the last refresh failed, by the name of the root. Successful refreshes are left out."""
+        """Return, by name, why the last refresh of a root failed. Only roots that have a valid version are listed."""
         return {name: state.failure for name, state in self._states.items() if state.failure}
 
     async def refresh(self) -> tuple[Refreshed, ...]:

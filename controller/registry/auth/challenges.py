@@ -79,11 +79,11 @@ class Authenticator:
             try:
                 return await self._answer_expected_challenge(endpoint, repository, credential)
             except Undecided as error:
-                # A request without a header may work, or bring a newer challenge. That does not help if the time is used up,
-                # or after `Busy`: Sigward's own queues held back the token request, and the token service did not fail.
+                # `Busy` means that Sigward's own queues held back the token request, so the challenge is not at fault.
+                # And after the lookup's deadline, there is no time for another request.
                 if error.reason.code is Code.BUSY or lookup.remaining <= 0:
                     raise
-                return ""
+                return ""  # a request without a header may work, or bring a newer challenge
 
     async def answer(
         self,
@@ -99,7 +99,8 @@ class Authenticator:
 
         The result is empty if there is no header to try except `sent_header`, which the first attempt had.
 
-        A challenge need not name a scope (RFC 6750 section 3). Then the token allows pulls, and with `pushes` also pushes.
+        A challenge need not name a scope (RFC 6750 section 3). Then a token for pulls is requested. `pushes` says that the
+        caller uploads, so that the token must allow pushes too.
 
         Raises:
             Undecided: The token service gave no token, or the credential must not be sent to it.
@@ -144,7 +145,7 @@ class Authenticator:
         return header
 
     def forget_last_challenge(self, endpoint: Endpoint, repository: Repository, credential: Credential | None) -> None:
-        """Forget the last challenge of the repository, because a manifest was read without a token."""
+        """Stop `answer_last_challenge` for a public repository. Call this if a manifest was read without a token."""
         self._answered_challenges.pop(_RepositoryKey(endpoint.name, repository.path, credential), None)
 
     async def renew(

@@ -1,4 +1,4 @@
-"""A `Source` that reads from an OCI image layout directory (image specification, "OCI Image Layout").
+"""Reads images and signatures from a directory instead of a registry (image specification, "OCI Image Layout").
 
 The content is not trusted: digests are checked, and documents are read strictly. The directory may
 come from an untrusted archive. So only regular files are read, and no symbolic link below the root is followed.
@@ -28,7 +28,7 @@ _MAX_MARKER_BYTES: Final = 1024
 
 
 class LayoutSource:
-    """Reads from a directory with `oci-layout`, `index.json` and `blobs/`."""
+    """Implements the protocol `Source` for a directory with `oci-layout`, `index.json` and `blobs/`."""
 
     def __init__(self, root: Path, limits: Limits) -> None:
         """Check that `root` is a layout of a supported version.
@@ -67,11 +67,11 @@ class LayoutSource:
         return manifest
 
     async def resolve_tag(self, reference: Reference) -> Manifest:
-        """Return the manifest of a tag. A registry may give only the digest, but here the manifest costs nothing more."""
+        """Return the manifest of a tag, exactly as `resolve` does."""
         return await self.resolve(reference)
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
-        """Return a manifest that may hold evidence, or None if it does not exist."""
+        """Return the manifest with the digest or tag `name`, or None if it does not exist."""
         return await asyncio.to_thread(self._manifest, repository, name)
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
@@ -127,8 +127,8 @@ class LayoutSource:
             fallback.digest.check(raw, "fallback tag")
             referrers |= {entry.digest: entry for entry in read_listing(raw, self._limits)}
         for entry in index:
-            # Only image and artifact manifests can be referrers. Indexes are not even read: a fallback tag is an index that
-            # anybody may have filled, and a malformed one would fail this whole search.
+            # Read only image and artifact manifests, because only they can hold evidence. The indexes include the fallback
+            # tags of other images, and a malformed one must not fail the search for this image.
             if entry.media_type in media_types.REFERRERS:
                 manifest = self._read_listed_manifest(entry)
                 if manifest.subject and manifest.subject.digest == digest:

@@ -7,7 +7,8 @@ Expressions are trees of `kyverno_syntax.Term`. `sigward_cel(text)` is a leaf wi
     namespaceObject.metadata.labels    namespace.labels
     image(NAME).tag()                  image.tag
 
-NAME is the name of the image that is checked (`IMAGE`). Pinning means that a webhook adds the digest to this name.
+NAME is the name of the image that is checked (`IMAGE`). *Pinning* means that a mutating webhook adds the digest to this
+name. Sigward pins `nginx` as `nginx@DIGEST`, and Kyverno as `docker.io/nginx:latest@DIGEST`.
 
 Kyverno's variables: https://github.com/kyverno/kyverno/blob/main/pkg/image/verification/evaluator/policy.go.
 The parts of an image's name: https://github.com/kyverno/sdk/blob/main/extensions/cel/libs/image/impl.go.
@@ -100,8 +101,8 @@ def for_every_spelling(condition: Term) -> Term:
         before: image.name.endsWith(':prod')
         after:  [image.name, NAME WITHOUT DIGEST, ...].exists(name, name.endsWith(':prod'))
 
-    Otherwise a pinned image would escape `endsWith(':prod')`. And `nginx` would escape `startsWith('docker.io/')`, because
-    Kyverno adds the registry and the tag when it pins an image.
+    Otherwise a pinned image would escape `endsWith(':prod')`. And `nginx` would escape `startsWith('docker.io/')`, which
+    holds in Kyverno for the pinned name.
     """
     condition = _with_default_tag(condition)
     # The variable of the new `exists`, printed as `name`. Parsed variables have a number after `#`, so none is equal to it.
@@ -128,8 +129,8 @@ def for_every_spelling(condition: Term) -> Term:
 def matched_image(term: Term) -> Term:
     """Translate `ref` (the image's name) and `image.registry` in an expression of `matchImageReferences`.
 
-    Kyverno's manual uses both. Docker Hub is `docker.io` in Sigward. If the expression contains the text `index.docker.io`,
-    the registry gets this spelling instead, so that the comparison can hold.
+    Sigward's `image.registry` is `docker.io` for Docker Hub. If the expression contains the literal `index.docker.io`, the
+    translation yields that spelling instead, so that a comparison with the literal can hold.
     """
     spells_hub_with_index = any(part == Term("literal", scopes.HUB) for part in walk(term))
     registry = sigward_cel(_NAME_PARTS["registry"] if spells_hub_with_index else "image.registry")
@@ -140,8 +141,10 @@ def matched_image(term: Term) -> Term:
 def may_fail(condition: Term) -> bool:
     """Whether a condition reads labels, annotations or the `spec` without a test for their presence.
 
-    Such a condition is an error if the field is absent. Kyverno and Sigward treat that error differently, so the importer
-    warns about it. A test counts only for its own field: `has(object.metadata.labels)` does not protect the annotations.
+    Such a condition is an error if the field is absent. Kyverno may then refuse the workload, whereas Sigward verifies its
+    images, so the importer warns about it.
+
+    A test counts only for its own field: `has(object.metadata.labels)` does not protect the annotations.
     Any test inside the `spec`, such as `has(object.spec.volumes)`, counts for the whole `spec`.
     """
     unprotected = {term.value for term in walk(condition) if term.kind == "field"} & {"labels", "annotations", "spec"}
@@ -169,12 +172,12 @@ def _with_default_tag(condition: Term) -> Term:
             return sigward_cel("(image.tag == '' ? 'latest' : image.tag)")
         return None
 
-    before_pinning = rewrite(condition, default_tag)
-    return condition if before_pinning == condition else call("_||_", condition, before_pinning)
+    with_latest = rewrite(condition, default_tag)
+    return condition if with_latest == condition else call("_||_", condition, with_latest)
 
 
 def _ignores_spelling(term: Term) -> bool:
-    """Whether a term parses the image's name, or tests for a prefix that pinning can neither add nor remove."""
+    """Whether a term needs no widening: it is `image(NAME)`, or tests for a prefix that pinning cannot change."""
     match term:
         case Term("call", "startsWith", (image, Term("literal", str(prefix)))) if image == IMAGE:
             registry, slash, path = prefix.partition("/")

@@ -4,8 +4,9 @@ The original tools match the whole name, with tag and digest. Sigward's patterns
 may be inexact. An `ImportedScope` therefore has two sets of images, which both err on the safe side.
 For `example.com/web:v1*`:
 
-    possible  the images that may match: also `web:v1@sha256:...`, as Sigward may add the digest. They are checked.
-    certain   the images that certainly match: a tag `v1*` without a digest. Only they are exempted.
+    certain   `web:v1`. A rule that exempts images from checks applies only to this set.
+    possible  `web:v1`, and also `web:v1@sha256:...`, because Sigward's mutating webhook may have added the digest.
+              A rule that requires signatures applies to this set.
 
 In the globs of this module, `**` is any text, `*` any text without `/`, and `?` one character.
 
@@ -80,10 +81,12 @@ def certain_images(scopes: Iterable[ImportedScope]) -> list[ImageSet]:
 
 
 def reject_others(run: Translation, node: Node, tool: str, scopes: Iterable[ImportedScope]) -> Draft:
-    """Return a draft that refuses the images outside of all scopes. It is added to the import unless no image is left."""
+    """Add a draft to `run` that refuses the images outside of all scopes, and return it for the caller to adjust.
+
+    If a scope covers every image, there is nothing to refuse. The draft is then returned, but not added.
+    """
     draft = Draft(node, f"{tool.lower()}-unmatched", [EVERY_IMAGE], certain_images(scopes), is_for_unmatched=True)
     draft.reject(f"No rule that was imported from {tool} matches this image.")
-    # If one of the scopes covers every image, nothing is unmatched.
     if EVERY_IMAGE not in draft.excluded:
         problem = f"{tool} refuses images that no rule matches, and so does the policy {draft.name}"
         run.note(node, problem, "import all rules in one command")
@@ -144,7 +147,7 @@ def glob_scope(run: Translation, node: Node, glob: str, naming: Naming) -> Impor
 
 
 def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) -> ImportedScope:
-    """Translate a glob with Sigward's spelling of the registry, and report if the result is inexact."""
+    """Translate a glob that has Sigward's spelling of the registry. `run.stricter` tells the user of an inexact result."""
     if re.search(r"[\[{\\]", glob):
         problem = "a pattern with variables, classes or alternatives matches everything with its prefix, and exempts nothing"
         run.stricter(node, problem, "write out the patterns")
@@ -158,7 +161,7 @@ def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) ->
     repository = re.sub(r":\*+$", "", glob) if may_end_in_tag else glob
     ends_in_any_tag = repository != glob
     patterns = _repository_patterns(repository, naming)  # empty if Sigward's patterns cannot express the glob
-    if patterns and repository.endswith("*"):  # the wildcard also matches every tag and digest
+    if patterns and repository.endswith("*"):  # the final wildcard of `repository` also matches every tag and digest
         return ImportedScope.exactly(*patterns)
 
     # The result depends on the tag or the spelling, which only CEL can test.
@@ -169,7 +172,7 @@ def _canonical_scope(run: Translation, node: Node, glob: str, naming: Naming) ->
     else:
         problem = "the pattern depends on an image's tag or spelling: it checks every name that may match"
         run.stricter(node, f"{problem}, and exempts only certain matches", "prefer patterns for whole repositories")
-    if patterns:  # check the whole repositories, which needs no CEL
+    if patterns:  # `possible` is then the whole repositories, so only `certain` needs CEL
         return ImportedScope(possible=(ImageSet(patterns),), certain=(ImageSet(patterns, certain_condition),))
     wider_patterns = _patterns_by_prefix(glob)
     return ImportedScope(

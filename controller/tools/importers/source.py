@@ -53,7 +53,7 @@ class Node:
         return {name: self[name] for name in self._typed(dict, {})}
 
     def absent(self) -> "Node":
-        """Return a node without a value at this location, for a parameter that needs a field which this format lacks."""
+        """Return a node with this location and no value. It stands in for a field that the document does not have."""
         return Node(None, self.file, self.line, self.path, self.lines)
 
     def required(self) -> "Node":
@@ -87,14 +87,14 @@ class Node:
         return word
 
     def decoded(self) -> bytes:
-        """Return the content of text in base64."""
+        """Decode the value, which must be text in base64."""
         try:
             return base64.b64decode("".join(self.text().split()), validate=True)
         except ValueError:
             raise self.invalid("base64") from None
 
     def mark_read(self) -> "Node":
-        """Mark everything below this node as read: a note covers it, or it has no effect on images."""
+        """Keep everything below this node out of `unread`: the user was told about it, or it has no effect on images."""
         self._is_marked_read = True
         return self
 

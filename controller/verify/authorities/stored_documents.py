@@ -7,8 +7,8 @@ Example: BuildKit stores an unsigned SBOM inside the image index.
         SBOM                    a layer, listed in the manifest by its digest
 
 The signature of the index covers the SBOM through these digests, which were checked during the download. The signed object
-is called the *holder*. It is either the index, as here, or the document's manifest itself. The class `Holder` also
-says what is known about the document: `holder.digest` is the signed object, but `holder.subject` is the described image.
+is called the *holder*. It is either the index, as here, or the document's manifest itself. The class `Holder` has
+the digests of both ends: `holder.digest` is the signed object, and `holder.subject` is the image that is being verified.
 
 `DocumentAuthority.verify` lists the checks. They have three outcomes:
 
@@ -68,16 +68,17 @@ class DocumentAuthority:
         self.fingerprint = hashlib.sha256(repr((_CHECKS_VERSION, inner.fingerprint, sorted(stored_as))).encode()).hexdigest()
 
     def verifier_of(self, evidence: Evidence) -> EvidenceVerifier:
-        """Return the inner authority for an accepted ordinary attestation, and this authority for all other evidence.
+        """Return the inner authority if `verify` would only pass the evidence on to it; otherwise this authority.
 
-        Several requirements may wrap the same inner authority. With this, the caller verifies the attestation only once.
+        Several requirements may each wrap the same inner authority. The caller uses the result to recognize that their
+        verifications are the same, and runs only one.
         """
         if evidence.holder is None and StoredAs.ATTESTATION in self._stored_as:
             return self._inner
         return self
 
     def verify(self, evidence: Evidence, subject: Digest, now: float) -> Facts:
-        """Verify an unsigned document or an ordinary attestation about the image digest `subject`.
+        """Verify an unsigned document or an ordinary (signed) attestation about the image digest `subject`.
 
             1. Storage    the policy accepts the way in which the evidence is stored
             2. Signature  a trusted signer has signed the holder
@@ -242,8 +243,8 @@ def _check_type(document: SignedContent, holder: Holder) -> None:
     if predicate_type.startswith(_OPENVEX_TYPE_PREFIX) or predicate_type == COSIGN_SIGN_PREDICATE:
         raise Refused(Code.WRONG_FORMAT, "a statement of this type counts only with a signature of its own")
 
-    # BuildKit can also store SBOMs of build stages, in layers after the image's own SBOM. They do not describe the image.
-    # BuildKit's documents are statements in layers with an annotated predicate type.
+    # BuildKit can also store SBOMs of build stages. They name the image as their subject, but do not describe it.
+    # Look for them only in documents that are stored as BuildKit does it: a statement in a layer with an annotated type.
     has_buildkit_layout = holder.is_statement and holder.predicate_type != ""
     if not has_buildkit_layout:
         return
@@ -256,8 +257,8 @@ def _document_fact(
 ) -> Verified:
     """Turn the fact that a signer has signed the holder into the fact that this signer states the document."""
     name = signature.signed_name
-    # An OpenPGP signature contains a name like `app:1@sha256:…`, which is later compared with the image's name. The digest
-    # of the holder may differ from the image's digest, so drop it, and leave the repository and the tag to be compared.
+    # An OpenPGP signature names the signed object, here the holder: `app:1@HOLDER_DIGEST`. The policy later compares this
+    # name with the image, which may have another digest. So keep only the repository and the tag.
     if name and name.digest == holder.digest:
         name = replace(name, digest=None)
     return replace(

@@ -1,13 +1,13 @@
-"""Public keys that verify signatures, within a limit of work.
+"""Public keys that verify signatures.
 
-The type of a key determines padding and hash, never the signed or stored data:
+The type of a key determines which paddings and hashes are tried. An algorithm name that comes with a signature does not:
 
 | key | signature schemes | used by |
 |---|---|---|
 | ECDSA P-256 | SHA-256 | cosign, sigstore-go |
 | ECDSA P-384 | SHA-384, SHA-256 | sigstore's algorithm registry (SHA-384); cosign 2 (SHA-256, whatever the curve) |
 | ECDSA P-521 | SHA-512, SHA-256 | the same |
-| Ed25519 | the message itself, or Ed25519ph (RFC 8032 keeps the two apart) | cosign; cosign 2.6 and later |
+| Ed25519 | the message itself, or Ed25519ph (RFC 8032) | cosign (the message itself); cosign 2.6 and later (Ed25519ph) |
 | RSA | PKCS#1 v1.5 or PSS, with SHA-256, SHA-512 or SHA-384 | cosign (PKCS#1 v1.5); key services (PSS, longer hashes) |
 | RSASSA-PSS | PSS only, with the hash the key is bound to | RFC 4055 |
 | ML-DSA | the message itself, empty context (FIPS 204) | sigstore-go |
@@ -15,7 +15,8 @@ The type of a key determines padding and hash, never the signed or stored data:
 ECDSA signatures are ASN.1 (RFC 3279 section 2.2.3). Only the owner of the private key can make a signature with any of these
 schemes, so a key accepts all of its schemes. MD5 and SHA-1 are not supported.
 
-Every verification is charged to the limit of work (`work.py`), in units of an ECDSA P-256 verification.
+An attacker chooses how many signatures there are to verify. So every verification reports its cost to `spend_work`, which
+raises `Refused` above a limit. The unit of this *work* is one ECDSA P-256 verification.
 """
 
 import hashlib
@@ -79,7 +80,8 @@ class Message:
     def __init__(self, raw: bytes | None, digests: Mapping[str, bytes] = _NO_DIGESTS, *, any_hash: bool = False) -> None:
         """Create a message. `raw` is None if only `digests` (`sha256` -> 32 bytes) are known.
 
-        With `any_hash`, ECDSA may use SHA-256, SHA-384 or SHA-512 on every curve, as the tools that sign files do.
+        With `any_hash`, ECDSA accepts SHA-256, SHA-384 and SHA-512 on every curve. This is for files signed with a general
+        tool such as openssl, where the user chooses the hash.
         """
         self.any_hash = any_hash
         self.raw = raw
@@ -139,7 +141,7 @@ class PublicKey:
 
     @property
     def cost(self) -> int:
-        """The work of a verification, in the unit of `spend_work`."""
+        """The work of a verification, in the unit of `spend_work`. All schemes of a key cost the same."""
         return self.schemes[0].cost
 
     @property

@@ -3,7 +3,7 @@
 The validity periods are checked elsewhere, at the proven times (`validity.py`). A certificate with an unknown critical
 extension is refused.
 
-The authorities call `read_supplied`, `find` and `check`, in this order. The *leaf* is the signer's certificate. *Supplied*
+A verifier calls `read_supplied`, `find` and `check`, in this order. The *leaf* is the signer's certificate. *Supplied*
 certificates came with the evidence, so an attacker may have chosen them. The *anchor* is the trusted certificate at the top.
 """
 
@@ -50,7 +50,7 @@ def read_supplied(
 
     Args:
         material: Contains the certificates.
-        trusted: Certificates of the policy or its trusted root. Their keys are exempt from the limit on RSA keys.
+        trusted: Certificates of the policy or its trusted root. `read` accepts their RSA keys even if they are slow.
         limits: Bounds for the certificates.
         expected: The signer that the policy expects, for the error message if there is no certificate.
 
@@ -135,11 +135,11 @@ def find(
     There may be several chains. The renewed certificate of a CA has the name and the key of the expired certificate, and
     signers often supply both.
 
-    The certificates that came with the evidence (`supplied`) are used only if the trusted root lists nothing but the root
-    certificate. A trusted root that lists intermediates limits the time in which they may be used (`validFor`). A signer
-    must not evade that limit by supplying a retired intermediate.
+    `authority` is a CA in Sigstore's `trusted_root.json`. If it lists only its anchor, the intermediates are taken from
+    `supplied`. If it lists intermediates, `supplied` is ignored: the file limits the time in which each listed chain may be
+    used (`validFor`), and a signer must not evade that limit by supplying a retired intermediate.
 
-    `limit` is the maximum number of certificates above the leaf.
+    `leaves` are the candidates for the signer's certificate. `limit` is the maximum number of certificates above the leaf.
     """
     lists_intermediates = len(authority.chain) > 1
     if not lists_intermediates:
@@ -156,8 +156,8 @@ def _search_from_anchor(
 ) -> Iterator[Chain]:
     """Search downwards, breadth first, so that every signature is verified with a key that chains to the anchor.
 
-    A search upwards would verify with the keys of supplied certificates, which an attacker may choose. At most `limit`
-    squared chains are followed, and a signature is verified only once.
+    A search upwards would verify with the keys of supplied certificates, which an attacker may choose. Certificates
+    that issue each other can form very many chains, so the search gives up after `limit * limit` partial chains.
     """
     distinct_supplied = dict.fromkeys(supplied[:limit])
     intermediates = [certificate for certificate in distinct_supplied if certificate != anchor and certificate not in leaves]
@@ -186,7 +186,7 @@ def check(chain: Chain, purpose: str, what: str, *, checks_revocation: bool = Fa
         purpose: The extended key usage (dotted) that the leaf must have and the CAs must not exclude.
         what: The expected kind of the leaf for messages, such as `a signing certificate`.
         checks_revocation: Whether the chain is also checked for revocation. If the extension CRLDistributionPoints is
-            critical, the certificate must not be used without that (X.509 section 9.6.2.1).
+            critical, the certificate must not be used without a revocation check (X.509 section 9.6.2.1).
         purpose_optional: Whether the leaf may lack the extension for extended key usages. RFC 5280 then allows every use
             (section 4.2.1.12), but Fulcio and RFC 3161 demand the extension.
 

@@ -1,8 +1,9 @@
 """Read a trusted root from JSON. Keys and certificates are parsed strictly and only once.
 
-An unknown member is an error, because it could be a restriction. A log with an unsupported type of key stays in the root,
-without its key, and proves nothing. If it were dropped, the root could end up without logs, and would then require fewer
-proofs.
+An unknown JSON member is an error, because it could be a restriction.
+
+A log with an unsupported type of key stays in the root, with the key None, and proves nothing. Dropping it could weaken the
+verification: if no certificate transparency log were left, certificates would need no signed certificate timestamp.
 
 The format is Sigstore's `trusted_root.json` (sigstore_trustroot.proto). The parameter `path` always locates a JSON object
 for error messages, such as `tlogs[0].publicKey`.
@@ -197,9 +198,7 @@ def _read_certificate(entry: object, path: str, limits: Limits) -> "certificates
 def _read_validity(parent: _Object, path: str) -> Window:
     """Read `validFor`: a closed range with a required `start` and an optional `end`.
 
-    See sigstore_common.proto, `TimeRange`. sigstore-conformance has a log without a start and expects the root to be
-    rejected. Dropping only the faulty log would be unsafe: if no certificate transparency log were left, certificates would
-    need no signed certificate timestamp.
+    See sigstore_common.proto, `TimeRange`. A missing start makes the whole root invalid, as sigstore-conformance demands.
     """
     value = _require_object(parent.get("validFor") or {}, f"{path}.validFor")
     _check_members(value, {"start", "end"}, f"{path}.validFor")

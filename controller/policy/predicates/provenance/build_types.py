@@ -28,11 +28,11 @@ from controller.policy.predicates.provenance.builds import (
 )
 
 Reader = Callable[[Build], BuildSource | str]
-"""Returns the source. If the document names no source, it returns a description of the document for the refusal."""
+"""Returns the source. If the document names none, it returns a text for the refusal: what the document has instead."""
 
 
 def source_of(build: Build) -> BuildSource | str:
-    """Return the source that was built, or the reason why the document does not name it."""
+    """Return the source that was built, or else a text for the refusal (see `Reader`)."""
     for build_type in BUILD_TYPES:
         if build_type.pattern.matches(build.build_type):
             return build_type.reader(build)
@@ -40,7 +40,7 @@ def source_of(build: Build) -> BuildSource | str:
 
 
 def builds_own_repository(build: Build) -> bool:
-    """Whether the source of this build type is the repository in which the workflow ran.
+    """Whether the source of this build type is the repository in which a workflow of GitHub or GitLab ran.
 
     Only then can the source be compared with the repository in the signer's Fulcio certificate (`workflow_runs.py`).
     """
@@ -170,7 +170,7 @@ _TYPES_BUILDING_OWN_REPOSITORY: Final = tuple(
         ("https://sigward.dev/demo/build/v1", _read_workflow, "https://actions.github.io/buildtypes/workflow/v1"),
     )
 )
-"""Build types whose source is the repository in which the workflow ran."""
+"""Build types whose source is the repository in which a workflow of GitHub or GitLab ran."""
 
 _TYPES_BUILDING_ANY_REPOSITORY: Final = tuple(
     BuildType(UriPattern(pattern), reader, documentation)
@@ -206,10 +206,7 @@ _TYPES_BUILDING_ANY_REPOSITORY: Final = tuple(
         ),
     )
 )
-"""Build types whose source need not be the repository in which a workflow of GitHub or GitLab ran.
-
-Jenkins is among them: it builds the repository of its definition, but it is not such a workflow.
-"""
+"""Build types of all other build systems. Their source is not compared with the signer's certificate."""
 
 BUILD_TYPES: Final = (*_TYPES_BUILDING_OWN_REPOSITORY, *_TYPES_BUILDING_ANY_REPOSITORY)
 """All known build types. The first pattern that matches decides."""
