@@ -33,8 +33,8 @@ RESOURCES: Final = tuple(
     ApiResource(group, "v1", f"{kind.lower()}s", kind, namespaced=True) for group, kinds in _KINDS.items() for kind in kinds
 )
 _JOB_ENDED: Final = frozenset({"Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"})
-# Re-verification skips a reported change if its generation equals that of the stored `Pod`. A template is stored with the
-# generation 0, and its changes are reported with the generation None, so that no change of a template is skipped.
+# The callback `changed` ignores a change if the reported generation equals that of the `Pod` that was last verified. These
+# two values differ on purpose, so that it ignores no change of a template.
 _TEMPLATE_GENERATION: Final = 0
 _REPORTED_GENERATION: Final = None
 _WEBHOOK: Final = 'webhook "validate.sigward.dev"'
@@ -42,10 +42,10 @@ _LOG: Final = logging.getLogger("sigward.reverification")
 
 
 class PodsAndTemplates:
-    """Lists and watches the templates of workloads. Each is a `Pod` named `resource/name`, such as `cronjobs/backup`.
+    """Lists and reads Pods and the templates of workloads. It watches only the workloads.
 
-    `table` finds the images of an object. `changed` is called for every change, and `missed` if a watch has lost events,
-    so that the caller must list again.
+    A template is a `Pod` named `resource/name`, such as `cronjobs/backup`. `table` finds the images of an object. `changed`
+    is called for a changed workload. `missed` is called if a watch has lost events; the caller must then list again.
     """
 
     def __init__(
@@ -119,8 +119,8 @@ class _WorkloadWatch(PodWatch):
     # The last seen `metadata.generation` of every active workload, to notice a change of its spec. It is None for a waiting
     # workload, so that the end of its waiting counts as a change, too.
     _active_generations: dict[PodKey, int | None]
-    # While `list_active` runs, `_active_generations` is incomplete, and a page may be older than an event. So every event
-    # is reported then.
+    # True while `list_active` runs. Then `_active_generations` is incomplete and cannot tell whether an event is a change,
+    # so every event is reported.
     _is_listing: bool
 
     async def list_active(self, on_incomplete: Callable[[], None], *, follow: bool) -> AsyncIterator[Mapping[str, Any]]:

@@ -1,7 +1,7 @@
 """The policies, trust roots and exceptions in the cluster with their `status`, watched by kopf (ADR 0011).
 
-The leader watches these objects twice. `PolicyWatch` supplies the specs from which statuses are calculated. `Observer`, in
-this file, keeps a copy with the present statuses, so that `StatusWriter` writes only changed statuses.
+The operator's leader watches these objects twice. `PolicyWatch` supplies the specs from which statuses are calculated.
+`Observer`, in this file, keeps a copy with the present statuses, so that `StatusWriter` writes only changed statuses.
 
 A kopf that has stopped receiving events looks like a quiet cluster. So the two watches are compared:
 
@@ -13,8 +13,8 @@ A kopf that has stopped receiving events looks like a quiet cluster. So the two 
 kopf runs only in the leader, which is elected by a Lease and not by kopf's peering. It has a thread and an event loop of its
 own: in the main thread it would take over the signals, and when it ends, it cancels all later tasks of its loop.
 
-The handlers are `on.event`, which write nothing into the objects. Further kinds of handlers store annotations or finalizers
-there, and a finalizer keeps a policy from being deleted while no operator runs.
+The handlers are `on.event`, which write nothing into the objects. kopf's other handlers would store annotations or
+finalizers there, and a finalizer keeps a policy from being deleted while no operator runs.
 """
 
 import asyncio
@@ -154,8 +154,8 @@ class Observer:
     async def run(self) -> None:
         """Run kopf until cancelled. Start it again when it ends, or has stalled for `watch_silence` seconds.
 
-        kopf watches only the kinds that the API server listed when kopf started. It would find later kinds by itself if it
-        had the permission to watch CustomResourceDefinitions.
+        The restart also makes kopf find a kind whose CustomResourceDefinition was installed after its start. kopf cannot
+        notice this by itself, because it has no permission to watch CustomResourceDefinitions.
         """
         backoff = Backoff(_RESTART, _RESTART_LONGEST)
         while True:

@@ -12,6 +12,8 @@ manifest.
 
 Example: `sha256-ab….sig` gets a 403. If the same login then reads the manifest `sha256:ab…`, the login works, and the 403 is
 marked as `login_proven`: the image has no such tag. Otherwise the 403 stays an error, and the result is unknown.
+
+A `SentAs` is a login together with the token that a request carried. After a renewal of the token, it compares unequal.
 """
 
 import asyncio
@@ -82,7 +84,7 @@ class LoginProof:
 
     Attributes:
         uses_404: Whether the registry answered 404 for an evidence tag. Such a registry answers 403 only for forbidden
-            content, not for absent content. `referrer_listing.py` interprets a 403 of the referrers API by this.
+            content. So a 403 of its referrers API means "forbidden", and not "there is no such API".
     """
 
     def __init__(self, searched: SearchedRepository, digest: Digest) -> None:

@@ -1,4 +1,4 @@
-"""Everything that a replica reads from its cluster. It writes nothing but Events (ADR 0012)."""
+"""Everything that a replica of the webhook reads from its cluster. It writes nothing but Events (ADR 0012)."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -158,7 +158,10 @@ class ReplicaCluster:
         return EvidenceSecrets(self._client, self._sigward_namespace, prefix, self._limits).answer
 
     def warn_namespace(self, name: str, reason: str, text: str) -> None:
-        """Write an Event on a namespace. Events about refusals cannot use up its rate limit (`reserved`). Never waits."""
+        """Write an Event on a namespace. Never waits.
+
+        The Event is `reserved`: it has a separate rate limit, so a flood of Events about refusals cannot suppress it.
+        """
         if self._recorder is not None:
             regarding = Regarding("v1", "Namespace", name, name)
             self._recorder.record(NewEvent(regarding, reason, text, "Admission", origin=name, reserved=True))

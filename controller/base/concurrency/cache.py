@@ -56,8 +56,8 @@ class LruCache(Generic[K, V]):
         self._max_bytes = max(weight, 1)
         self._min_entry_bytes = max(weight // max(entries, 1), 1)
         self._weight = 0
-        # Keep this an `OrderedDict`, for speed. `gc.freeze()` at the end of the start-up exempts an empty `OrderedDict` from
-        # all later garbage collections. It would miss an empty `dict`, which the collector does not track yet.
+        # Do not use a plain `dict`. Sigward calls `gc.freeze()` after its start, so that garbage collections skip this large
+        # container. That call covers only objects that the collector tracks: an empty `OrderedDict`, but no empty `dict`.
         self._entries: OrderedDict[K, Entry[V]] = OrderedDict()
 
     def get(self, key: K) -> Entry[V] | None:
@@ -179,8 +179,9 @@ class SharedLookups(Generic[K, V]):
         what = what or registry
         holder = f"registry {registry}" if registry else ""  # the name under which the budget counts the registry's share
         flight = self._flights.get(key)
-        # `grace` is usually None. If the registry is known to be down, the calling task may have chosen not to wait for it.
-        # It then waits only until `grace` seconds after the start of the lookup, in case a cache supplies the answer.
+        # `grace` is None unless the registry is known to be down and the calling task has chosen not to wait for it
+        # (`unawaited.py`). Such a caller still waits until `grace` seconds after the start of the lookup, because the lookup
+        # may find the answer in the cache that the replicas share.
         grace = grace_for(registry)
         if flight is None:
             # A new lookup is refused if its namespace has filled its share of the queue.

@@ -6,7 +6,8 @@ registry (`bridge_outage`). Later lookups, even if they fail, update it with the
 
 - A *location* is a repository, the digest of an image, and the kinds of evidence to fetch for it.
 - A *listing* is a cosign tag or the list of referrers. Its *entries* hold the *pieces*: single signatures or attestations.
-- A *gap* is a failed lookup. Evidence is *settled* if the next lookup would give the same evidence and gaps.
+- A *lookup* fetches the evidence of a location. A *gap* is a part that it could not read. A gap is either final (a document
+  is too large) or temporary (a timeout). Evidence is *settled* if it has no temporary gap.
 - Evidence is *partial* if only the `.sig` tag or only the referrers were asked for signatures.
 """
 
@@ -66,14 +67,17 @@ class EvidenceCache:
         if fetched.is_settled:
             self._cache.put(key, fetched, fetched_at, fetched.weight)
             return
-        # The lookup failed, so the earlier evidence stays. Remove the entries that the registry has reported as deleted, so
-        # that an outage cannot bring them back.
+        # The lookup has a temporary gap, so the earlier evidence stays. Remove the entries that the registry has reported as
+        # deleted, so that `bridge_outage` cannot bring them back.
         deleted_entries = {gap.listed for gap in fetched.gaps if gap.is_deleted}
         if deleted_entries and (cached := self._cache.get(key)):
             self._replace_evidence(key, cached, cached.value.without(deleted_entries))
 
     def note_listed_digests(self, source: Source, location: Location, listed: frozenset[Digest]) -> None:
-        """Record the listed entries that the cached evidence lacks, so that an outage cannot hide them."""
+        """Record the entries that the cached evidence lacks, so that `bridge_outage` does not take it for complete.
+
+        `listed` has the digests of the entries in a new listing that may hold attestations.
+        """
         key = (source.scope, location)
         cached = self._cache.get(key)
         if cached is None:
@@ -81,7 +85,7 @@ class EvidenceCache:
         evidence = cached.value
         new_digests = listed - evidence.listed - evidence.listed_unfetched
         if new_digests:
-            self._cache.forget(key)  # `put` would keep the old value if the new value is too large for the cache
+            self._cache.forget(key)  # if the new value is too large to cache, the old value must not stay in use
             self._replace_evidence(key, cached, replace(evidence, listed_unfetched=evidence.listed_unfetched | new_digests))
 
     def note_listing(
@@ -148,7 +152,7 @@ class EvidenceCache:
             The evidence with the gaps filled. None if the image's repository has failed for another reason than an outage,
             or if it has an outage and no such cached evidence.
         """
-        # `is_outage` means "has no temporary gap other than an outage". So it is true for settled evidence, too.
+        # `is_outage` is false only if a temporary gap has another cause than an outage, such as a rejected login.
         for location, fetched in evidence.items():
             if not location.is_signature_repository and not fetched.is_outage:
                 return None
@@ -168,8 +172,10 @@ def _merge_for_outage(current: FetchedEvidence, earlier: FetchedEvidence) -> Fet
     """Add earlier evidence to a failed lookup. The pieces that the lookup did fetch stay, since one may fail the image."""
     current_ids = {piece.id for piece in current.pieces}
     earlier_pieces = [piece for piece in earlier.pieces if piece.id not in current_ids]
-    # The earlier evidence fills the gaps of the outage, so they are dropped. A gap stays if it may hide a newer attestation.
-    # All gaps stay if the registry has listed an entry that neither lookup could fetch, because that may be the attestation.
+    # The earlier evidence replaces what the lookup could not read, so the current gaps are dropped. There are two
+    # exceptions, because an unread attestation, such as a newer scan, may fail the image:
+    # - A gap stays if attestations were left unread at a limit (`hides_attestations`).
+    # - All gaps stay if the registry has listed an entry that neither lookup has fetched. `listed` has only fetched entries.
     lacks_listed_entry = bool(earlier.listed_unfetched - current.listed)
     outage_gaps = [gap for gap in current.gaps if gap.hides_attestations or lacks_listed_entry]
     return replace(

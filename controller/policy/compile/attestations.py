@@ -8,7 +8,7 @@ every authority that the requirement lists in `of`. From the inside out:
 - `ContentAuthority` checks the age and the content, such as the packages of an SBOM;
 - `ValidationAuthority` evaluates the CEL expressions in `validations`, if there are any.
 
-`compile/rules.py` imports this module at its first use, so a process without such a requirement never loads the readers.
+This module is imported at its first use, so a process without such a requirement never loads the parsers of SBOMs and scans.
 """
 
 import math
@@ -82,9 +82,9 @@ def _compile_attestation(
         or bool(rule.validations)
         or stored_as != _ONLY_ATTESTATIONS  # only a wrapped verifier finds documents in a signed index or manifest
     )
-    # Some types of documents, such as SBOMs, contain the digest of the image that they describe. That digest decides to
-    # which platform of an index a document belongs. It is read whenever the content is read anyway. It is also read if
-    # the requirement applies to single platforms, even if nothing else needs the content.
+    # Some types of documents, such as SBOMs, contain the digest of the image that they describe. That digest tells to which
+    # platform of a multi-platform image a document belongs. So a requirement that checks single platforms needs the digest.
+    # A requirement that checks only the index uses the digest if it reads the content anyway.
     contains_image_digest = described_image.can_name_image(predicate_type)
     checks_single_platforms = platforms is not Platforms.INDEX
     reads_image_digest = contains_image_digest and (needs_content or checks_single_platforms)

@@ -7,9 +7,9 @@ ConfigMap, or names a TUF repository.
 `Roots.read` parses the TrustRoots of a snapshot, and the compilation of an authority calls `Roots.find`. An unavailable root
 is returned as a `Reason` and not raised, because it affects only the authorities that need it.
 
-A *snapshot* is the set of all compiled policies. A cache carries compiled policies and parsed roots over to the next
-snapshot; a `Compilation` is its use for one snapshot. A cached policy is reused while its *inputs* (trusted roots, keys in
-Secrets and ConfigMaps, KMS keys) have the same *version*, usually a hash. `Roots.data` records the inputs of a policy.
+A *snapshot* is the set of all compiled policies. A cache keeps compiled policies and parsed roots for the next snapshot.
+While a snapshot is built, a `Compilation` gives access to this cache. A cached policy is reused while its *inputs* (trusted
+roots, keys in Secrets and ConfigMaps, KMS keys) have the same *version*, usually a hash.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -52,7 +52,7 @@ class Roots:
         data: The Secrets and ConfigMaps to which policies may refer.
 
     Attributes:
-        data: The Secrets and ConfigMaps.
+        data: Looks up the Secrets and ConfigMaps. It also records all inputs of the policy being compiled, for the cache.
         tuf_repositories: The TUF repositories of the TrustRoots to which policies refer.
     """
 
@@ -251,8 +251,8 @@ def _parse(raw: bytes, name: str, field: str, limits: Limits) -> TrustedRoot:
 def root_problems(policy_authorities: Sequence[authorities.Authority], roots: Roots) -> list[Problem]:
     """Return problems of trusted roots: a root is unavailable, or lacks the log that the authority requires.
 
-    These are errors only when a policy is written. In a policy that is in use, such an authority is undecided or verifies
-    nothing, and the remaining authorities still count.
+    These problems are reported to the author of a policy. They do not disable a policy that is already in use: the affected
+    authority is undecided or verifies nothing, and the remaining authorities still count.
     """
     problems: list[Problem] = []
     for index, authority in enumerate(policy_authorities):

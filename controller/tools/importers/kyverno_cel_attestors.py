@@ -40,7 +40,7 @@ def _cosign_authority(run: Translation, draft: Draft, node: Node, values: "_Valu
     """Translate the field `cosign` of an attestor."""
     if node["source"]["tagPrefix"]:
         raise UntranslatableError(node["source"]["tagPrefix"], "this attestor is left out", "sign without a prefix")
-    draft.repositories.append(node["source"]["repository"].text())
+    draft.repositories.append(node["source"]["repository"].text())  # a repository of signatures; empty text is ignored
     run.leave_out(node["source"], ["pullSecrets", "PullSecrets"], REGISTRY_ACCESS_ADVICE)
     log_options, keyless = node["ctlog"], node["keyless"]
     instance = sigstore.Instance(
@@ -58,7 +58,8 @@ def _cosign_authority(run: Translation, draft: Draft, node: Node, values: "_Valu
         raise UntranslatableError(node, "this attestor has a trusted root and separate keys", sigstore.TRUST_ROOT_ADVICE)
     if keyless:
         return _keyless(run, draft, keyless, instance, private_root)
-    # The trusted root whose log must contain a signature by a key; empty if no log entry is needed.
+    # The attestor has a key or a certificate. `log_root` names the trusted root whose transparency log must contain the
+    # signature. It is empty if the attestor ignores the log.
     log_root = private_root if private_root and instance.log else instance.log_root(run, draft, node)
     if not node["key"]:
         certificate = node["certificate"].required()
@@ -69,7 +70,7 @@ def _cosign_authority(run: Translation, draft: Draft, node: Node, values: "_Valu
 
 
 def is_github(attestor: Node) -> bool:
-    """Whether an attestor is a workflow of GitHub Actions, which often attaches provenance and no signature."""
+    """Whether an attestor is a workflow of GitHub Actions. Its issuer is token.actions.githubusercontent.com."""
     return "githubusercontent" in str(attestor["cosign"]["keyless"].value)
 
 

@@ -4,8 +4,11 @@ A verifier has trust policies, which name scopes (image patterns) and trusted si
 files or in *providers*: resources of the kinds KeyManagementProvider and CertificateStore.
 
 `run` is the state of the import. It collects a `Draft` per future policy. A check that cannot be translated *blocks* its
-draft: that policy refuses its images until a person completes it. Inside `run.attempt(node, draft)`, an
-`UntranslatableError` has this effect. A `Node` is a value in Ratify's YAML. It is false if the field is absent.
+draft: the policy gets a requirement `untranslated`, which refuses its images until a person replaces it. Inside
+`run.attempt(node, draft)`, an `UntranslatableError` blocks the draft.
+
+A `Node` is a value in Ratify's YAML. It is false if the field is absent. The import reports the fields that it has not read;
+`mark_read` prevents this report.
 
 The meaning of the fields is from https://github.com/ratify-project/ratify (pkg/verifier).
 """
@@ -88,6 +91,7 @@ def _scope(run: Translation, node: Node) -> scopes.ImportedScope:
     """Translate an item of `scopes`. The only wildcard that it may have is a `*` at the end, which also matches `/`."""
     if scopes.literal_prefix(node.text()) != node.text().removesuffix("*"):
         raise node.invalid("an image, or a prefix with * at the end", repr(node.text()[:80]))
+    # Ratify compares a scope with the image after resolving its tag, and takes `docker.io/nginx` for `library/nginx`.
     return scopes.glob_scope(
         run, node, scopes.across_segments(node.text()), scopes.Naming(resolves=True, short_library=True)
     )

@@ -63,7 +63,7 @@ class SignerId(Struct, frozen=True):
 
 
 class CertificateHash(Struct, frozen=True):
-    """The signed hash of the signing certificate. The old attribute uses `sha1`."""
+    """The signed hash of the signing certificate. Version 1 of the attribute SigningCertificate always uses `sha1`."""
 
     algorithm: str
     value: bytes
@@ -85,7 +85,8 @@ class TimestampToken(Struct, frozen=True):
         signed: The bytes that the signature covers: the signed attributes in DER.
         signature: The signature.
         certificates: The certificates in the token (DER). Their order has no meaning.
-        signed_as_stored: The signed attributes in their stored order, if the signature may cover these instead.
+        signed_as_stored: Like `signed`, but the attributes keep their stored order, which DER would sort. The signature may
+            cover either form. Empty unless the token was read with `allow_ber`.
     """
 
     time: float
@@ -120,8 +121,8 @@ _Attributes = Mapping[str, _SignedAttribute]
 def read(raw: bytes, limits: Limits, *, allow_ber: bool = False) -> TimestampToken:
     """Parse a TimeStampResp, or a token without a response around it.
 
-    `allow_ber` is for the signatures of files. It accepts two deviations from DER in the signed parts, as OpenSSL does:
-    attributes that are not sorted, and a fraction of a second that ends with zeros.
+    `allow_ber` accepts two deviations from DER in the signed parts, as OpenSSL does: attributes that are not sorted, and a
+    fraction of a second that ends with zeros.
 
     Raises:
         Refused: `Malformed`, `LimitExceeded`; `TimestampInvalid` if the response has no token, or the token another type.

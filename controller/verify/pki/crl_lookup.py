@@ -21,7 +21,10 @@ from controller.verify.pki.status_errors import PARSE_ERRORS, answer_error, revo
 
 
 class NotListed(Struct, frozen=True):
-    """The certificate was not revoked for any of `reasons`. The next list is due at `until` (POSIX seconds)."""
+    """The certificate was not revoked for any of `reasons`. The next list is due at `until` (POSIX seconds).
+
+    `reasons` are the revocation reasons that the list covers. A CA may divide the reasons among several lists.
+    """
 
     until: float
     reasons: frozenset[x509.ReasonFlags]
@@ -86,8 +89,8 @@ def check_delta_list(
         hold_error.until = min(hold_error.until, delta_list.next_update)
         raise hold_error
     # A delta list has only the changes. So the certificate is good only if the full list is readable and conclusive, too.
-    # `_read_entry` is called only for its error. The caller has already evaluated the entry, with `check_full_list`.
-    _read_entry(certificate, full_list)
+    # The caller has ignored such faults of the full list, so that a revocation in the delta list is still found.
+    _read_entry(certificate, full_list)  # called only to raise if the list is unreadable
     _require_conclusive(full_list)
     return NotListed(
         until=min(delta_list.next_update, full_list.next_update), reasons=delta_list.reasons & full_list.reasons
@@ -163,8 +166,8 @@ def _refuse_if_revoked(
         return  # the image was signed before the key was compromised
     is_on_hold = entry.reason is x509.ReasonFlags.certificate_hold
     if is_on_hold and revocation_list.is_outdated:
-        # The hold may have been lifted since (trust-store-trust-policy.md, "Revocation Checking with CRL", 3.2). An outdated
-        # list is inconclusive, so the status becomes unknown and not good.
+        # The hold may have been lifted since. An outdated list is inconclusive, so the status becomes unknown and not good
+        # (Notary Project, trust-store-trust-policy.md, "Revocation Checking with CRL", 3.2).
         return
     reason = entry.reason.value if entry.reason else "no reason given"
     raise revoked_error(certificate, reason, until=revocation_list.next_update if is_on_hold else math.inf)

@@ -1,7 +1,7 @@
 """OCSP responses (RFC 6960 sections 3.2 and 4.2.2).
 
 The status "revoked" applies as soon as the issuer, or a responder of the issuer, has signed the response. Further faults of
-a response (its age, a weak hash, an unknown critical extension, an unchecked responder) only invalidate the status "good".
+a response (its age, a weak hash, an unknown critical extension, an expired responder) only invalidate the status "good".
 
 `revocation.py` sends the result of `build_request`, and passes the response to `check`. A response contains a *single
 response* (`single`) per certificate. The response is signed by the CA itself, or by a *responder*: a certificate that the CA
@@ -84,7 +84,7 @@ def check(
     """Check a response about `certificate` at `now`.
 
     `existed_by` (POSIX seconds) is a proven time at which the image's signature existed. A revocation with a later
-    invalidity date is ignored (trust-store-trust-policy.md, "Revocation Checking with OCSP", 3.1).
+    invalidity date is ignored (Notary Project, trust-store-trust-policy.md, "Revocation Checking with OCSP", 3.1).
 
     Raises:
         Refused: `CertificateRevoked`; `Malformed` for a response that is not DER; `RevocationUnknown` if the response is not
@@ -182,7 +182,7 @@ def _check_signature(
     stated_responders = [certificate for certificate in embedded_certificates if _is_stated_signer(response, certificate)]
     refusals: list[Refused] = []
 
-    # Try the issuer's key if the response names the issuer as its signer, or names none of the embedded certificates.
+    # Try the issuer's key if the response names the issuer as its signer, or if there is no responder to try.
     if not stated_responders or _is_stated_signer(response, issuer.parsed):
         try:
             # `_verify_signature` returns None for a valid signature with a strong hash, which is conclusive.
