@@ -6,8 +6,11 @@ the other classes. `NewEvent.reserved` and `NewEvent.origin` (the namespace that
 
 - System Events are about Sigward itself. They are `reserved`, and have no `origin`.
 - Series, such as the uses of a TrustException, are `reserved`, and have an `origin`. Events of a series may differ in their
-  note, and are counted together. (The API's field `series` is not limited to this class: it holds the count of any Event.)
+  note, and are counted together.
 - Ordinary Events, such as refusals of workloads, are not `reserved`. Above the rate limit, they may wait in a `Backlog`.
+
+Two names apply to all three classes: the API's field `series` holds the count of a repeated Event, and `limits.event_series`
+is the number of seconds after its last occurrence at which an Event is forgotten.
 """
 
 import asyncio
@@ -40,7 +43,7 @@ _LONGEST_WORD: Final = 128
 """Characters of action, reason and reporting instance."""
 _LONGEST_NAME: Final = 253
 _UPDATES_PER_SERIES: Final = 5
-"""How often the count of a repeated Event is written within `event_series`."""
+"""How often the count of a repeated Event is written at most within `limits.event_series` seconds."""
 _BACKLOG_PAUSE: Final = 1.0
 """Seconds between two attempts to write Events that wait for the rate limit."""
 _LAST_NOTE: Final = "sigward.dev/last"
@@ -273,9 +276,9 @@ class EventRecorder:
     async def _create(self, event: NewEvent, count: int) -> None:
         """Write a new Event that has happened `count` times, and remember it for its repetitions."""
         now = self._clock()
-        # The object is created without a count. `_update_counts` writes the count once `count` exceeds `written_count`.
-        # A series starts at 1, so that its repetitions in the queue are always written. Other Events treat these repetitions
-        # as written, which saves a request: their count is written only if they happen again.
+        # The Event is created without a count. `_update_counts` adds the count later, if `count` exceeds `written_count`.
+        # For a series, that happens whenever `count` is above 1. Any other Event saves this second request: its count is
+        # written only if it happens again after this call.
         written_count = 1 if event.is_series else count
         written = _Written(
             namespace="",  # namespace and name are set below, when the owner is known
@@ -335,7 +338,7 @@ class EventRecorder:
             return False
         except SigwardError as error:
             self._telemetry.count_event("failed")
-            if error.reason.code is not Code.UNAUTHORIZED:  # the writer has logged the missing permission
+            if error.reason.code is not Code.UNAUTHORIZED:  # `Writer` itself logs a missing permission
                 _LOG.warning("an Event could not be written: %s", error.reason)
             return False
         return True
@@ -355,7 +358,7 @@ def _event_name(name: str) -> str:
 
 
 def _shorten(note: str) -> str:
-    """Leave out the middle of a long note. A refusal ends with a command, which must stay complete."""
+    """Leave out the middle of a long note. The end is kept, because it may be a command for the user to copy."""
     raw = note.encode()
     if len(raw) <= _LONGEST_NOTE:
         return note

@@ -66,7 +66,7 @@ class LintWarnings:
 
     async def __call__(self, document: Document, now: float, deadline: float) -> tuple[str, ...]:
         """Return the warnings that are known at `deadline` (loop time). `now` is in POSIX seconds."""
-        # A cluster-scoped object has the namespace "". It is never skipped, even while "" is in the set.
+        # Only a namespaced object is skipped. Cluster-scoped objects (namespace "") are always linted.
         if document.namespace and document.namespace in self._busy_namespaces:
             return ()
         self._busy_namespaces.add(document.namespace)
@@ -99,7 +99,7 @@ class LintWarnings:
             worker.thread.shutdown(wait=False, cancel_futures=True)
 
     async def _lint(self, document: Document, now: float) -> "cluster.LintResult | None":
-        """Lint an object together with the objects in force, and with the Secrets and ConfigMaps that it names.
+        """Lint an object together with the stored Sigward objects, and with the Secrets and ConfigMaps that it names.
 
         Return None if no policies are loaded yet.
         """
@@ -120,7 +120,10 @@ class LintWarnings:
         return await asyncio.get_running_loop().run_in_executor(worker.thread, check)
 
     async def _read(self, ref: ObjectRef, keys: MaxBytesByKey) -> Document:
-        """Return a Secret or ConfigMap with only these keys. If it cannot be read, the value of each key is the reason."""
+        """Return a Secret or ConfigMap with only these keys.
+
+        If it cannot be read, each key holds a `Reason` in place of its text, so that the linter can report the cause.
+        """
         problem = "does not exist"
         try:
             answer = await self._client.get(ReferencedObject(CLUSTER, ref, keys).path)

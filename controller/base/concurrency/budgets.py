@@ -2,8 +2,8 @@
 
 A `Budget` is a semaphore with fair shares; read `Budget.reserve` first. A reservation is charged to two accounts: the
 namespace that needs the units, and the *holder*, which is usually the registry that is contacted. Each account is limited to
-a `Share` of the total. An empty name has no such limit. A namespace at its share waits, and does not delay other namespaces.
-The waiting namespace with the lowest use is served first.
+a `Share` of the total, unless its name is empty (`NO_NAMESPACE`, or no holder). A namespace at its share waits, and does not
+delay other namespaces. The waiting namespace with the lowest use is served first.
 
 Several namespaces may need the same lookup, which is made only once. `Requesters` lists these namespaces. The reservation
 then waits in the queues of all of them, and is charged to the namespace that is served first.
@@ -31,7 +31,7 @@ from controller.base.concurrency.requesters import NO_NAMESPACE, Requesters
 
 
 class Share(NamedTuple):
-    """The largest part of a budget that a holder may use, and the setting that defines it, if any."""
+    """The largest part of a budget that one holder or one namespace may use, and the name of its setting, if any."""
 
     limit: int
     setting: str = ""
@@ -140,9 +140,10 @@ class Budget:
         self._queues: dict[str, _Queue] = {}  # by namespace
         self._granted_units = 0  # since the start
         # While any of these three is set, an earlier reservation may have a claim on the free units, so new ones must queue.
+        # Each run of `_serve_queues` starts by clearing the two flags. `_starved` stays until it is granted or cancelled.
         self._is_serving_scheduled = False  # `_serve_queues` runs in the next turn of the event loop
-        self._has_skipped = False  # `_serve_queues` passed over a reservation that needs more units than were free
-        self._starved: _Waiting | None = None  # a skipped reservation that may not be overtaken any further
+        self._has_skipped = False  # the last run passed over a reservation that needs more units than were free
+        self._starved: _Waiting | None = None  # a skipped reservation that must not be overtaken any further
 
     @property
     def held(self) -> int:
@@ -179,7 +180,7 @@ class Budget:
         for namespace in waiting.namespaces:
             self.enqueue(waiting, namespace)
         try:
-            # Record the wait, so that a timeout in this queue is not mistaken for an outage of the registry.
+            # Tell `requesters` about the wait, so that a timeout in this queue is not blamed on the registry.
             with waiting.requesters.waiting(waiting):
                 return await granted
         except asyncio.CancelledError:

@@ -2,7 +2,8 @@
 
 There are two stages. `PolicyIndex` belongs to a snapshot of the policies, and finds the `Candidates` whose image patterns
 match. `PolicySelector` belongs to a request, and applies the label selectors and match conditions to these candidates. The
-result is `MatchedPolicies`. To *pin* an image is to add its verified digest to its name in the Pod.
+result is `MatchedPolicies`. To *pin* an image is to add its verified digest to its name in the Pod. A policy can also
+*revoke*: list image digests, keys and certificates that are not accepted.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
@@ -45,7 +46,7 @@ class MatchedPolicies(Struct, frozen=True):
 
     @property
     def all(self) -> tuple[CompiledPolicy, ...]:
-        """The evaluated and the failed policies. A failed policy still revokes."""
+        """The evaluated and the failed policies. The revocations of both kinds apply."""
         if not self.failed:
             return self.evaluated
         return (*self.evaluated, *(policy for policy, _ in self.failed))
@@ -105,9 +106,10 @@ class _LabelIndex:
         self.by_label: dict[tuple[str, str], list[int]] = {}
         self.without_label: list[int] = []
         for position, policy in enumerate(policies):
-            # A policy with an object selector is never skipped: `MatchedPolicies.labels` needs the labels that it reads.
             selector = policy.scope.namespace_selector
             required = []
+            # A policy with an object selector goes into `without_label`, so that `PolicySelector.select` sees it in every
+            # namespace, and records the Pod labels that it reads in `MatchedPolicies.labels`.
             if selector and not policy.scope.object_selector:
                 required = [expression for expression in selector.expressions if expression.operator == "In"]
             if not required:
@@ -142,9 +144,9 @@ class Candidates(Struct, frozen=True, eq=False, gc=False):
         return bool(self.cluster.policies or self.namespaced)
 
     def possible_in(self, name: str, snapshot: Snapshot) -> Iterable[CompiledPolicy]:
-        """Return the candidates that may apply in the namespace `name`, except policies that need a label which it lacks.
+        """Return the candidates without the policies that are indexed only under labels that the namespace `name` lacks.
 
-        If its labels are unknown, all candidates are returned.
+        This only saves work: the caller must still test the selectors. If the labels are unknown, nothing is left out.
         """
         cluster = self.cluster
         if not name or not cluster.by_label:
@@ -322,7 +324,7 @@ class PolicySelector:
         if selector is None or not selector.expressions:
             return True
         if not workload.namespace:
-            if workload.kind:
+            if workload.kind:  # a Kubernetes object, and not just an image name
                 return True  # as in webhook configurations, a namespace selector never excludes a cluster-scoped object
             return selector.matches({})  # an image on a command line is treated as if its namespace had no labels
         namespace = self._snapshot.namespaces.get(workload.namespace)

@@ -1,7 +1,7 @@
 """Reads the resources in a file or a directory. If any file is invalid, no file is used.
 
-`read_directory` is the entry. It returns `Document` objects: raw mappings with their file and line, which `compile`
-validates later. Objects from a cluster become documents, too, so the rest of Sigward treats both alike.
+Start at `read_directory`. It returns a `Document` per object: the raw mapping with its file and line. The package
+`policy.compile` validates the content later. Objects from a cluster become documents, too, so both are treated alike.
 """
 
 import errno
@@ -83,7 +83,7 @@ class Document:
     def content_hash_and_length(self) -> tuple[str, int]:
         """SHA-256 (hex) and length in bytes of the object as JSON, without `metadata` and `status`.
 
-        This is cached, because an object is compiled many times.
+        Caches use the hash to recognize an unchanged object. Size limits use the length.
         """
         parts = {str(name): part for name, part in self.value.items() if name not in {"metadata", "status"}}
         text = json.dumps(parts, sort_keys=True, default=str, separators=(",", ":")).encode()

@@ -41,7 +41,7 @@ class Frame(Struct):
     """The state of an evaluation.
 
     Attributes:
-        values: The known variables.
+        values: The values of the declared variables, such as `namespace.labels`.
         budget: The steps that are left.
         locals: The variables of comprehensions.
     """
@@ -112,7 +112,7 @@ def _compile_name(name: str) -> Evaluator:
             raise EvaluationError(f"{declared_name} is not known here")
         if type(value) is _FailedTotal:
             raise value.error
-        if value is UNKNOWN:  # the placeholder for a value that was too long to keep
+        if value is UNKNOWN:  # stands for a value that was too long to store, such as a huge annotation
             check_known(value)  # raises an `EvaluationError`
         return value
 
@@ -136,7 +136,7 @@ def _compile_select(node: SelectNode) -> Evaluator:
             return name in value
         if name not in value:
             raise EvaluationError(f"no such key: {name}")
-        return check_known(value[name])  # raises for a value that was too long to keep
+        return check_known(value[name])  # raises if the value is `UNKNOWN`
 
     return read
 
@@ -282,7 +282,7 @@ def _compile_loop(node: Loop) -> Evaluator:
                     total = evaluate_step(frame)
                 except EvaluationError as error:
                     total = _FailedTotal(error)
-            # The result expression computes the value of the macro from the final total. It reads no loop variable.
+            # The result expression computes the value of the macro from the final total alone.
             scope.pop(item_name, None)
             scope[total_name] = total
             return evaluate_result(frame)

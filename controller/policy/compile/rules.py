@@ -56,7 +56,7 @@ def compile_requirements(
     authority_names = tuple(authority.name for authority in spec.authorities)
     context = RequirementContext(authorities, authority_names, limits, problems, is_namespaced)
     if spec.require is None:
-        if not spec.authorities:  # the policy only revokes
+        if not spec.authorities:  # such a policy requires nothing; it only lists what is revoked
             return ()
         return (_default_requirement(spec),)
     authority_count = _count_authorities_with_validations(spec.require, context)
@@ -98,7 +98,7 @@ def _compile_requirement(
     """Compile an item of `require` with its effects. Return None if it is invalid; `context.problems` has the reason."""
     # For a multi-platform image, `platforms` says whether the signatures of the index or of the single platforms count.
     platforms = requirement.platforms or spec.platforms
-    # A `config` requirement checks the image configuration and reads no signatures. `INDEX` fetches the fewest of them.
+    # A `config` requirement needs no signatures. Any value but `INDEX` would fetch those of every platform in vain.
     if requirement.config:
         platforms = Platforms.INDEX
     rule: Rule | None = None
@@ -137,6 +137,7 @@ def _compile_rule(requirement: Requirement, context: RequirementContext, field: 
         return CompiledDigests(frozenset(map(Digest.parse, requirement.digests)))
     if requirement.unsafe_allow_unsigned:
         return CompiledAllowUnsigned(requirement.unsafe_allow_unsigned.reason)
+    # This handles `attestation`, `sbom`, `provenance` and `vulnerabilities`, and returns None if none of them is set.
     return attestations.compile_rule(requirement, context, field, platforms)
 
 

@@ -130,7 +130,8 @@ class ConfigRules(Struct, frozen=True):
     Attributes:
         validations: The rules. All of them must be true.
         fingerprint: Identifies the rules, and the values that they read from the request.
-        is_namespaced: Whether the policy is a tenant's TrustPolicy. Its rules do not run in the thread of cluster policies.
+        is_namespaced: Whether the policy is a tenant's TrustPolicy. The caller runs such rules in a separate thread,
+            so that they cannot delay the rules of cluster policies.
         request: The variables of the request. Before `for_request` there are none, and a rule that reads one fails.
     """
 
@@ -181,9 +182,9 @@ def _check_config_rule(rule: CompiledValidation, values: Mapping[str, Any], budg
     if problem is None:
         return None
     is_false = problem.code is Code.VALIDATION_FAILED
-    # An error, such as a missing label, must come from the image if the rule reads nothing about the workload.
-    reads_workload = not rule.expression.variables.isdisjoint(ADMISSION_CONTEXT)
-    is_error_of_image = problem.code is Code.EXPRESSION_FAILED and not reads_workload
+    # A rule can also end in an error, such as a missing label. If it reads no variable of the request, the image caused it.
+    reads_request = not rule.expression.variables.isdisjoint(ADMISSION_CONTEXT)
+    is_error_of_image = problem.code is Code.EXPRESSION_FAILED and not reads_request
     if is_false or is_error_of_image:
         return replace(problem, code=Code.WRONG_CONFIG)
     return problem

@@ -108,9 +108,11 @@ class BearerTokens:
     async def _wait_for_token(self, endpoint: Endpoint, key: TokenKey) -> _Token:
         """Start or join a token request, and wait for it until the deadline of the current lookup."""
         request = self._requests.get(key) or self._start_request(endpoint, key)
-        # Add the caller's namespaces to the shared request, so that a single busy namespace cannot keep it in the queue.
+        # `depend_on` adds the caller's namespaces to `request.requesters`. The request can then leave the queue even if the
+        # namespace that started it is at its limit.
         current_requesters().depend_on(request.requesters)
         host = host_and_port(key.realm)
+        # `lookup.waiting` lets error messages name the host that has not answered yet.
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting(host):
             try:
                 async with asyncio.timeout_at(lookup.deadline):
@@ -118,8 +120,8 @@ class BearerTokens:
             except TimeoutError:
                 what = f"token for {endpoint.name}"
                 # If Sigward's own queue used up the time, report that: the token service must not count as unreachable.
-                if delay := request.requesters.delay_within(self._limits.lookup_timeout):
-                    raise Undecided(Code.BUSY, f"{what}: timed out in the queue for {host}: {delay}", source=host) from None
+                if cause := request.requesters.delay_within(self._limits.lookup_timeout):
+                    raise Undecided(Code.BUSY, f"{what}: timed out in the queue for {host}: {cause}", source=host) from None
                 raise unreachable(what, host, "no answer in time") from None
 
     def _start_request(self, endpoint: Endpoint, key: TokenKey) -> _TokenRequest:

@@ -41,7 +41,7 @@ def quorums(run: Translation, draft: Draft, check: Node, attestors: Node, contex
 
     Without `count`, all entries must sign. Every key in `publicKeys` is an entry. `context` has the rule's variables.
     """
-    count, entries = attestors["count"].count(), attestors["entries"].required()
+    count, entries = attestors["count"].count(), attestors["entries"].required()  # an absent `count` is read as 0
     members: list[list[Quorum]] = []
     for entry in entries:
         # `attempt` catches and reports an `UntranslatableError`. With `count`, the entry is only an alternative, and is left

@@ -82,12 +82,13 @@ def describe_unsigned(held: HeldDocuments) -> list[UnusedDocument]:
 def describe_unsigned_referrers(discovery: Discovery, repository: Repository) -> list[UnusedDocument]:
     """Describe the unsigned documents among the image's referrers, at most one per predicate type.
 
-    The search for signatures and attestations (`discovery`) skips them. A message can then point the user to `storedAs`.
+    `discovery` is the result of the search for the image's evidence. A denial names the documents and suggests `storedAs`.
     """
     holders_by_type: dict[str, Digest] = {}
     for referrer in discovery.referrers:
         if referrer.artifact_type in media_types.DOCUMENTS:
             holders_by_type[media_types.DOCUMENTS[referrer.artifact_type]] = referrer.digest
+    # A fetched attachment with the media type of an in-toto statement is a bare statement, without a signed envelope.
     for attachment in discovery.attachments:
         if not statement.is_payload_type(attachment.media_type):
             continue
@@ -104,6 +105,7 @@ def _distinct_signatures(held: HeldDocuments, limits: Limits) -> list[Evidence]:
     for attachment in held.signatures:
         with suppress(Refused):
             for parsed in signatures_in(attachment, limits):
+                # Some formats, such as Notary's, can be verified only together with the signed manifest: here the holder.
                 signature = formats.with_image_manifest(parsed, held.holder.raw, held.holder.media_type)
                 signatures[signature.id] = signature
     return list(signatures.values())
@@ -112,14 +114,15 @@ def _distinct_signatures(held: HeldDocuments, limits: Limits) -> list[Evidence]:
 def _pair_with_signatures(held: HeldDocuments, layer: DocumentLayer, signatures: list[Evidence]) -> Iterator[Evidence]:
     """Yield the evidence for the document in one layer: a piece for each signature of the holder."""
     content = layer.content
-    if content is None or not signatures:
+    if content is None or not signatures:  # None: the layer was not fetched
         return
     claimed_type = layer.predicate_type
     if layer.is_statement and not claimed_type:
         claimed_type = statement.claimed_predicate_type(content)
         if not claimed_type and _is_signed_envelope(content):
             return  # it has its own signature, so it is an ordinary attestation and not an unsigned document
-    # BuildKit may store the SBOMs of build stages after the image's SBOM. `is_first_of_type` helps to tell them apart.
+    # BuildKit stores the image's SBOM first. Later SBOMs may describe build stages, which the verifier refuses. So the
+    # verifier needs to know whether this layer is the first of its type.
     earlier_types = {other.predicate_type for other in held.layers if other.number < layer.number}
     holder = Holder(
         place=held.place,

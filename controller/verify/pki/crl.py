@@ -35,9 +35,9 @@ class RevocationList(Struct, frozen=True):
         parsed: The list.
         number: The CRL number; 0 if the list states none.
         base_number: The CRL number on which a delta list is based; None for a full list.
-        delta_points: The distribution points of the delta lists.
+        delta_points: Where delta lists for this list are published (the extension FreshestCRL).
         is_indirect: Whether the list may contain certificates of several issuers.
-        names: The names of the distribution point; empty if the list states none.
+        names: The names (usually URLs) in the list's IssuingDistributionPoint; empty if it states none.
         reasons: The revocation reasons that the list covers.
         next_update: When the next list is due (POSIX seconds).
         is_outdated: Whether `next_update` has passed.
@@ -128,7 +128,8 @@ def _remove_null_parameters(raw: bytes) -> bytes:
 def _find_signer(parsed: x509.CertificateRevocationList, point: Point, ca_chain: tuple[Certificate, ...]) -> Certificate:
     """Return the signer of the list.
 
-    It must be the issuer of the certificate, or an issuer that the distribution point names (section 6.3.3 (b) (1)).
+    If the distribution point names CRL issuers (`point.issuers`), the signer must be one of them, and be in the chain.
+    Otherwise it must be the issuer of the certificate (section 6.3.3 (b) (1)).
     """
     allowed_signers = [ca_chain[0]]
     if point.issuers:
@@ -188,6 +189,7 @@ def _find_distribution_point_fault(
     is_for_other_kind = scope.only_contains_user_certs if certificate.is_authority else scope.only_contains_ca_certs
     if is_for_other_kind:
         return answer_error("is a list of another scope", "for other certificates")
+    # An indirect list covers several issuers. It applies only if the certificate's distribution point names a CRL issuer.
     if scope.indirect_crl and not point.issuers:
         return answer_error("is a list of another scope", "for several issuers, which the certificate does not announce")
     scope_names = distribution_points.normalize_names(scope.full_name, scope.relative_name, issuer)

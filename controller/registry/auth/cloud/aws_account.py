@@ -67,8 +67,8 @@ class AwsAccount:
         if wanted_partition is None and region != self.own_region:
             return f"{region} is not a region of AWS"
         identity_partition = self._identity_partition()
-        # A tenant chooses the region through the image name. Other companies operate some partitions, such as China, so our
-        # token must never be sent to a partition other than its own.
+        # The region comes from an ECR image name, which a tenant chooses. A partition such as `aws-cn` is run by a different
+        # company. So the credentials of this process must stay in the partition of its identity.
         if wanted_partition is not None and identity_partition != wanted_partition.name:
             return f"the AWS identity is for the partition {identity_partition} (see AWS_REGION)"
         return ""
@@ -81,7 +81,7 @@ class AwsAccount:
         return (partition_of(self.own_region) or DEFAULT_PARTITION).name
 
     def sts(self, region: str) -> str:
-        """Return the address of the Security Token Service, in the process's own region if that is known."""
+        """Return the address of the Security Token Service in `own_region`, or in `region` if `own_region` is unknown."""
         return service_address(self._environment, "sts", self.own_region or region)
 
     def agent(self) -> str:
@@ -160,6 +160,7 @@ class AwsAccount:
         if self._environment.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"):
             agent_token = token_file(self._environment, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
         advice = "a Pod Identity association for Sigward's ServiceAccounts, with a role that trusts pods.eks.amazonaws.com"
+        # `local=True` bypasses HTTP proxies, because the agent runs on the node.
         body = await self._services.call(
             url, advice, headers={"Authorization": agent_token} if agent_token else {}, local=True
         )
