@@ -6,10 +6,11 @@ An image is read only as deep as its policies need: first its digest, then its m
 The part that has been read is its `Layout`. Steps 4 to 6 are repeated whenever a result needs more.
 
 - A *location* is a repository that may store evidence for a digest.
-- A *gap* is a failed lookup. Evidence is *settled* if the next lookup would give the same evidence and gaps.
+- A *gap* is a failed lookup. Evidence is *settled* if it has no temporary gap, such as a timeout.
 - Signatures are under the `.sig` tag or among the referrers. A *hint* says which of the two a repository usually uses.
   Evidence is *partial* if only that place was asked.
-- A lookup is *late* if more than a quarter of the evaluation's time has passed before it starts. Its timeout is no outage.
+- A lookup is *late* if more than a quarter of the evaluation's time has passed before it starts. The registry then had too
+  little time, so a timeout is reported as `Busy`, and not as an outage.
 """
 
 import asyncio
@@ -73,7 +74,7 @@ class PendingImage(Struct, frozen=True):
 
     @property
     def needs_present_digest(self) -> bool:
-        """Whether the image is in a Pod, and a policy that does more than audit depends on its digest.
+        """Whether the image is in a Pod, and a policy would pin it: write the verified digest into the Pod.
 
         Then the tag must be resolved to a manifest that Sigward has fetched and hashed. A digest that the registry only
         states in a header, or that is left from before an outage, is not enough.
@@ -92,11 +93,11 @@ class ImageEvaluator:
         observe: Receives the duration of each step.
         statuses: Fetches the revocation status of certificates.
         shared: The cache that replicas share, if any.
-        explains: Whether to read manifests that change no verdict, so that the reports name the platforms of an index.
+        explains: Whether to read manifests only so that the reports can name the platforms of an index.
         uses_hints: Whether to look for signatures first where the repository usually has them.
         uses_worker: Whether to parse a burst of long statements in a second process.
-        reads_manifests: Tells whether to read manifests before a result needs them. The operator does so to store the
-            registry's answers in the cluster. In an outage, replicas evaluate the image on these answers (`outage.py`).
+        reads_manifests: Tells whether to read manifests before a result needs them. This is true in the operator, which
+            stores the registry's answers in the cluster. In an outage, the webhook evaluates images on these answers.
     """
 
     def __init__(
@@ -162,8 +163,8 @@ class ImageEvaluator:
         started = asyncio.get_running_loop().time()
         while True:
             report, evidence = await self._evaluate_layout(image, layout, evidence, caller, started)
-            # `is_late` makes a timeout at the next depth count as `Busy`, and not as an outage. It needs settled evidence:
-            # if a registry has not answered, that registry used up the time, and further timeouts remain an outage.
+            # Are the lookups at the next depth late? Not if the evidence is unsettled: then a failing registry may have used
+            # up the time itself, and its further timeouts remain an outage.
             is_late = _is_settled(evidence) and caller.is_late(started)
             deeper_layout = await self._layouts.read_deeper(caller, layout, report)  # None if the report is complete
 
@@ -171,7 +172,7 @@ class ImageEvaluator:
             if deeper_layout is None and not report.passed:
                 outage_report = await self._evaluate_in_outage(image, layout, evidence, caller)
                 if outage_report is not None:
-                    # That evidence may need a greater depth, too. Then the loop continues at that depth.
+                    # `outage_report` counts only if it is complete. If it needs a greater depth, the loop continues there.
                     deeper_layout = await self._layouts.read_deeper(caller, layout, outage_report, for_messages=False)
                     if deeper_layout is None and outage_report.passed:
                         self._count("evidence", "stale")
@@ -295,7 +296,7 @@ class ImageEvaluator:
             return _as_uncached(report, evidence)
 
         # Evidence from another replica is valid for `evidenceTtl` after that replica fetched it (`shared_at`). A failure on
-        # such evidence gets 0 seconds, and so is not cached: `refetch_shared` may have fetched newer evidence meanwhile.
+        # such evidence is not cached (0 seconds), because the evidence may lack a signature that was just added.
         shared_ttl = self._settings.cache.evidence_ttl if passed else 0.0
         expiries += [fetched.shared_at + shared_ttl for fetched in evidence.values() if fetched.shared_at is not None]
         expiries.append(self._configs.report_expires(layout, passed=passed))
@@ -340,13 +341,13 @@ class ImageEvaluator:
 
 
 def _is_settled(evidence: EvidenceByLocation) -> bool:
-    """Whether every location has answered, so that the next lookup would give the same evidence."""
+    """Whether no location has a temporary gap."""
     return all(fetched.is_settled for fetched in evidence.values())
 
 
 def _as_uncached(report: Report, evidence: EvidenceByLocation) -> Report:
-    """Mark a report as not cacheable, and add the attestations that the registry has listed.
+    """Mark a report as not cacheable, and add the digests of the attestations that the registry has listed.
 
-    During an outage, `outage.py` compares this list with the registry's answers that the operator has stored in the cluster.
+    In an outage, `outage.py` uses these digests to detect a report that has passed without seeing a listed attestation.
     """
     return replace(report, cached_until=0.0, listed_digests=listed_entries(evidence))

@@ -53,11 +53,12 @@ _RETRY_LONGEST: Final = 30.0
 _TLS_SECRET_TYPE: Final = "kubernetes.io/tls"  # noqa: S105 - a type
 _LONGEST_WAIT: Final = 3600.0
 _CATCH_UP: Final = 60.0
-"""Seconds after which a created Secret must have appeared in the watch, unless it was deleted."""
+"""Seconds within which a watch is expected to report a write of this process."""
 _LAST_SIGNER_KEY: Final = "signed.sha256"
-"""The key in the CA's Secret with the fingerprint of the CA that signed last.
+"""The key in the CA's Secret with the fingerprint of the CA that signed the current serving certificate.
 
-If the serving Secret is deleted, replicas still serve its certificate. This entry then tells which CA must stay trusted.
+If the serving Secret is deleted, replicas still serve that certificate from memory. The fingerprint then tells which CA
+must stay trusted.
 """
 _REMEMBERED_WARNINGS: Final = 16
 """How many certificates are remembered as already warned of, so that each causes only one warning."""
@@ -117,7 +118,8 @@ class _TrustedCa(Struct, frozen=True):
 class CertificateIssuer:
     """Issues the serving certificate and its CA. It runs in the leader.
 
-    If the setting `certificates.source` is not `Own`, it only warns before the certificate expires.
+    If the setting `certificates.source` is not `Own`, another tool supplies the certificate and `caBundle`. This class then
+    writes neither, and warns before the certificate expires.
 
     Args:
         client: Reads.
@@ -164,8 +166,8 @@ class CertificateIssuer:
     def verifies(self, bundle: str) -> bool:
         """Return whether a `caBundle` (base64) verifies the serving certificate.
 
-        The check of the webhook configurations calls this if `caBundle` is not written by this class. Without a readable
-        certificate there is nothing to compare, so a bundle with any CA is accepted.
+        `WebhookWatch` calls this to check a `caBundle` that another tool has written. Without a readable serving certificate
+        there is nothing to compare, so a bundle with any CA is accepted.
         """
         chain = read_bundle(_secret_entry(_watched_object(self._serving_watch), "tls.crt"))
         cas = read_bundle(kubernetes_bytes(bundle) or b"")
@@ -337,7 +339,7 @@ class CertificateIssuer:
             value = {**head, "metadata": metadata, "data": data}
             written = await self._writer.create(resources.SECRETS, value, namespace)
         else:
-            # The type of a Secret cannot change, and the API server requires `tls.key` in this type, even if it is empty.
+            # An existing Secret keeps its type. The type `kubernetes.io/tls` requires the entry `tls.key`, even if empty.
             required = {"tls.key": ""} if before.get("type") == _TLS_SECRET_TYPE else {}
             foreign_entries = {key: part for key, part in (before.get("data") or {}).items() if key not in contents}
             value = {**before, "data": {**foreign_entries, **required, **data}}

@@ -1,9 +1,9 @@
-"""Record the answers of a source as an OCI layout with a `record.json`.
-
-The recorder sends no requests of its own. So a record does not contain the layers of an image, which no verification reads.
+"""Record the answers of a source, such as a registry, as an OCI layout with a `record.json`.
 
 `sigward record` evaluates an image through a `Recorder`, and then calls `Recorder.write`. `recorded_source.py` repeats the
 answers later without a network.
+
+A record contains only the content that the evaluation has requested, so it lacks the file system layers of the image.
 """
 
 import json
@@ -39,7 +39,8 @@ class Recorder:
     """A `Source` that forwards requests to another source and records the answers.
 
     Attributes:
-        kms_keys: The public keys (PEM) from key management services, by URI; None if disabled. The caller fills it.
+        kms_keys: The public keys (PEM) from key management services, by URI; None for a key that its service has disabled.
+            The caller fills it.
         unanswered: Error messages for requests to registries without an answer. With any of them, the record is incomplete.
         unanswered_stores: The same for signature stores, the servers with OpenPGP signatures. These errors leave the record
             usable, because few policies need the stores, and some registries deny access to them.
@@ -72,12 +73,13 @@ class Recorder:
     async def resolve_tag(self, reference: Reference) -> Manifest:
         """Return the manifest of a tag.
 
-        Other sources may return only the digest. A record needs the manifest, because a later policy may read it.
+        The `Source` protocol allows returning only the digest. The whole manifest is recorded, because the record may be
+        replayed with another policy that reads it.
         """
         return await self.resolve(reference)
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
-        """Return a manifest that may hold evidence, or None if it does not exist."""
+        """Return the manifest with a digest or tag, or None if it does not exist."""
         try:
             manifest = await self._source.manifest(repository, name)
         except SigwardError as error:
@@ -165,7 +167,7 @@ class Recorder:
         """Return the entries of index.json: manifests by requested tag, and listings of referrers by fallback tag."""
         entries = []
         for (kind, repository, name), answer in sorted(self._answers.items()):
-            # An absent manifest and a refused request have no digest. An index does not list blobs.
+            # An index lists only manifests. `digest` is empty if the manifest is absent or the request was refused.
             if not answer.digest or kind == "blob":
                 continue
             digest = Digest.parse(answer.digest)
@@ -258,7 +260,7 @@ class StatusRecorder:
 
 
 def write_listing(referrers: Sequence[Descriptor]) -> bytes:
-    """Return a listing of referrers that `read_listing` reads."""
+    """Return the referrers as an OCI index, the form in which a registry lists them."""
     document = {
         "schemaVersion": 2,
         "mediaType": media_types.OCI_INDEX,

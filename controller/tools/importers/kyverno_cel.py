@@ -5,13 +5,15 @@ Its validations are CEL programs about lists of images, such as
     images.containers.map(image, verifyImageSignatures(image, [attestors.release])).all(count, count > 0)
 
 `kyverno_syntax` parses them, `kyverno_checks` splits them into checks of one image, and `kyverno_requirements` turns these
-into requirements: here, a signature by `release`. This module reads the rest of the policy, and adds the resulting drafts
-(policies before their validation) to the import.
+into requirements: here, a signature by `release`. This module reads the rest of the policy, and builds *drafts*: Sigward
+policies that are not yet validated.
 
-`run` holds the drafts, and notes for the user: `run.stricter` if Sigward refuses more images than Kyverno, `run.laxer` if it
-may refuse fewer. A *blocked* draft (one with `blockers`) refuses every image until a person completes it. `run.attempt`
-blocks a draft after an `UntranslatableError`. `run.blocking_unread_fields` blocks it if a field of the original was never
-read, because that field may be a check. So a harmless field is read without using its value, or passed to `mark_read`.
+`run` is the import in progress. It collects the drafts, and notes for the user: `run.stricter` if Sigward refuses more
+images than Kyverno, `run.laxer` if Sigward may refuse fewer.
+
+A *blocked* draft (one with `blockers`) refuses every image until a person completes it. `run.attempt` blocks a draft after
+an `UntranslatableError`. `run.blocking_unread_fields` blocks it if a field of the Kyverno policy was never read, because
+that field may be a check. So a harmless field is read without using its value, or passed to `mark_read`.
 """
 
 import re
@@ -103,7 +105,8 @@ def _apply_constraints(run: Translation, draft: Draft, spec: Node) -> set[str]:
         run.stricter(rules, "the policy applies to new images in both CREATE and UPDATE", "check updates of running Pods")
 
     draft.selectors["namespaceSelector"] = selectors.terms(constraints["namespaceSelector"])
-    # Sigward's objectSelector sees the labels of Pods, so it means the same only if the original matches nothing else.
+    # Sigward compares objectSelector with the labels of Pods. Kyverno compares it with those of the resource, such as a
+    # Deployment. So the selector is kept only in a policy for Pods alone.
     if resources == {"pods"}:
         draft.selectors["objectSelector"] = selectors.terms(constraints["objectSelector"])
     elif constraints["objectSelector"].value:
@@ -197,15 +200,15 @@ def _report_coverage(run: Translation, spec: Node, requirements: Requirements) -
 def _add_drafts(run: Translation, spec: Node, requirements: Requirements) -> None:
     """Apply `validationConfigurations`, and add the drafts to the import."""
     options = spec["validationConfigurations"]
-    # The first draft is for all matching images. Each further draft is for the images that meet an extra condition.
+    # `base` is for all matching images. Each draft in `guarded` is for the images that meet an extra condition.
     base, *guarded = requirements.drafts.values()
     checks_something = any(draft.requirements or draft.blockers for draft in (base, *guarded))
-    # `required` makes Kyverno refuse a matching image that nothing has verified. That matters only if the checks leave some
-    # images unverified. A blocked draft refuses these images anyway.
+    # `required` makes Kyverno refuse a matching image that no policy has verified. That is irrelevant if this policy
+    # verifies every image, or if `base` is blocked and so refuses every image.
     if options["required"].flag(default=True) and not requirements.verifies_every_image and not base.blockers:
         if checks_something:
             problem = "with `required`, Kyverno may refuse a matching image that no policy verifies, and Sigward does not"
             run.laxer(spec["validations"], problem, "add a policy for the other images")
-        else:
+        else:  # `required` is the policy's only effect, and a Sigward policy cannot express it
             kyverno.block_unverified(run, base, spec["validations"])
     kyverno.add_drafts(run, base, options, guarded)

@@ -44,10 +44,11 @@ def entries(material: Material, limits: Limits) -> Iterator[LogEntry]:
     """Yield the log entries that come with a signature.
 
     Raises:
-        Refused: An entry is unreadable. That matters only to authorities that use logs, so it is not raised earlier.
+        Refused: An entry is unreadable.
     """
     for entry in material.log_entries:
-        # For an entry that it could not read, the parser of bundles has stored the reason in its place.
+        # The parser of bundles stores a `Reason` in place of an unreadable entry. The error is raised only here, so that a
+        # policy that does not use logs can still accept the signature.
         if isinstance(entry, Reason):
             raise Refused(entry.code, entry.message, expected=entry.expected, found=entry.found)
         yield entry
@@ -62,7 +63,7 @@ def from_annotation(raw: bytes, limits: Limits) -> LogEntry:
         Refused: `Malformed`, `Ambiguous` or `LimitExceeded`.
     """
     document = read_object(raw, _WHAT, limit=limits.attestation_bytes)
-    # Cosign's own form has the member `Payload`. An annotation without it is read like an entry of a bundle.
+    # Cosign writes the member `Payload`. An annotation without it is accepted if it is a `TransparencyLogEntry`.
     if "Payload" not in document:
         return from_bundle(document, limits)
     payload = object_member(document, "Payload", _WHAT)

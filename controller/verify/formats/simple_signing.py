@@ -73,7 +73,7 @@ def read(attachment: Attachment, limits: Limits) -> Evidence:
 def attach(signatures: bytes, content: bytes) -> list[bytes]:
     """Return a signed message (section 10.3) with `content` for each of the detached signatures.
 
-    Files have detached signatures, but images have signed messages. After this conversion, the same code verifies both.
+    A signed file, such as a script, comes with detached signatures. This conversion lets the code for images verify them.
 
     Raises:
         Refused: `Malformed` unless all packets are signatures of version 4 or 6.
@@ -81,8 +81,8 @@ def attach(signatures: bytes, content: bytes) -> list[bytes]:
     packets = tuple(_read_packets(signatures))
     if not packets or not all(_is_document_signature(packet) for packet in packets):
         raise _malformed("other packets", expected="detached signatures of version 4 or 6")
-    # A text signature treats LF, CRLF and a lone CR as the same line end. So an attacker could replace an LF with a CR, and
-    # a shell would read two lines of a signed script as one. Therefore such content must not have a lone CR.
+    # A text signature stays valid if an attacker replaces an LF with a lone CR. A shell would then read two lines of a
+    # signed script as one. So content with a text signature must not have a lone CR.
     has_text_signature = any(packet.body.startswith(_TEXT_SIGNATURE_STARTS) for packet in packets)
     if has_text_signature and content.count(b"\r") != content.count(b"\r\n"):
         raise _malformed("a text signature over a single carriage return", expected="a binary signature")

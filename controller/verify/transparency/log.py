@@ -68,9 +68,9 @@ def check_records(entry: LogEntry, recorded: RekorEntry, signature: VerifiedSign
     logged = recorded.signatures[0]
     content = signature.content
     if logged.signature is None:
-        # Some entries record no signature, only the hash of the whole envelope. `_check_envelope` compares that hash, which
-        # needs the envelope's original bytes (`stored_sha256`). The registry has them for a cosign `.att`. A bundle has
-        # re-encoded its envelope, so such an entry cannot be matched to it.
+        # Some entries record no signature, only the hash of the whole envelope, which `_check_envelope` compares with
+        # `stored_sha256`. That is the hash of the envelope's original bytes, as cosign stores them under the `.att` tag.
+        # A Sigstore bundle re-encodes its envelope and has no `stored_sha256`, so it cannot match such an entry.
         has_original_envelope = isinstance(content, Envelope) and bool(content.stored_sha256)
         if recorded.envelope is None or not has_original_envelope:
             raise Refused(
@@ -155,7 +155,7 @@ def check(entry: LogEntry, root: TrustedRoot, limits: Limits, *, proof_required:
         Refused: `LogUntrusted` for a log that the root does not list; `LogProofMissing`, `LogProofInvalid`,
             `CheckpointInvalid`, `SignedEntryTimestampInvalid`.
     """
-    # A root may list the same log for several periods. All these listings have the same key.
+    # A root may list the same log, with the same key, for several periods. `key` is None for an unsupported type of key.
     listings = [log for log in root.find_log(entry.log_id) if log.key is not None]
     key = listings[0].key if listings else None
     if key is None:
@@ -176,7 +176,7 @@ def check(entry: LogEntry, root: TrustedRoot, limits: Limits, *, proof_required:
 
     if entry.integrated_time is None:
         return Inclusion(listings[0], time=None)
-    # The caller checks that the selected listing was valid at the proven times.
+    # Prefer the listing whose period contains the entry's time. The period is not enforced here, but in `proofs.py`.
     listing = select_listing(listings, entry.integrated_time)
     # Only a signed entry timestamp proves the integrated time. An inclusion proof does not cover it.
     proven_time = entry.integrated_time if entry.signed_entry_timestamp else None

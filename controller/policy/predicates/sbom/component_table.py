@@ -117,12 +117,12 @@ class ComponentFilter:
         denied: Denied packages, or None.
         accepts_licences: Whether the policy accepts licences that apply together.
         is_supplier: Whether a text names a supplier, or None if the policy does not require a supplier.
-        max_components: The limit for the document. Once it is reached, nothing more is skipped: the caller counts the
-            components that it gets, and refuses the document.
+        max_components: The limit for the document. From this number on, nothing is skipped, so that the caller can count
+            the remaining components and refuse a document that has too many.
 
     Attributes:
-        has_skipped_package: Whether a skipped component is a package of the image, and not only a file. The caller
-            refuses a document that lists no software, and cannot see the skipped components.
+        has_skipped_package: Whether any skipped component is a package (and not, for example, a file). It tells the
+            caller that the document lists real packages, even if `choose` yields none.
         skipped: The number of skipped components.
     """
 
@@ -170,8 +170,8 @@ class ComponentFilter:
         # A package without a name is an error.
         if "" in columns.names:
             positions |= _positions_of(columns.names, {""}) - columns.non_packages
-        # A package without a version may be the entry for the operating system. Skipping it would set `has_skipped_package`,
-        # and a document that lists nothing else would seem to list software.
+        # A component without a version is sometimes just the entry for the operating system or a layer. It must not set
+        # `has_skipped_package`, which promises a real package, so it is read.
         if "" in columns.versions:
             positions |= _positions_of(columns.versions, {""}) - columns.non_packages
         if self._denied:

@@ -90,6 +90,7 @@ def _read_component(entry: Mapping[str, Any], *, is_root: bool = False) -> Compo
     supplier = _supplier_name(entry.get("supplier"))
     reference = text(entry.get("bom-ref"))
     is_package = not is_root and kind not in _NON_PACKAGE_TYPES
+    # Such an entry only groups the packages of the operating system, and needs neither licence nor supplier.
     is_system_or_layer = kind == _OPERATING_SYSTEM and not purl and not licences
     is_software = kind not in _NON_SOFTWARE_TYPES
     source = source_in_properties(entry.get("properties"))
@@ -137,17 +138,19 @@ def _build_columns(table: ComponentRows) -> Columns:
         for position, evidence in enumerate(table.column("evidence")):
             if evidence is None:
                 continue
-            # `_read_component` may take licences from `evidence`, which the column of licences does not show. For a
-            # component without licences it always opens `evidence`, and refuses names there that differ only in letter case.
+            # No column shows `evidence`, so the component must be read if `evidence` may supply licences. It must also be
+            # read if it states no licences: `_component_licences` then parses `evidence`, which may raise `Refused`.
             may_have_licences = not isinstance(evidence, dict) or "licenses" in evidence
             if may_have_licences or not licences[position]:
                 must_read.add(position)
+    # A component that `choose` leaves out counts as software, so a component that is not software must be read.
     if present_kinds & _NON_SOFTWARE_TYPES:
         must_read |= {position for position, kind in enumerate(kinds) if kind in _NON_SOFTWARE_TYPES}
     non_packages = frozenset[int]()
     if present_kinds & _NON_PACKAGE_TYPES:
         non_packages = frozenset(position for position, kind in enumerate(kinds) if kind in _NON_PACKAGE_TYPES)
-        # Only `deny` applies to the licence of a file. So a file with a licence is read, and the column omits the licence.
+        # The column of licences is checked against the rules for packages, which are too strict for a file. So the column
+        # omits the licence of a non-package, and a non-package that has a licence is read instead.
         must_read |= {position for position in non_packages if licences[position]}
         licences = [None if position in non_packages else value for position, value in enumerate(licences)]
     return Columns(

@@ -33,7 +33,7 @@ _HIDING_ESCAPE: Final = re.compile(rb"%(?:3[0-9]|[46][1-9a-f]|[57][0-9a]|2[de]|5
 """Matches a percent escape, in lower case, that could hide a name from a search: `%78z` is `xz`.
 
 These are the escapes of digits, letters, `-`, `.`, `_` and bytes outside ASCII. Generators rarely write them. The common
-`%2b` for `+` is not matched, because `_search_bytes` treats `+` as a wildcard.
+`%2b` for `+` hides nothing, because the searched text (`_search_bytes`) never contains a `+`.
 """
 _JSON_ENCODER: Final = msgspec.json.Encoder()
 
@@ -87,15 +87,16 @@ def source_of(package: PackageUrl, component_source: str = "") -> PackageUrl | N
     if not name or not name.isascii():
         return None
 
-    # Debian rebuilds the unchanged source `1.2-3` as the package `1.2-3+b1`. If only this suffix differs, the source gets
-    # the package's version, `1.2-3+b1`. So does a source without a version.
+    # A source without a version gets the version of the package.
+    # Debian rebuilds the unchanged source `1.2-3` as the package `1.2-3+b1`. That source, too, gets `1.2-3+b1`.
+    # Otherwise a rule that denies `<1.2-3+b1` would deny the rebuilt package through its source.
     version_suffix = package.version_with_epoch.removeprefix(version)
     if not version or _REBUILD_SUFFIX.fullmatch(version_suffix):
         version = package.version
 
-    # An RPM's epoch is a qualifier, not a part of `version`. The source inherits the qualifiers if its version lacks the
-    # epoch: if the version is the package's, or comes from the file name of a source RPM. For example, the source of
-    # `xz-libs@5.6.1-1?epoch=1&upstream=xz-5.6.1-1.src.rpm` is `xz@5.6.1-1` with `epoch=1`. Other versions are complete.
+    # A package URL may have the epoch as a qualifier: `xz-libs@5.6.1-1?epoch=1`. Neither `package.version` nor the file name
+    # of a source RPM (`xz-5.6.1-1.src.rpm`) contains this epoch. A source with such a version therefore inherits the
+    # package's qualifiers. Any other source version already contains its own epoch, if it has one.
     needs_epoch_of_package = source_rpm is not None or version == package.version
     details = package.details if needs_epoch_of_package else frozenset[str]()
 

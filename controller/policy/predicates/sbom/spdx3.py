@@ -18,7 +18,7 @@ _AI_AND_DATASET_KINDS: Final = frozenset({"ai_AIPackage", "dataset_DatasetPackag
 _PACKAGES: Final = _AI_AND_DATASET_KINDS | {"software_Package"}
 _FILE: Final = "software_File"
 _OTHER_PROFILES: Final = ("security_", "build_")
-"""Prefixes of the types that describe vulnerabilities and builds. SPDX calls such a group of types a profile."""
+"""Prefixes of the types that describe vulnerabilities and builds."""
 _CONCLUDED: Final = "hasconcludedlicense"
 _DECLARED: Final = "hasdeclaredlicense"
 """The types of relationships between a package and its licences, in the spelling of `vocabulary_term`."""
@@ -61,13 +61,14 @@ def _check_is_sbom(graph: Graph, packages: list[Node]) -> None:
         raise Refused(
             Code.SBOM_INCOMPLETE, f"{graph.label} lacks required members", expected="an SpdxDocument", found="none"
         )
-    # A `software_Sbom` object declares the document an SBOM. Without it, objects of other profiles make the kind uncertain.
+    # A `software_Sbom` object declares the document an SBOM. Without this object, a document that describes vulnerabilities
+    # or builds is refused: it may list only the packages that these concern.
     if not graph.of_kind("software_Sbom"):
         for node in graph.nodes:
             if kind(node).startswith(_OTHER_PROFILES):
                 message = f"{graph.label} may be a document of another kind"
                 raise Refused(Code.SBOM_INCOMPLETE, message, expected="an object software_Sbom", found=kind(node)[:80])
-    # A package with the purpose `container` is the image itself, so only the remaining packages tell the content.
+    # Refuse a document that lists only AI models and data sets. Ignore the image itself, which has the purpose `container`.
     kinds = {kind(node) for node in packages if vocabulary_term(node.get("software_primaryPurpose")) != "container"}
     if kinds and kinds <= _AI_AND_DATASET_KINDS:
         found = f"only {', '.join(sorted(kinds))}"
@@ -117,7 +118,7 @@ class _Reader:
             "checksums": [
                 {"algorithm": vocabulary_term(checksum.get("algorithm")), "checksumValue": checksum.get("hashValue")}
                 for checksum in hashes
-                if kind(checksum) != "PackageVerificationCode"  # a hash of the files' hashes
+                if kind(checksum) != "PackageVerificationCode"  # not a checksum of the package, but of its files' hashes
             ],
             "licenseConcluded": self.licence(node, _CONCLUDED),
             "licenseDeclared": self.licence(node, _DECLARED),

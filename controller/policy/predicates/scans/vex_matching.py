@@ -10,9 +10,12 @@ different vulnerabilities, even if they share an advisory among their aliases.
 2. `match` compares their products with the `Occurrence`: the vulnerable package within a program that contains it.
 3. `_decide` takes the newest match. It *suppresses* the finding (`fixed`, `not_affected`) or not (`affected`).
 
-Of a `VexStatement`, `name` is the main name of its vulnerability, and `names` adds the aliases. `source` identifies its
-document. `images` are the digests by which it names its product, if any. A `flaw` is a defect that keeps it from
-suppressing.
+The rules are strict for a statement that suppresses, and loose for one that does not: in doubt, a finding remains.
+
+Of a `VexStatement`, `name` is the main name of its vulnerability, and `names` adds the aliases. `source` and `version`
+identify its document, and `since` is its time. `images` are the digests by which it names its product, if any. `flaw` is
+a text that says why it cannot suppress, or empty. A statement is *in force* unless it suppresses and has a flaw or an
+outdated document.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -98,7 +101,7 @@ class TrustedVex:
         """
         identifiers = frozenset(name.lower() for name in (finding.id, *finding.aliases))
         advisories = frozenset(name.lower() for name in finding.advisories)
-        if not finding.parts:  # only a finding that is itself an advisory has `parts`: the vulnerabilities that it covers
+        if not finding.parts:  # the finding is a single vulnerability; an advisory lists its vulnerabilities in `parts`
             return self._decide(self._statements_about(identifiers, advisories), occurrence) is _VexOutcome.SUPPRESSED
         parts = frozenset(name.lower() for name in finding.parts)
         advisory_result = self._decide(self._statements_about_advisory(identifiers, parts), occurrence)
@@ -178,9 +181,10 @@ class TrustedVex:
         cves = frozenset(filter(is_cve, identifiers))
         if not cves:  # the scanner reported another name, such as a GHSA identifier; the statements may know its CVE
             cves = frozenset(cve for statement in direct for cve in statement.cves)
-        # Among the statements that a chain of aliases leads to, each one that does not suppress applies too. One that
-        # suppresses needs more: it must name this very vulnerability, or have no names except `identifiers` and
-        # `advisories`. `certain_aliases` are the names that mean this vulnerability and no other.
+        # Follow the aliases to further statements. A statement that does not suppress always applies. A statement that
+        # suppresses applies in two cases:
+        # - it names this very vulnerability, by its main name or by an alias that means no other (`certain_aliases`);
+        # - all its names are among `identifiers` and `advisories`, so it is not about another CVE of the advisory.
         linked_statements = self._follow_aliases(identifiers | advisories, cves).statements
         single_identifiers = filter(_is_single_vulnerability, identifiers)
         certain_aliases = self._follow_aliases(single_identifiers, cves, skip_advisories=True).names
@@ -249,14 +253,14 @@ def occurrences_of(finding: ScanFinding) -> list[Occurrence]:
 
 
 def deciding_statements(statements: Sequence[VexStatement]) -> Iterable[VexStatement]:
-    """Return the statements on which the verdict depends. The caller notes the documents that contain them.
+    """Return the statements whose deletion could change the verdict. A cached verdict depends on them.
 
     These are the statements in force. Among statements with the same content, only the newest is returned. If a document has
-    several versions, a statement of the newest version is added, because that version withdraws the older versions.
+    several versions, a statement of the newest version is added: without that version, an older one could suppress again.
     """
     newest: dict[Hashable, VexStatement] = {}
     for statement in _in_force(statements):
-        if not statement.names:  # a placeholder that only carries the version of its document
+        if not statement.names:  # the parser adds one such placeholder to each document, to record the document's version
             continue
         # The key uses `repr`, because `==` of package URLs ignores their qualifiers, which matter here.
         key = (
@@ -281,8 +285,8 @@ def _match_packages_loosely(statement: VexStatement, occurrence: Occurrence) -> 
         return ProductMatch.NO
     if statement.packages is None:  # it covers the whole image
         return ProductMatch.YES
-    # With a program, the statement's packages are libraries in that program. A library cannot contain the vulnerable
-    # package under another name, so the answer is never `PERHAPS`.
+    # With a program, the statement's packages are libraries in that program. `match_package` is not used for these: it
+    # answers `PERHAPS` if a package may contain the vulnerable package, and a library contains no other package.
     if statement.program and occurrence.package:
         is_listed = any(may_be_same_package(library, occurrence.package) for library in statement.packages)
         return ProductMatch.YES if is_listed else ProductMatch.NO
@@ -295,7 +299,7 @@ def _is_other_program(stated_program: PackageUrl, occurrence: Occurrence) -> boo
         return False
     if occurrence.package and may_be_same_package(stated_program, occurrence.package):
         return False
-    # `match_package` compares with a vulnerable package, so the scanned program is passed in that role.
+    # Compare the two programs. `match_package` takes an occurrence, so build one whose package is the program.
     program_itself = Occurrence(package=occurrence.program, program=occurrence.program)
     return match_package(stated_program, program_itself) is ProductMatch.NO
 
