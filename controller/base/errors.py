@@ -1,7 +1,7 @@
 """Three kinds of errors, named after the reaction that they require from the caller.
 
 `Invalid`    The input is wrong and must be corrected. The error names the field and the expected value.
-`Refused`    The verification failed. The same bytes fail again, so the result may be cached.
+`Refused`    The verification failed. The result may be cached, up to the time `Refused.until`.
 `Undecided`  The result is unknown at present, for example because a registry does not answer. It is never cached, and never
              counts as a pass.
 
@@ -135,7 +135,7 @@ class Code(StrEnum):
 
 
 UNAVAILABLE: Final = frozenset({Code.UNREACHABLE, Code.RATE_LIMITED, Code.REGISTRY_ERROR, Code.DEADLINE})
-"""The codes of an unavailable registry. Only these allow the use of earlier evidence.
+"""The codes of an unavailable registry. Only after these errors may the cached evidence of an earlier lookup be used.
 
 If `Busy` or `AddressNotAllowed` were among them, the author of a workload could cause one on purpose, and have outdated
 evidence accepted. `Unauthorized` is left out because a registry that rejects credentials is available.
@@ -205,7 +205,7 @@ class Invalid(SigwardError):  # noqa: N818 - reads better without the suffix "Er
 
 
 class Refused(SigwardError):  # noqa: N818 - reads better without the suffix "Error"
-    """The verification failed. The result is final for these bytes and these trusted keys.
+    """The verification failed. The same bytes fail again with the same trusted keys, at least up to the time `until`.
 
     Args:
         code: The reason code.

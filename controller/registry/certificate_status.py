@@ -31,7 +31,7 @@ _WHAT: Final = "the status of a certificate"
 
 
 class StatusSource(Protocol):
-    """Fetches the status of certificates, from the network or from a record."""
+    """Fetches the status of certificates, from the network or from a recording of earlier answers."""
 
     async def fetch(self, request: StatusRequest) -> bytes:
         """Return the answer to a request.

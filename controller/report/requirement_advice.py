@@ -6,7 +6,7 @@ signing tool.
 The tool is recognised by the descriptions of the trusted signers. `Reason.expected` has them in parentheses, and the
 argument `authorities` has one per line. They begin with:
 
-- "key …" for cosign with a key, and "identity …" for keyless cosign;
+- "key SHA256:…" for cosign with a key, and "identity …" for keyless cosign;
 - "C=…" or "anybody under CA" for X.509 certificates, usually with notation;
 - "OpenPGP key …" for skopeo.
 """
@@ -91,7 +91,7 @@ _WITHIN_LIMIT: Final = Step(
     "or ask the platform team whether the limit can be raised",
     COSIGN_ATTEST,
 )
-"""For a document over a limit. It must not suggest deleting the document, because a missing SBOM is admitted by default."""
+"""The step for a document that exceeds a limit."""
 _LIMITS_OF_LISTS: Final = re.compile(r"PerImage|PerDocument|limits\.(?:referrer|manifestBytes|platformsPerIndex)")
 """The names of limits that a shorter document does not help with, such as the number of attestations per image."""
 _KEEP_TYPE_URI: Final = "keep the URI as the type: with a short name, cosign drops members such as buildkit_completeness"
@@ -151,7 +151,7 @@ def next_step(
     for special_code, words, special_step in _BY_WORDS:
         if code is special_code and (words in expected or words in found):
             return special_step
-    # `UNPROVEN` ("no timestamp or log entry") is about cosign. Other texts with "no timestamp" are about notation.
+    # This step has a command of notation. The text `UNPROVEN` also contains "no timestamp", but is about cosign.
     if code is Code.TIME_NOT_PROVEN and "no timestamp" in found and found != UNPROVEN:
         return _SIGN_WITH_TIMESTAMP
 
@@ -166,7 +166,7 @@ def next_step(
         step = _for_statement(code, step, kind, expected, found, keyless=keyless)
         signer_flags = "" if keyless else _key_flags(authorities)
         return _with_arguments(step, kind, signer_flags, predicate_type or _expected_predicate_type(expected))
-    if step == ATTEST_DIGEST:  # requirements for statements have returned above, so signing is enough
+    if step == ATTEST_DIGEST:  # this kind of requirement needs no attestation, only a signature
         step = SIGN_DIGEST
     if kind == "signature":
         return _for_signature(code, step, expected, authorities, keyless=keyless)
@@ -215,7 +215,7 @@ def _for_statement(code: Code, step: Step, kind: str, expected: str, found: str,
     if special := _special_statement_step(code, kind, expected, found, keyless=keyless):
         return special
     if code is Code.WRONG_DIGEST:  # the document is about another image, so attesting the same file again would be wrong
-        return USUAL_STEPS[Code.CONTENT_CONTRADICTS]
+        return USUAL_STEPS[Code.CONTENT_CONTRADICTS]  # "create the document from the pushed image, …"
     if step is CREATE_AGAIN:
         return _CREATE_DOCUMENT_AGAIN[kind]
     if step in {SIGN_DIGEST, ATTEST_DIGEST}:
@@ -235,7 +235,7 @@ def _special_statement_step(code: Code, kind: str, expected: str, found: str, *,
         name = "spdxjson" if found.startswith("SPDX") else "cyclonedx"
         text = "create the SBOM of this digest in JSON (syft convert can convert the existing one), and attest it"
         return Step(text, COSIGN_ATTEST.replace("TYPE", name))
-    # Only a trusted root can verify a log entry or a timestamp. A keyless authority always has a root; a key may lack it.
+    # Verifying a log entry or a timestamp needs a `trustRoot`. A keyless authority has one already, so it skips this step.
     if code is Code.TIME_NOT_PROVEN and found in {UNPROVEN, ""} and not keyless:
         return _PROVE_TIME
     # Sigward cannot find the source in provenance of this build type. Building again would give the same build type.

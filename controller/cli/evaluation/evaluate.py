@@ -4,6 +4,8 @@
 2. Find the policies: flags name them, or else the policies of the cluster apply.
 3. Evaluate the images.
 4. Describe the result as text, JSON or HTML.
+
+A `Subject` is an image name together with the workload that uses it.
 """
 
 import argparse
@@ -58,7 +60,8 @@ class EvaluationRequest(Struct, frozen=True):
         settings: The settings.
         policies: The policies.
         cluster: The cluster of the policies; None if flags name them.
-        denies_unmatched_by_default: Whether images without a policy are denied because no flag or setting decides.
+        denies_unmatched_by_default: Whether images that no cluster policy matches are denied only by default: there is no
+            `--unmatched`, no `--config`, and no settings from a cluster.
     """
 
     images: RequestedImages
@@ -199,7 +202,7 @@ def evaluate(arguments: argparse.Namespace) -> EvaluatedRequest:
     with waiting_notice(_describe_registries(request.images.subjects)):
         evaluation = asyncio.run(_evaluate_request(request, arguments))
 
-    # Print notes for two refusals that surprise users of cosign: a missing signature, and a partly matching regexp.
+    # Explain two differences from cosign: an attestation does not replace the signature, and a regexp must match in full.
     if arguments.attestation_type and any(map(_lacks_only_the_signature, evaluation.reports)):
         note("the attestations are verified, but a signature is required too; `sigward verify-attestation` needs none")
     refusal_codes = {finding.reason.code for report in evaluation.reports for finding in refusals(report)}
@@ -212,9 +215,9 @@ def _request_by_flags(arguments: argparse.Namespace) -> EvaluationRequest:
     images = read_images(arguments, settings, arguments.namespace)
     flag_policy = trust_flags.read_flag_policy(arguments, settings.limits)
     if flag_policy:
-        # Flags such as `--key` describe the signer, and a policy is generated from them. Sigward connects to a private IP
-        # address only for a registry that the user has typed or a policy names. Manifests may come from untrusted authors,
-        # so the generated policy names only the typed repositories. With `-f` there are none, and it matches by a wildcard.
+        # Flags such as `--key` describe the signer, and a policy is generated from them. A registry that a policy names may
+        # have a private IP address. The author of a manifest must not gain that access, so the policy names only the
+        # repositories of the IMAGE arguments. With `-f` there are none, and the policy matches every image.
         typed_repositories = session.repositories_of(arguments.image)
         policies = session.compile_flags(flag_policy, typed_repositories, CommandRoots(settings))
     else:
@@ -255,7 +258,7 @@ def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot) ->
 def _subjects_matching(exception: TrustException, subjects: Sequence[Subject]) -> Iterator[Subject]:
     """Yield the subjects with an image that the exception names, in any namespace."""
     for subject in subjects:
-        with contextlib.suppress(Invalid):  # an invalid image name is denied
+        with contextlib.suppress(Invalid):  # the evaluation reports an invalid image name
             repository = Reference.parse(subject.image).repository
             if any(pattern.matches(repository) for pattern in exception.images):
                 yield subject
@@ -265,14 +268,14 @@ def _describe_registries(subjects: Sequence[Subject]) -> str:
     """Name the registries of the images for the message "waiting for …"."""
     names = set()
     for subject in subjects:
-        with contextlib.suppress(Invalid):  # an invalid image name is denied
+        with contextlib.suppress(Invalid):  # the evaluation reports an invalid image name
             names.add(Reference.parse(subject.image).repository.registry)
     return ", ".join(sorted(names)) if len(names) <= _MAX_LISTED_REGISTRIES else f"{len(names)} registries"
 
 
 async def _evaluate_request(request: EvaluationRequest, arguments: argparse.Namespace) -> EvaluatedRequest:
     """Evaluate all images at once, and group the reports as the images are grouped."""
-    # Only a registry that the user has typed, or that a policy names, may have a private address.
+    # These registries may have a private IP address: those of the IMAGE arguments, and those that a policy names.
     named_registries = session.registries_of(arguments.image) | request.policies.named_registries
     async with session.open_session(request.settings, arguments.timeout, named_registries) as gate_session:
         reports = iter(await gate_session.evaluate(request.images.subjects, request.policies))

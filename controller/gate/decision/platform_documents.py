@@ -3,10 +3,11 @@
 A document *names* a platform if it contains the digest of its manifest or configuration. `Documents` holds them sorted:
 
 - `by_platform`: documents that name a platform.
-- `groups`: documents that name no platform, grouped by their unknown digests (`hashes`). A group is *shared*, which means
-  that it covers all platforms, unless it names an index entry that is no platform, such as an artifact.
-- `about_other_images`: documents whose only fault is that they describe another image. They are added to the evaluation of
-  every platform and group, where a correct document can make up for them.
+- `groups`: documents that name no platform. A group's documents contain the same *unknown* digests (`hashes`, often empty),
+  which are not known to belong to the image or a platform. A group is *shared*, which means that it covers all platforms,
+  unless it names an index entry that is no platform, such as an artifact.
+- `about_other_images`: documents that fail only because they describe another image. They are added to the evaluation of
+  every platform and group, where a passing document can make up for them (`select: Any` or `Newest`).
 
 A `Task` is the requirement, and `Findings` are verified evidence: `task.evaluate(findings)` gives a result.
 Every platform and every group is evaluated like the evidence of a single image, and all must pass (`combine_results`).
@@ -17,7 +18,8 @@ An image is read only as far as needed (`Depth`). If a result depends on a part 
 the caller read more and evaluate the image again. `with_coverage` adds hints for the caller to a result, and leaves its
 outcome as it is. The hint `explained_at` is a depth that would only improve the message.
 
-Evidence is *unread* if the registry did not answer or a limit was reached. It might be a platform's only document, and fail.
+Evidence is *unread* if the registry did not answer or a limit was reached. An index with unread evidence cannot pass,
+because that evidence might be a failing document, and the only document about its platform.
 """
 
 from collections.abc import Sequence
@@ -40,7 +42,7 @@ _EVERY_DOCUMENT: Final = "the documents of every platform"
 def evaluate_index_documents(task: Task, rule: CompiledAttestation, documents: Documents) -> list[RequirementResult]:
     """`platforms: Index`: only the documents attached to the index count. A platform without a document gets a note."""
     findings = documents.findings
-    if not documents.facts:
+    if not documents.facts:  # there is no trusted document
         # With the manifest, the refusal can say that the image is an index and that its platforms may have documents.
         return [with_coverage(task.evaluate(findings), explained_at=Depth.MANIFEST)]
     if not rule.reads_image_digests:  # such documents do not say which image they describe, so they cannot be sorted
@@ -81,7 +83,7 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
     if vex_may_rescue or documents.vex_withdrawal_hashes:
         return task.request_depth(Depth.PLATFORM_MANIFESTS)
     unread_result = _result_for_unread_evidence(task, rule, documents)
-    # Unread evidence spoils this pass only if the image is an index, and the manifest tells whether it is.
+    # Unread evidence prevents a pass only for an index. Unless the image is known to be one, read its manifest to find out.
     if unread_result and passes and not findings.is_index:
         return task.request_depth(Depth.MANIFEST)
 
@@ -92,6 +94,7 @@ def _evaluate_before_manifests(task: Task, rule: CompiledAttestation, documents:
         explained_at = Depth.DIGEST
     else:
         explained_at = Depth.MANIFEST  # the advice in a refusal is different for an index
+    # The result also rests on the evidence that made each group pass.
     deciding_evidence = combine_results([result, *group_results]).deciding_evidence
     result = _withhold_pass_if_unread(replace(result, deciding_evidence=deciding_evidence), unread_result)
     return with_coverage(result, explained_at=explained_at)
@@ -164,7 +167,7 @@ def _evaluate_shared_groups(
 def _make_uncertain_failures_undecided(
     task: Task, rule: CompiledAttestation, documents: Documents, results: list[RequirementResult]
 ) -> list[RequirementResult]:
-    """Make failures undecided if a manifest without an answer may put a passing document into their group.
+    """Make failures undecided if a manifest could not be fetched, and might put a passing document into their group.
 
     Example: a failing scan names the manifest of arm64, and a passing scan names an unknown digest. If the manifest of arm64
     could not be fetched, this digest may be its configuration. Then both scans would be in the same group, and might pass.
@@ -206,7 +209,7 @@ def evaluate_index_and_platform_documents(
     findings = documents.findings
     if result := task.result_if_no_platforms(findings, Depth.PLATFORM_EVIDENCE):
         if findings.manifest_error and documents.facts:
-            # A failing document of the index must not hide behind a manifest without an answer.
+            # The manifest could not be read. Evaluate the index's documents anyway, so that a certain failure is reported.
             return [combine_results([result, *evaluate_index_documents(task, rule, documents)])]
         return [result]
 
@@ -239,7 +242,7 @@ def _evaluate_platform(
         return combine_results(results)
 
     platform_documents = group_documents(task, rule, platform.findings)
-    platform_vex = platform_documents.findings_with_only(evidence_ids=())  # without documents, OpenVEX remains
+    platform_vex = platform_documents.findings_with_only(evidence_ids=())  # drops all documents, but keeps OpenVEX
     results = _evaluate_shared_groups(task, index_documents, platform, platform_vex)
     has_specific_documents = bool(ids_naming_platform or platform_documents.facts)
     if results and not has_specific_documents:
@@ -277,6 +280,6 @@ def _withhold_pass_if_unread(result: RequirementResult, unread_result: Requireme
     """Replace a pass by the result for unread evidence, if there is any."""
     if unread_result and result.outcome is Outcome.PASS:
         return replace(unread_result, platform=result.platform, checks=result.checks)
-    # Tell the caller that, for an index, this result holds only as long as no further document exists. That matters when
-    # the registry is unavailable and the result rests on earlier evidence.
+    # For an index, a further document could fail this result. The hint tells the caller so: in an outage, it must not reuse
+    # a pass if the registry has listed a new attestation that could not be fetched.
     return with_coverage(result, needs_all_if_index=True)

@@ -9,6 +9,8 @@ return a `Report`. Their argument `unmatched` is the setting `unmatchedImages`.
 The result of a policy has an *effect* (ignore, audit, warn or deny), which the policy's mode limits. Example: policy A
 passes and policy B fails in mode Warn. The verdict is `Warn`. Only `revoked.digests` of a cluster policy denies in every
 mode, and despite TrustExceptions.
+
+A policy *fails without evaluation* (`policies.failed`) if it is invalid, or if the workload's namespace could not be read.
 """
 
 import math
@@ -44,8 +46,9 @@ def decide(
     image: ContainerImage, reference: Reference, policies: MatchedPolicies, findings: Findings, unmatched: Unmatched
 ) -> Report:
     """Return the verdict on a digest from its verified evidence (`findings`)."""
-    # A cluster policy revokes signers for all policies, in every mode. If it is invalid, its readable part still revokes.
-    # A namespaced policy revokes for other policies only if it enforces: a policy that warns must not deny through them.
+    # A signer that a cluster policy revokes is revoked for all policies, even if that policy only warns or is invalid.
+    # A namespaced policy revokes signers for other policies only if it is valid and enforces. Otherwise a policy in mode
+    # Warn could cause a denial, by revoking a signer that an enforcing policy needs.
     revoked_by_cluster: frozenset[str] = frozenset()
     revoked_by_namespace: frozenset[str] = frozenset()
     for policy in policies.all:
@@ -114,7 +117,7 @@ def _build_report(
     policies_by_id = {policy.id: policy for policy in policies.all}
     final_results = []
     effect = Effect.IGNORE
-    revokes_digests = False
+    has_revoked_list = False  # whether a cluster policy has `revoked.digests`, whether or not they name this image
     for result in results:
         policy = policies_by_id[result.policy]
         final_result = _add_policy_details(result, policy, policies)
@@ -125,18 +128,18 @@ def _build_report(
         final_results.append(final_result)
         effect = max(effect, final_result.effect)
         if final_result.revokes:
-            revokes_digests = True
+            has_revoked_list = True
     final_results.sort(key=lambda result: (result.policy.kind, str(result.policy)))
 
     unmatched_reason = None
-    if not policies.is_covered:  # no cluster policy certainly requires anything of this image
+    if not policies.is_covered:  # no cluster policy with requirements is known to match this image
         unmatched_effect = _UNMATCHED_EFFECTS[unmatched]
         unmatched_reason = _unmatched_reason(reference, policies, is_stricter=unmatched_effect > effect)
         effect = max(effect, unmatched_effect)
 
     # Without the manifest, not all digests of the image were compared with `revoked.digests`. An admission warns about it.
     revocation_check_error = None
-    if revokes_digests and manifest_error is not None:
+    if has_revoked_list and manifest_error is not None:
         revocation_check_error = manifest_error.reason
     return Report(
         image,
@@ -175,6 +178,7 @@ def _add_policy_details(result: PolicyResult, policy: CompiledPolicy, policies: 
     """Add the notes and the properties of the policy that a report shows."""
     notes = []
     uncertain_reason = _why_match_is_uncertain(policy, policies)
+    # A policy is also applied if it is unknown whether it matches. Say so, unless the result's reason says it already.
     if uncertain_reason and uncertain_reason != result.reason:
         notes.append(f"it applies because {uncertain_reason}")
     elif result.note:
@@ -235,8 +239,8 @@ def _unmatched_reason(reference: Reference, policies: MatchedPolicies, *, is_str
 def deny_unpinned(report: Report) -> Report:
     """Deny a Pod that would be admitted with a tag although pinning is on: the node may pull different bytes.
 
-    If we admitted it, an attacker could make the pinning in `/mutate` fail, for example by keeping Sigward busy, and move
-    the tag after `/validate` has verified it (CVE-2022-47633).
+    *Pinning* means that `/mutate` adds the digest to the image's name. Without this denial, an attacker could make `/mutate`
+    fail, for example by keeping Sigward busy, and move the tag after `/validate` has verified it (CVE-2022-47633).
     """
     if report.verdict is Verdict.DENY or report.digest is None or not report.unpinned:
         return report

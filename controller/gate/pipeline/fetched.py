@@ -2,7 +2,8 @@
 
 - A *listing* is an answer of the registry that names evidence, such as the referrers of a digest.
 - An *entry* is an item of a listing. It holds *pieces*: single signatures or attestations.
-- A *gap* is a failed lookup. It is *final* if the next lookup would fail in the same way, for example at a limit.
+- A *lookup* fetches the evidence of a location. A *gap* records a listing or entries that it could not read.
+- A gap is *final* if the next lookup would have the same gap, for example at a limit.
 - Evidence is *settled* if all its gaps are final. Only then is it cached.
 - A *signature repository* is a repository from a policy's `signatureRepositories`, as opposed to the image's repository.
 """
@@ -100,7 +101,7 @@ def document_locations(
 ) -> list[Location]:
     """Return the locations of the documents that the policies accept for a digest (`storedAs`).
 
-    With `in_index`, these are the places inside the index that has this digest. Without it, they are the digest's referrers.
+    `in_index` selects the documents that are stored inside the index with this digest, instead of those among its referrers.
     """
     evidence_kinds: dict[tuple[Repository, DocumentPlace], frozenset[EvidenceKind]] = {}
     for policy in policies:
@@ -118,18 +119,17 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
 
     Attributes:
         pieces: Signatures and attestations, not verified.
-        gaps: Failed lookups.
+        gaps: The listings and entries that could not be read.
         unreadable: Attachments that are not in a known format.
         ids_without_payload: The IDs of the pieces that lost their payload after verification, to save memory.
-        listed: The digests of the entries that may hold attestations. A digest is here or in `listed_unfetched`, not both.
-        listed_unfetched: The digests of such entries whose content is missing here. Either the registry failed to send the
-            entry, or a later lookup saw a new entry and the cache added its digest. In an outage they show that the cached
-            evidence is incomplete.
-        shared_at: When the registry was asked, if the answers are from the shared cache.
-        entries: The entries that the pieces came from.
-        signature_entries: For documents, the entries that hold a signature of the document's holder.
-        removed_entries: The entries that a later lookup did not find in their listing any more. If that lookup fails, this
-            evidence stays cached, and must be used without them.
+        listed: The digests of the entries that may hold attestations, except for those in `listed_unfetched`.
+        listed_unfetched: The digests of the entries that may hold attestations, but are missing from `pieces`: the download
+            failed, or only a later lookup saw the entry. They show that this evidence is incomplete.
+        shared_at: When the registry was asked, if the answers are from the cache that all replicas share; otherwise None.
+        entries: Pairs of an entry and the ID of a piece that came from it.
+        signature_entries: Only for documents: pairs of an entry with a signature of the holder, and the document's piece ID.
+        removed_entries: The entries that were gone when a later lookup read their listing. If that lookup fails at a further
+            request, this evidence stays cached, and must be used without these entries.
         unused_documents: Documents that were seen, but not used as evidence.
         is_partial: Whether signatures were searched in only one of their two places, the `.sig` tag and the referrers. Such
             evidence can admit an image. It cannot deny one, because the missing signature may be in the other place.
@@ -210,6 +210,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         if self.signature_entries:
             remaining_ids &= {piece_id for _, piece_id in signatures}
         pieces = tuple(piece for piece in self.pieces if piece.id in remaining_ids)
+        # A deleted entry need not be read any more. A gap disappears if all its unread entries are deleted.
         deleted_unread_ids: set[str] = set()
         for gap in self.gaps:
             deleted_unread_ids.update(unread.id for unread in gap.unread if unread.listed in deleted)

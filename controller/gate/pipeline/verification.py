@@ -157,7 +157,8 @@ class Verification:
     ) -> RepositoryEvidence:
         """Verify all pieces in order.
 
-        A piece with a `defect` (an invalid bundle or layer around it) is left out, unless its signer may be trusted.
+        A piece with a `defect` (an invalid bundle or layer around it) never passes. It is kept only if its signer may be
+        trusted, so that the report shows a failed attestation instead of a missing one.
         A gap is left out if the registry lists the evidence, but has deleted it: such evidence is absent, and not unknown.
 
         Raises:
@@ -209,7 +210,7 @@ class Verification:
             if not has_payload:
                 raise PayloadDropped
 
-            # Without facts from a leader, this authority is itself the leader of the authorities after it.
+            # If no leader has computed its facts, this authority acts as the leader of its own followers, if it has any.
             facts = precomputed_facts.get(fingerprint)
             group_verifier = None
             if not facts and fingerprint in followers:
@@ -300,10 +301,10 @@ class Verification:
         try:
             return await pool.checks.join(key, verify_in_thread, deadline, waiting_for, namespace=namespace)
         except Undecided as error:
-            if isinstance(unfinished, NeedsStatus):  # the time went by waiting for a status server, which may be an outage
+            if isinstance(unfinished, NeedsStatus):  # a status server was too slow, so the error keeps its code
                 return error
-            # The time went by in Sigward's own threads. This is `Busy` and not an outage: an attacker could otherwise cause
-            # an "outage" by pushing evidence that is slow to verify.
+            # Sigward's own threads were too slow. The code `Deadline` would count as an outage of the registry, in which
+            # outdated evidence is accepted. An attacker could cause that by pushing evidence that is slow to verify.
             return Undecided(Code.BUSY, error.reason.message, source=error.source)
 
     async def _verify_in_thread(
@@ -326,7 +327,7 @@ class Verification:
                 check = partial(self._offloading.run, check)
             result = await pool.run(check, authority, key, is_huge=is_huge)
 
-        # The status of a certificate may require the status of another certificate.
+        # Fetch the requested statuses and resume. The verifier may then ask for the statuses of further certificates.
         statuses: StatusResponses = {}
         for _ in range(limits.revocation_rounds):
             if not isinstance(result, NeedsStatus):
@@ -341,7 +342,7 @@ class Verification:
                 source=server_names(result.requests),
                 expected=f"at most {limits.revocation_rounds} rounds of requests (limits.revocationRounds)",
             )
-        if isinstance(result, tuple) and statuses:
+        if isinstance(result, tuple) and statuses:  # the verification succeeded, so cache the statuses that it used
             self._statuses.remember(statuses, expiry(result))
         if isinstance(result, tuple) and self._needs_second_opinion(result):
             return await self._add_second_opinion(key, evidence, authority, result, is_huge=is_huge)

@@ -1,13 +1,15 @@
 """Refresh Sigstore trusted roots from their TUF repositories. Only the roots that a policy names are refreshed.
 
-A `RootSource` identifies a root: the name of a built-in root, or a name with the TUF repository that a TrustRoot gives.
+A `RootSource` identifies a root. For a root that is built into Sigward, it is only a name. For a *mirrored* root, which a
+TrustRoot object defines, it also has the URL of the TUF repository.
+
 A root is looked up in this order:
 1. In its `RootKeeper`, which refreshes it in the background.
 2. In the folder where an earlier process saved it.
 3. Among the versions that are built into Sigward.
 
-`engine.py` calls `set_refreshed` whenever the policies change. Compiled policies contain their roots, so it also calls
-`changes`, and compiles the policies again if the result differs from the result of the previous call.
+The caller passes the roots to `set_refreshed` whenever the policies change. Compiled policies contain their roots, so they
+must be compiled again when a root changes. The caller detects that by comparing two results of `changes`.
 
 `RootKeeper` is imported on first use, because it needs the optional TUF library.
 """
@@ -71,18 +73,21 @@ class RefreshedRoots:
         self._running: dict[RootSource, asyncio.Task[None]] = {}
 
     def find(self, name: str) -> TrustedRoot | Reason:
-        """Return the last version of the built-in root `name`, or why it cannot be used. Any thread may call this."""
+        """Return the current version of the built-in root `name`, or why it cannot be used. Any thread may call this."""
         return self._find(RootSource(name))
 
     def find_mirrored(self, name: str, url: str, root: str) -> TrustedRoot | Reason:
-        """Return the last version of the root that the TUF repository at `url` publishes, or why it cannot be used.
+        """Return the current version of the root that the TUF repository at `url` publishes, or why it cannot be used.
 
         `root` is the TUF root metadata by which the repository is verified. Any thread may call this.
         """
         return self._find(RootSource(name, url, root))
 
     def changes(self) -> tuple[tuple[str, str], ...]:
-        """Return the source and the version ID of every refreshed root that differs from its built-in version."""
+        """Return the source and the version ID of every refreshed root that differs from its built-in version.
+
+        A root that equals its built-in version is left out, so starting to refresh it does not change the result.
+        """
         changed_roots = []
         for source in tuple(self._running):
             version_id = _version_id(self._find(source))
@@ -114,7 +119,7 @@ class RefreshedRoots:
             self._start_refreshing(source)
 
     async def close(self) -> None:
-        """Cancel all refreshes without waiting for the mirrors."""
+        """Cancel all refreshes, and close the keepers."""
         running = tuple(self._running.values())
         for task in running:
             task.cancel()

@@ -95,8 +95,8 @@ class Endpoints:
     def allows_private(self, name: str) -> bool:
         """Return whether the settings allow a private address for the host `name`.
 
-        They do if the host has `privateAddress: true`, if it is a lookaside server, or if it lists itself in `hosts`. That
-        setting names the hosts of a registry that may have private addresses.
+        They do if `registries.<name>.privateAddress` is true, if the list `registries.<name>.hosts` contains `name`, or if
+        the host is a lookaside server.
         """
         host_settings = self.settings(name)
         return host_settings.private_address or name in host_settings.hosts or name in self._lookaside_hosts

@@ -72,8 +72,8 @@ class Notifier:
         self._clock = clock
         rates = limits.notifications_per_minute, limits.notifications_per_namespace, limits.namespaces_told_apart
         self._common_rate = FairRateLimit(*rates)
-        # A notification of the kind "Change" may report a sudden rise of refusals. The notifications about these refusals
-        # use up the common rate limit, so "Change" needs a separate limit.
+        # When refusals rise suddenly, a notification of the kind "Change" reports the rise. The many "Refused" notifications
+        # have then used up the common rate limit, so "Change" has a separate limit.
         self._change_rate = FairRateLimit(*rates)
         self._queue: asyncio.Queue[bytes] = asyncio.Queue(limits.notifications)
         self._read_key()  # only to fail at startup if the key cannot be read
@@ -86,7 +86,7 @@ class Notifier:
     def notify(self, kind: str, document: Mapping[str, Any]) -> None:
         """Queue a notification if the settings include its `kind`. Above the rate limit it is dropped. Never waits or fails.
 
-        The rate limit has a share for every `namespace` in the documents.
+        `document` has the fields of the JSON body. Besides the total rate limit, its `namespace` has a limit of its own.
         """
         enabled = {
             "Refused": self._settings.refusals,

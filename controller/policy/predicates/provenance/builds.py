@@ -75,7 +75,7 @@ class Build(Struct, frozen=True):
         """Read a predicate.
 
         Raises:
-            Refused: `Malformed` if the predicate is not an object, or names no builder.
+            Refused: `Malformed` if the predicate is not an object, has the provenance nested inside it, or names no builder.
         """
         wrappers.refuse_if_wrapped(predicate, DOCUMENT_NAME, _TYPICAL_MEMBERS)
         if not isinstance(predicate, Mapping):

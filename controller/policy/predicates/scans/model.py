@@ -57,7 +57,8 @@ class ScanFinding(Struct, frozen=True):
         aliases: Further identifiers of this vulnerability, such as the CVE of a GHSA identifier.
         advisories: Advisories that cover this vulnerability, and perhaps further vulnerabilities.
         parts: If the finding itself is an advisory about several vulnerabilities, their identifiers.
-        programs: The package URLs of the programs that contain the package. An empty text stands for an unknown program.
+        programs: The package URLs of the programs in the image that contain the package, such as a Go binary that contains
+            a module. An empty text stands for an unknown program.
     """
 
     id: str
@@ -145,7 +146,7 @@ def earliest(times: Sequence[Any]) -> float | None:
 
 
 def optional_value(holder: Mapping[str, Any], name: str) -> list[Any]:
-    """Return the member `name` as a list with a single value, or an empty list if the member is absent."""
+    """Return the member `name` as a list with a single value, or an empty list if the member is absent or null."""
     return [holder[name]] if holder.get(name) is not None else []
 
 
@@ -167,6 +168,8 @@ def classify_related(main_id: str, related_ids: Iterable[str]) -> RelatedIdentif
         DSA-9 with CVE-1, CVE-2    -> parts: CVE-1, CVE-2
         CVE-1 with CVE-2, DSA-9    -> advisories: DSA-9 (CVE-2 is a different vulnerability, and is dropped)
         CVE-1 with GHSA-a, GHSA-b  -> advisories: GHSA-a, GHSA-b
+
+    In the last two cases, the related identifiers cover several vulnerabilities, so none is certainly an alias of CVE-1.
     """
     related = tuple(dict.fromkeys(name for name in related_ids if name.lower() != main_id.lower()))
     main_scheme = _scheme(main_id)
