@@ -33,7 +33,7 @@ VerificationResult = tuple[Verified, ...] | Refused | Undecided
 
 
 def expiry(result: tuple[Verified, ...] | Refused) -> float:
-    """Return when the evidence must be verified again (POSIX seconds): a fact expires, or a refusal may end."""
+    """Return when to verify again (POSIX seconds): a fact expires, or a refused certificate may become valid."""
     return result.until if isinstance(result, Refused) else min(fact.valid_until for fact in result)
 
 
@@ -74,7 +74,7 @@ class Findings(Struct, frozen=True):
         digest: The digest of an image or index.
         children: The manifests that the index lists.
         pieces: Signatures and attestations with their results.
-        gaps: Failed lookups. If a gap `is_final`, the answer was rejected. Otherwise there was no answer.
+        gaps: Failed lookups. If a gap `is_final`, Sigward rejected the registry's answer. Otherwise there was no answer.
         unreadable: Attachments that are not in a known format.
         stale: The registry is unavailable, and this is its last known evidence.
         reference: The image's name after remapping. A signature for a name must be for this name. If None, such signatures
@@ -84,7 +84,7 @@ class Findings(Struct, frozen=True):
         config: The digest of the image's configuration, if its manifest was read.
         further_repositories: The evidence of the further repositories that policies name. It counts only for the policies
             that name the repository (`with_repositories`).
-        index: The index that lists this platform. Scanners of a platform still name the index in their reports.
+        index: For a platform, the digest of its index. A scan of the platform may name this digest instead of its own.
         siblings: For a platform, the other platforms of its index: maps a SHA-256 digest (hex) of their manifest or
             configuration to a name such as `linux/arm64`. Digests that this platform has, too, are left out.
         includes_index: Whether `pieces` also has evidence for `index`, which counts for this platform.
@@ -92,7 +92,7 @@ class Findings(Struct, frozen=True):
         depth: How much was read: only the digest's evidence, also its manifest, the platforms' manifests, or their evidence.
         manifest_error: Why the manifest could not be read.
         now: The time of the evaluation (POSIX seconds). Without it, no signature is old enough for `minAge`.
-        config_results: The results of `config` by the fingerprint of the rules, or why there is none.
+        config_results: The results of the policies' rules for the image's configuration, by the fingerprint of the rules.
         documents: The documents without a signature of their own. They count only for a requirement with a matching
             `storedAs`.
         unused_documents: The documents without a signature of their own that were listed but not read. Refusals mention
@@ -163,7 +163,7 @@ class Findings(Struct, frozen=True):
     def may_be_subject_of(self, fact: Verified) -> bool:
         """Whether the document in an attestation, such as an SBOM, can be about this image.
 
-        It can if it states no digest at all, or a digest of this image, its index, its entries or its platforms.
+        It can if it states no digest at all, or a digest of this image, its `index`, its `children` or its `platforms`.
         """
         document_hashes = fact.subject_hashes
         if not document_hashes:
@@ -306,15 +306,15 @@ def _filter_facts(
 def _has_right_name(fact: Verified, findings: Findings) -> bool:
     """Whether the image name in a signature, if any, names this image (containers-policy.json, `matchRepoDigestOrExact`).
 
-    The repository and the tag must be equal; an image without a tag and digest has the tag `latest`. If the image has only a
-    digest, the repository is sufficient. A name that was signed without a tag matches no tag.
+    The repositories must be equal, and a digest in the signed name must be the image's digest. If the image has a tag, the
+    signed name must have the same tag. `repo` counts as `repo:latest` for the image, but not for the signed name.
     """
     signed_name, image = fact.signed_name, findings.reference
     if signed_name is None:
         return True
     if image is None or signed_name.repository != image.repository or signed_name.digest not in {None, findings.digest}:
         return False
-    tag = image.tag or image.wanted_tag  # the written tag; else None for a digest, and `latest` for a bare name
+    tag = image.tag or image.wanted_tag  # `v1` for `repo:v1`, `latest` for `repo`, None for `repo@sha256:…`
     return tag is None or signed_name.tag == tag
 
 
@@ -329,6 +329,7 @@ def _wrong_name_error(fact: Verified, image: Reference | None) -> Refused:
 
 def _revocation_error(fact: Verified, revoked: frozenset[str]) -> Refused:
     """Say whether the signer is revoked, or something else that the fact depends on."""
+    # A policy can revoke a signer by its ID, such as `x509:sha256:…`, or by the hash of its public key.
     if revoked & {fact.signer.id, f"key:sha256:{fact.signer.key}"}:
         error = Refused(Code.REVOKED, "the signer is revoked", found=fact.signer.name)
         return error.advising("build the image again, and have it signed by a trusted signer that is not revoked")

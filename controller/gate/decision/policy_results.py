@@ -36,8 +36,8 @@ def evaluate_policy(
         policy: The policy.
         findings: The verified evidence of the image.
         revoked_signers: The signers that this policy or a cluster policy revokes.
-        revoked_by_namespace: The signers that the enforcing policies of the namespace revoke. They are kept apart because
-            they may only make a result stricter: a namespace must not hide a failing statement by revoking its signer.
+        revoked_by_namespace: The signers that the enforcing policies of the namespace revoke. Requirements are evaluated
+            with and without these revocations, so that a namespace cannot hide a failing scan by revoking its signer.
     """
     if policy.revoked.digests:
         revoked_result = check_revoked(policy, (findings.digest, *findings.aliases), findings.child_digests)
@@ -53,7 +53,7 @@ def evaluate_policy(
         positions = {platform.name: position for position, platform in enumerate(findings.platforms)}
         requirement_results.sort(key=lambda result: positions.get(result.platform, _BEFORE_PLATFORMS))
 
-    # A platform with an unreadable manifest might be a revoked image. That fails the policy as a whole.
+    # A platform with an unreadable manifest might be a revoked image. Its result counts for the whole policy.
     unreadable_results = _unreadable_platform_results(policy, findings, requirement_results)
     all_results: list[RequirementResult | PolicyResult] = [*requirement_results, *unreadable_results]
     effect = enforced = Effect.IGNORE
@@ -81,8 +81,8 @@ def _unreadable_platform_results(
     """
     if not policy.revoked.digests:
         return []
-    # A requirement with `platforms: Index` uses only the evidence of the index. Its result may name a platform that an SBOM
-    # in the index describes, but that platform was not evaluated itself.
+    # A policy with `platforms: Each` evaluates all platforms. Otherwise the results name the evaluated platforms. Results
+    # for `platforms: Index` do not count: they use only the evidence of the index, even if they name a platform.
     evaluated_platforms = {
         result.platform for result in requirement_results if result.coverage.platforms is not Platforms.INDEX
     }
@@ -104,7 +104,7 @@ def _worst_outcome(results: Sequence[RequirementResult | PolicyResult]) -> Outco
 
 
 def evaluate_without_digest(policy: CompiledPolicy, error: Refused | Undecided) -> PolicyResult:
-    """Return the result of a policy if `error` has left the digest unknown. Only `unsafeAllowUnsigned` passes."""
+    """Return the result of a policy if `error` prevented reading a digest or manifest. Only `unsafeAllowUnsigned` passes."""
     error_outcome = Outcome.UNDECIDED if isinstance(error, Undecided) else Outcome.FAILED
     needs_digest = False
     effects = NO_EFFECTS
@@ -138,12 +138,12 @@ def evaluate_without_digest(policy: CompiledPolicy, error: Refused | Undecided) 
 def fail_policy(policy: CompiledPolicy, reason: Reason, manifest_error: Refused | Undecided | None) -> PolicyResult:
     """Return the result of a policy that is invalid, or that selects by the labels of an unknown namespace.
 
-    It denies within its mode; `onUnavailable` never applies. `manifest_error` says why the image's digest or manifest could
-    not be read, if that is so.
+    The result has the strictest effect that the policy's mode allows; `onUnavailable` never applies. `manifest_error` says
+    why the image's digest or manifest could not be read, and is None if both were read.
     """
-    effect = CEILING[policy.mode]  # the strictest effect that the mode allows
+    effect = CEILING[policy.mode]
     outcome = Outcome.UNDECIDED if reason.code is Code.NAMESPACE_UNKNOWN else Outcome.FAILED
-    # A cluster policy denies a revoked digest in every mode, even if the policy is invalid. An image with an unreadable
+    # One exception exceeds the mode: even an invalid cluster policy denies a revoked digest. An image with an unreadable
     # manifest might have such a digest. So it is denied too, unless the cause is an outage of the registry.
     revokes_beyond_mode = bool(policy.revoked.digests) and revocation_effect(policy) > effect
     if revokes_beyond_mode and manifest_error is not None and is_treated_as_revoked(policy, manifest_error):

@@ -115,7 +115,8 @@ class EvidenceStore:
                 evidence[location] = cached
             elif location.evidence_kinds:  # a location without kinds needs no lookup, and is left out of the result
                 missing.append(location)
-            if accepts_shared and not refresh:  # a second attempt for the same image is not counted again
+            # `refresh=True` and `accepts_shared=False` both repeat an earlier `fetch`, which the metric has already counted.
+            if accepts_shared and not refresh:
                 self._count("evidence", "hit" if location in evidence else "miss")
 
         # Look up the remaining locations, all at the same time.
@@ -133,7 +134,7 @@ class EvidenceStore:
     ) -> FetchedEvidence:
         """Start the lookup of a location, or wait for an equal lookup that is running. `now` is in event loop time."""
         if location.is_signature_repository:
-            # It gets only a part of the time, so that it cannot delay the policies that do not name it.
+            # A signature repository gets only a part of the time, so that it cannot delay the policies that do not name it.
             seconds = (caller.deadline - now) * self._settings.limits.further_share
             caller = caller._replace(deadline=now + seconds)
 
@@ -170,7 +171,8 @@ class EvidenceStore:
                 fetched = replace(fetched, shared_at=shared_at)
                 fetched_at = shared_at
             cached = self.cache.get(source, location)
-            # Do not overwrite cached evidence that was fetched later (`since`). A time in the future is not trusted.
+            # Shared answers may be older than the cached evidence, which was fetched at `since`. Then keep the cached
+            # evidence, unless `since` is in the future because the clock was set back.
             if cached and fetched_at < cached.since <= self._clock():
                 return fetched
         self.cache.store(source, location, fetched, fetched_at)
@@ -189,14 +191,15 @@ class EvidenceStore:
     async def _discover(
         self, location: Location, first_place: FirstPlace | None, cached_at: float, source: Source
     ) -> FetchedEvidence:
-        """Ask the registry, and parse its answers. `cached_at` is the time of the evidence that the cache already has."""
+        """Ask the registry, and parse its answers. `cached_at` dates the evidence cached when the lookup began."""
         limits, budget = self._settings.limits, self.payload_bytes
         repository, image_repository = location.repository, location.image_repository
         digest, evidence_kinds = location.digest, location.evidence_kinds
         listed_digests: set[Digest] = set()
 
-        # These two callbacks update the cached evidence as soon as a listing arrives. At the end of the lookup it would be
-        # too late: a caller may time out before, and fall back on the cached evidence.
+        # A caller may time out during this lookup, and fall back on the cached evidence. So two callbacks update that
+        # evidence as soon as a listing arrives. `on_listed` notes the entries that are new in the listing. `on_listing`
+        # notes the entries that have disappeared from it, unless the cached evidence was replaced after `cached_at`.
         def on_listed(digests: frozenset[Digest]) -> None:
             listed_digests.update(digests)
             self.cache.note_listed_digests(source, location, digests)
@@ -211,7 +214,7 @@ class EvidenceStore:
             hinted = await discover_signatures(search, repository, image_repository, first_place, limits.lookup_timeout)
         if hinted:
             discovery = hinted.discovery
-        elif query := location.query:  # the location is for unsigned documents in a signed manifest or index (`storedAs`)
+        elif query := location.query:  # only for a policy's `storedAs`: a plain SBOM or scan in a signed manifest or index
             discovery = await DocumentSearch(source, query, limits, budget, on_listed, on_listing).first_round()
         else:
             discovery = await discover(
@@ -266,7 +269,7 @@ class EvidenceStore:
                 continue
             # The lookup has failed. Returning its gaps would turn the image's failure into an unknown result. So the shared
             # evidence stands if the lookup has neither fetched nor listed any evidence, and one of these is true:
-            # - the lookup started so late that the registry cannot be called unavailable;
+            # - the lookup started so close to the deadline that its failure does not prove an outage of the registry;
             # - the shared evidence is younger than `cache.refusalTtl`, for which a failure may be cached anyway.
             found_nothing = not answer.pieces and not answer.listed_unfetched
             is_recent = shared_at[location] > recent_since
@@ -276,7 +279,7 @@ class EvidenceStore:
             earlier = evidence[location]
             if cached := self.cache.get(caller.source, location):
                 earlier = cached.value.without_removed_entries()
-                cached.passing = False  # only evidence that is `passing` may admit an image during an outage
+                cached.passing = False  # the image has failed with this evidence, so an outage must not admit it
             replacements[location] = answer.with_earlier(earlier)
         return replacements
 

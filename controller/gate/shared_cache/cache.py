@@ -6,7 +6,8 @@ problem with the server or an entry, the replica asks the registry.
 - A *lookup* is a function that sends requests to a registry (`Source`), to resolve a tag or to fetch an image's evidence.
 - A *lookup hash* covers a lookup, its credentials and the relevant settings. It determines the name of the entry.
 - An *entry* is an encrypted `Transcript`: the registry's raw answers. The lookup runs again on them, so no result is shared.
-- A *lease* is a short-lived key by which a replica says that it is asking the registry. The rest wait for its entry.
+- A *lease* is a short-lived lock on the server. Its holder asks the registry, and the other replicas wait for the entry.
+- `keys` are the encryption keys, of which there are several during a rotation. The first key encrypts new entries.
 """
 
 import asyncio
@@ -82,9 +83,9 @@ class ValkeyCache:
         # Another version, mirror or limit may lead to other answers.
         relevant_settings = settings.model_dump(mode="json", include={"registries", "limits"})
         self._settings_hash = hashlib.sha256(msgpack.encode((__version__, relevant_settings), order="sorted")).digest()
-        # By lookup hash, how recent this replica's own knowledge is. Older entries are refused, so that the replica never
-        # goes back to older answers. A hit sets it to the start of the entry. A lookup in the registry sets it when it
-        # starts and again when it ends. There are two places per cached image: for its tag and for its evidence.
+        # The time of this replica's latest answers, by lookup hash. Entries from before it are refused, so that the replica
+        # never goes back to older answers. A hit stores the time at which the recorded lookup started. A lookup in the
+        # registry stores its own start, and then its end. The size allows for two lookups per image: tag and evidence.
         self._last_lookup_times: LRUCache[bytes, float] = LRUCache(max(2 * settings.cache.entries, 1))
         self._writes: set[asyncio.Task[None]] = set()
         self._buffered_bytes = 0
@@ -153,8 +154,8 @@ class ValkeyCache:
         pause = 0.0
         while isinstance(entry, _NoEntry):
             await asyncio.sleep(pause)
-            # The lease is checked before the entry is read. Its holder writes the entry and then ends the lease, so if the
-            # lease is gone, the read sees the entry.
+            # The lease is checked before the entry is read. Its holder writes the entry and then ends the lease. So once no
+            # other replica holds the lease, this read is final: if it finds no entry, waiting longer would not help.
             lease_reply, *sealed_entries = await self._server.send(lease_command, *reads)
             entry = self._newest_current_entry(lookup_hash, keys, sealed_entries, accepted)
             if lease_reply not in _LEASE_HELD_REPLIES:
@@ -243,7 +244,8 @@ class ValkeyCache:
     def _publish(self, lookup_hash: bytes, keys: Sequence[SealingKey], sealed: bytes | None, ttl: float) -> None:
         """In the background, remove the earlier entries, store the new entry `sealed` if any, and release the lease.
 
-        The earlier entries are removed even without a new entry, because this replica may have seen newer answers.
+        The earlier entries are removed even without a new entry. A lookup that failed or was too large to store may still
+        have received newer answers, and other replicas must not keep using the older answers.
         """
         commands: list[Command] = [("DEL", key.entry_name(lookup_hash)) for key in keys]
         size = _WRITE_OVERHEAD_BYTES

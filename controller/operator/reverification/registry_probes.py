@@ -36,7 +36,7 @@ class _WaitingPod:
     """A Pod, reduced to a single image. Its object is kept as JSON, because thousands may wait, and few are probed."""
 
     def __init__(self, pod: Pod, subject: Subject) -> None:
-        # Keep the Pod without its images, and the one image without the parsed Kubernetes object, which needs much memory.
+        # A `Subject` is one image of the Pod. It refers to the parsed Kubernetes object, which needs much memory.
         self._pod = replace(pod, subjects=(), images=())
         self._subject = replace(subject, workload=replace(subject.workload, object=None))
         self._object = b"null"
@@ -110,6 +110,7 @@ class RegistryProbes:
         self.remove(pod.key)
         for subject, report in zip(pod.subjects, reports, strict=False):  # there are no reports without policies
             lacks_answer = _lacks_answer(report)
+            # `checks` has a line for every signature or attestation that was fetched from the registry.
             has_evidence = any(requirement.checks for policy in report.policies for requirement in policy.requirements)
             has_used_registry = lacks_answer or has_evidence
             if report.reference is None or not has_used_registry:
@@ -153,7 +154,10 @@ class RegistryProbes:
         return hosts_by_policy
 
     async def run(self) -> None:
-        """Probe until cancelled. Only the `limits.scannedImages` registries with the most Pods are probed."""
+        """Probe the registries with the most Pods until cancelled.
+
+        Their number is bounded by `limits.scannedImages`, the limit for simultaneous verifications of running images.
+        """
         while pause := self._settings.reverification.probe:  # an interval of 0 turns the probes off
             await asyncio.sleep(pause)
             hosts = sorted(self._registries, key=lambda host: -len(self._registries[host].pods))
@@ -201,6 +205,7 @@ class RegistryProbes:
         except TimeoutError:
             return False
         except SigwardError as error:
+            # An error from the API server means that a pull secret could not be read. It says nothing about the registry.
             is_down = isinstance(error, Undecided) and error.reason.code in UNAVAILABLE and error.source != API_SERVER
             return not is_down
         return True

@@ -111,7 +111,7 @@ def verify(envelope: NotationEnvelope, digest: Digest, now: float, trust: X509Tr
         anchor=anchor,
         content=content,
         signed_at=validity.earliest(proven_time.times),
-        # Of the two times of a timestamp, only the later is certain to be after the signing.
+        # The signature certainly existed at the timestamp's time plus its accuracy: the later of the two `times`.
         existed_by=max((time.seconds for time in proven_time.times), default=None),
         until=until,
         tsa_chains=proven_time.tsa_chains,
@@ -209,8 +209,8 @@ def _check_time(parsed: ParsedEnvelope, chain: Chain, now: float, trust: X509Tru
 
     times_to_check = proven_time.times
     if not times_to_check:
-        # The certificates must be valid now. If they are not, the error explains why a timestamp was of no use. A missing
-        # store `tsa` is the usual cause: with the store, an expired certificate makes `needs_timestamp` true.
+        # No time is proven, so the certificates must be valid now. `why_unproven` goes into the error if they are not.
+        # An expired certificate with a timestamp gets here only without a store `tsa`: with it, the timestamp is verified.
         why_unproven = _NO_TSA_STORE if parsed.timestamp else ""
         times_to_check = (validity.unproven(now, why_unproven),)
     periods = (Period(certificate.window, f"certificate {certificate.subject}") for certificate in chain)
@@ -220,7 +220,7 @@ def _check_time(parsed: ParsedEnvelope, chain: Chain, now: float, trust: X509Tru
 
 def _verify_timestamp(parsed: ParsedEnvelope, trust: X509Trust) -> _ProvenTime:
     """Verify the timestamp over the signature ("Validate Authentic Timestamp")."""
-    # A signature without a timestamp is refused: the thief of a key would leave it out.
+    # The policy needs a timestamp here. If a missing timestamp were tolerated, the thief of a key would leave it out.
     if not parsed.timestamp:
         raise Refused(Code.TIME_NOT_PROVEN, "the signature has no timestamp", expected="one by an authority of store tsa")
     token = timestamp.read(parsed.timestamp, trust.limits)

@@ -57,8 +57,7 @@ class LicenseLists(Struct, frozen=True):
     Args:
         allow: The only allowed licences; empty if the policy does not restrict them.
         deny: The denied licences.
-        unrecognized: The policy's action for a stated licence that is not recognised; None if the policy has no such
-            setting.
+        unrecognized: The policy's action for a stated licence that is not recognised; None if the policy does not set it.
     """
 
     allow: tuple[str, ...] = ()
@@ -106,8 +105,8 @@ class LicenseLists(Struct, frozen=True):
         A text is enough to deny a licence. It is not enough to allow a licence, because only its beginning is compared.
         """
         address_identifier = identifier_of(licence.address)
-        # First, deny if the name, the address or the text points to a denied licence. A `group` has the licences that a
-        # text may be. The text is denied only if all of them are denied, and the first is then named as the problem.
+        # First, deny if the name, the address or the text points to a denied licence. Some licence texts begin alike, so a
+        # text identifies only a `group` of licences. It is denied if the whole group is denied.
         denied_by_text = [group[0] for group in licence.text_licences if denies_group(self.deny, group)]
         for name in (licence.name, licence.short_text, address_identifier, *denied_by_text):
             if problem := self._deny_problem(name):
@@ -148,7 +147,7 @@ class LicenseLists(Struct, frozen=True):
                 problems.append(problem)
             return not problem
 
-        # The parser needs this second callback for `A WITH B`, which fails if `A` or `A WITH B` is denied.
+        # For `A WITH B`, the parser asks whether `A` or `A WITH B` is denied: allowing one form must not override that.
         def is_denied(licence: str) -> bool:
             if problem := self._operand_denial(licence, references):
                 problems.append(problem)
@@ -185,7 +184,8 @@ class LicenseLists(Struct, frozen=True):
         """
         text_licences = licences_in_text(text) if len(text) > _MAX_NAME_LENGTH else ()
         if text_licences:
-            # The MPL's text mentions the AGPL. So the single words of a recognised licence text are not compared.
+            # A recognised licence text is not searched for denied names, because it may mention other licences: denying the
+            # AGPL must not deny the MPL. Only the text as a whole, and the licences that it was recognised as, are compared.
             if denies(self.deny, text[:MAX_EXPRESSION_LENGTH]) or any(
                 denies_group(self.deny, group) for group in text_licences
             ):
@@ -211,7 +211,7 @@ class LicenseLists(Struct, frozen=True):
         return bool(names) and not any(map(self._is_unrecognized, names))
 
     def _is_unrecognized(self, licence: str) -> bool:
-        """Whether it is unknown which licence a name means, or the name may mean a denied licence."""
+        """Whether a name is unknown, or is so vague that it fits a denied licence, as `GPL` fits `GPL-3.0-only`."""
         # A name that the policy itself allows counts as recognised, unless only the entry `*` matches it.
         if any(entry != "*" and matches_wildcard(entry, licence.lower()) for entry in self.allow):
             return False

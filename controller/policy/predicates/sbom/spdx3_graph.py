@@ -19,7 +19,7 @@ _SPDX_NAMESPACE: Final = "spdx.org/rdf/"
 _SPDX_TERMS: Final = re.compile(r"[a-z]+_[A-Za-z]+|type|spdxId|name|from|to|relationshipType|identifier|external[A-Z]\w*")
 """Names that SPDX's context defines, such as `software_Package`. A document must not redefine such a name as a prefix."""
 _REPEATABLE_KINDS: Final = frozenset({"Hash", "PackageVerificationCode", "Relationship"})
-"""Types whose objects are all kept, even if a generator gives them the same identifier."""
+"""Types for which a duplicate identifier is tolerated. All such objects are kept, so the duplicate hides none of them."""
 _MAX_FOUND_LENGTH: Final = 80
 
 
@@ -121,7 +121,8 @@ def _walk_objects(top_nodes: list[Node], label: str) -> Iterator[Node]:
             for name in (*value, kind(value)):  # the names of the members, and the type
                 if ":" in name and _SPDX_NAMESPACE in name:
                     raise _unsupported_form(name, label)
-            # A document without `@graph` is itself the only top node. `_read_prefixes` has checked its `@context`.
+            # A file without `@graph` may be a single `SpdxDocument`. Its `@context` is then the outer context, which
+            # `_read_prefixes` has checked. No other object may have a `@context`.
             is_whole_document = len(top_nodes) == 1 and value is top_nodes[0] and kind(value) == "SpdxDocument"
             if "@context" in value and not is_whole_document:
                 raise _unsupported_form("@context", label)

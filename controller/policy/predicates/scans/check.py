@@ -42,7 +42,7 @@ class ScanRule(Struct, frozen=True):
         ignored: Ignored identifiers in lower case, with the time (POSIX seconds) until which each is ignored.
         requires_time: Whether the scan must state its time.
         max_findings: A scan with more findings is refused.
-        max_blocking_findings: A scan with more blocking findings fails, whatever OpenVEX says.
+        max_blocking_findings: How many blocking findings are kept for the comparison with OpenVEX. A scan with more fails.
     """
 
     fail_on: ScanSeverity
@@ -79,10 +79,11 @@ class ScanRule(Struct, frozen=True):
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Read a predicate. The content is a tuple of `ScanFinding`: the blocking findings, the worst first.
 
-        The result expires at `until`, when the next ignored finding becomes blocking.
+        The result's `until` is the time at which the next ignored finding becomes blocking. If the predicate is no scan, or
+        if a finding is refused while the findings are iterated, the result has the reason as its `problem`.
 
         Raises:
-            Refused: `Malformed`, `Ambiguous`.
+            Refused: `Malformed`, `Ambiguous`, if the reader refuses the predicate at once.
         """
         try:
             scan = _READERS[context.predicate_type](predicate)
@@ -91,7 +92,7 @@ class ScanRule(Struct, frozen=True):
         try:
             blocking, until = self._blocking_findings(scan, context.now)
         except Refused as error:
-            # The digests tell which image was scanned. So of a multi-platform image, only that platform fails.
+            # Return the error with the digests of the scanned image, so that only that platform of an index fails.
             return ReadResult(error.reason, subject_digests=scan.subject_digests)
         problem = None
         if len(blocking) > self.max_blocking_findings:

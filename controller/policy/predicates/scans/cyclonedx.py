@@ -58,7 +58,8 @@ def findings(bom: Mapping[str, Any]) -> Iterator[ScanFinding]:
         affected = texts_under(vulnerability.get("affects"), "ref") or ("",)  # without a component, it is still a finding
         fixed, main_id = _fixed_version(vulnerability), required_identifier(vulnerability.get("id"))
         fixable = _is_fixable(fixed, trivy_release, len(affected))
-        # A related identifier is an alias, an advisory that includes this vulnerability, or a part: a CVE in an advisory.
+        # `references` may name aliases, or advisories that include this vulnerability. If `main_id` is itself an advisory,
+        # they may name the CVEs that it consists of: its `parts`.
         related = classify_related(main_id, texts_under(vulnerability.get("references"), "id"))
         for reference in affected:
             package, purl = reference, reference  # for a component that the document does not list
@@ -80,7 +81,7 @@ def findings(bom: Mapping[str, Any]) -> Iterator[ScanFinding]:
 
 
 def _find_programs(bom: Mapping[str, Any], components: Mapping[str, Component]) -> Programs:
-    """Find the programs and their libraries in `dependencies`.
+    """Find the compiled Go and Rust programs in `dependencies`, and the libraries that each contains.
 
     Trivy writes a compiled program as a component without a package URL (the file), which has a single dependency: the main
     module. That module stands for the program, because it has the package URL that OpenVEX statements name.
@@ -98,7 +99,10 @@ def _find_programs(bom: Mapping[str, Any], components: Mapping[str, Component]) 
 
 
 def _trivy_release(bom: Mapping[str, Any]) -> tuple[int, int]:
-    """Return the release of Trivy that wrote the document, or the earliest possible release, or `_NOT_TRIVY`."""
+    """Return the major and minor version of the Trivy that wrote the document; `_NOT_TRIVY` for another tool.
+
+    Without a release number, the version is estimated from `specVersion`. If that fails too, the result is `_NOT_TRIVY`.
+    """
     if cyclonedx.tools(bom) != {"trivy"}:
         return _NOT_TRIVY
     tools = member(bom, "metadata").get("tools")
@@ -142,7 +146,7 @@ def _is_fixable(fixed_version: str, trivy_release: tuple[int, int], affected_pac
 def _highest_severity(ratings: Any) -> ScanSeverity:
     """Return the highest of all ratings; `UNKNOWN` if there is none.
 
-    `UNKNOWN` ranks above `CRITICAL`, so it is also the result if any rating has only a vector.
+    `UNKNOWN` ranks above `CRITICAL`, so a single rating that is `UNKNOWN` decides the result.
     """
     severities = [_severity_of_rating(entry) for entry in as_list(ratings, f"{DOCUMENT_NAME}: ratings")]
     return max((severity for severity in severities if severity is not None), default=ScanSeverity.UNKNOWN)
@@ -151,7 +155,8 @@ def _highest_severity(ratings: Any) -> ScanSeverity:
 def _severity_of_rating(value: Any) -> ScanSeverity | None:
     """Return the higher of the rating's severity and CVSS score.
 
-    With neither, the result is `UNKNOWN` if the rating has a vector, and None for a rating such as an EPSS score.
+    A rating with only a vector is `UNKNOWN`, because no score is computed from the vector. A rating without any of the
+    three, such as an EPSS probability, says nothing about severity: the result is None.
     """
     rating = as_object(value, f"{DOCUMENT_NAME}: a rating")
     stated_severity, score = parse_severity(rating.get("severity")), rating.get("score")

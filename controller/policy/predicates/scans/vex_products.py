@@ -42,8 +42,8 @@ _TYPES_CONTAINING_PROGRAMS: Final = source_packages.KINDS | _WITHOUT_ECOSYSTEM
 class ProductMatch(IntEnum):
     """Whether a statement is about a finding.
 
-    Only a statement that does not suppress can match with `PERHAPS`. It then overrides older statements that suppress the
-    finding. With `YES`, it also overrides those with the same time.
+    `PERHAPS` is only for statements that do not suppress, such as `affected`. With `PERHAPS`, such a statement overrides a
+    suppressing statement only if it is newer. With `YES`, it also wins if both have the same timestamp.
     """
 
     NO = 0
@@ -70,7 +70,7 @@ def is_same_package(stated: PackageUrl, scanned: PackageUrl | None) -> bool:
 
 
 def is_same_program(stated: PackageUrl, scanned: PackageUrl | None) -> bool:
-    """Whether both name one program. A name without a version matches only if the scan has no version either."""
+    """Like `is_same_package`, but stricter: `stated` may lack a version only if `scanned` lacks it, too."""
     return scanned is not None and is_same_package(stated, scanned) and bool(stated.version) == bool(scanned.version)
 
 
@@ -88,7 +88,7 @@ def match_package(stated: PackageUrl, occurrence: Occurrence) -> ProductMatch:
     contain a Go program with the vulnerable library.
     """
     package, program = occurrence.package, occurrence.program
-    if package is None:
+    if package is None:  # the scan has no package URL, so no statement can be ruled out
         return ProductMatch.PERHAPS
     candidates = (package, program) if program else (package,)
     if any(may_be_same_package(stated, candidate) for candidate in candidates):
@@ -108,11 +108,12 @@ def _may_contain(stated: PackageUrl, package: PackageUrl, program: PackageUrl | 
     if stated.kind == package.kind:
         # `stated` may be the source package, unless the scan names the source package, which did not match.
         return source_packages.source_of(package) is None
+    # `stated` has another type. A type such as `generic` may contain any software, but a type such as `npm` is ruled out.
     return stated.kind in _TYPES_CONTAINING_PROGRAMS
 
 
 def _has_same_version(stated: PackageUrl, scanned: PackageUrl) -> bool:
-    # A scan may write `0:1.2` for `1.2?epoch=0`.
+    # The second comparison is for `1.2?epoch=0` in the statement and `0:1.2` in the scan, whatever the package type.
     return _version(stated) == _version(scanned) or stated.version_with_epoch == scanned.version
 
 
@@ -154,7 +155,7 @@ def _full_name(package: PackageUrl) -> str:
 
 
 def _name_in_original_case(package: PackageUrl) -> str:
-    """Return the name in its own case, without the vendor of a distribution, which has several names."""
+    """Return the name in its own case, without the namespace of a Linux distribution: `curl` for `debian/curl`."""
     return package.original_name.rpartition("/")[2] if package.kind in source_packages.KINDS else package.original_name
 
 

@@ -56,7 +56,8 @@ class _Running(Struct, frozen=True):
     Attributes:
         task: Requests the token.
         requesters: The namespaces that wait for the token.
-        earlier_delay: Describes a queue in which the caller had already waited before this request; may be empty.
+        earlier_delay: Why Sigward had delayed a caller before this request; empty if it had not. Set only in the copy of
+            this object that each waiting caller makes.
     """
 
     task: asyncio.Task[str]
@@ -68,7 +69,7 @@ class _Running(Struct, frozen=True):
         return self.requesters.delay or self.earlier_delay
 
     def join(self, namespace: str) -> None:
-        """Do nothing: `Tokens` adds the waiting namespaces to `requesters` with `depend_on`."""
+        """Ignore that a namespace joins the caller's lookup: `depend_on` already forwards it to `requesters`."""
 
 
 class Tokens:
@@ -124,10 +125,10 @@ class Tokens:
         running = self._ensure_request(issuer, request)
         # `lookup.waiting` names the service for the message of a timeout.
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting("the cloud's login service"):
-            # The request for the token may use the quota of the caller's namespaces.
+            # Add the caller's namespaces to the token request, which is charged to their limits of concurrent requests.
             lookup.requesters.depend_on(running.requesters)
-            # If the caller has already lost time in Sigward's queues, carry that over: `requesters.waiting` overwrites the
-            # description of the caller's last delay.
+            # `requesters.waiting` records this wait as the caller's latest `Delay`, and forgets the previous delay. Copy the
+            # previous reason into the new delay, so that a timeout is still blamed on Sigward's queues.
             earlier_delay = lookup.requesters.delay_within(self._limits.lookup_timeout)
             with lookup.requesters.waiting(replace(running, earlier_delay=earlier_delay)):
                 return await asyncio.shield(running.task)
