@@ -3,6 +3,8 @@
 The library `kubernetes.aio` only reads kubeconfigs. Requests are sent with aiohttp, for two reasons: a watch must be read
 line by line and within limits, and objects as plain JSON need a fraction of the memory of the library's models. No token
 appears in a log line or an error.
+
+An *identity* (`ApiLogin`) is the address of the API server, its trusted CA, and our token or client certificate.
 """
 
 import asyncio
@@ -163,9 +165,9 @@ class ClusterClient:
 
         The caller makes one attempt per deadline, and leaves its loop on success. All times are event loop times.
 
-        The first attempt gets `object_timeout` seconds. A busy API server may ask for a longer pause (`Retry-After`), whose
-        end `_send_with_retries` stores in `_retry_at`. Another attempt then lasts until `object_timeout` after that pause.
-        It ends at least `object_timeout` before the admission request's `deadline`, to leave time for the registry.
+        The first attempt gets `object_timeout` seconds. It times out if a busy API server asks for a longer pause
+        (`Retry-After`). The next attempt then gets `object_timeout` seconds from the end of that pause (`_retry_at`).
+        But it must leave `object_timeout` seconds before `deadline`, the end of the admission request, to verify the images.
         """
         clock, timeout = asyncio.get_running_loop().time, self._limits.object_timeout
         attempt_deadline = min(deadline, clock() + timeout)
@@ -275,8 +277,8 @@ class ClusterClient:
     async def _send_with_retries(self, request: _Request) -> ClientResponse:
         """Send a request, and repeat a read within its timeout while the API server asks for that.
 
-        A write is not repeated here. Only the operator that holds the Lease may write, and it may lose the Lease during the
-        pause.
+        A write is not repeated here. Only the replica that leads (by a Kubernetes Lease) may write, and it could lose the
+        lead during the pause before the repetition.
         """
         now = asyncio.get_running_loop().time
         total_timeout = request.timeout.total  # None for a watch

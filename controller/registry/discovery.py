@@ -1,17 +1,17 @@
 """Fetch the evidence for a digest from repositories, within limits. The evidence is not verified here.
 
 These are read concurrently: the cosign tags `sha256-<hex>.sig` and `.att`, the referrers, and for OpenPGP the
-signature stores beside the registry. A problem with one of them is a `Gap` and does not affect the rest. If a tag
-or listing holds more than a round may read, the newest entries are read. The rest is a gap, which `rounds.py` can close.
+signature stores beside the registry. A problem with one of them is a `Gap` and does not affect the rest.
+
+An *entry* is a layer of a cosign tag, or a referrer in a listing. A *round* (`Search`) reads the newest entries, as many as
+the limits allow. The remaining entries are a gap, too, and `rounds.py` can read them in further rounds.
 
 Annotations that describe the content of a bundle (`dev.sigstore.bundle.predicateType`) can be written by anybody who can
 push, so nothing is omitted because of them. Only the media types of manifest and layer decide.
 
-Terms: an *entry* is a layer of a cosign tag, or a referrer in a listing. A *round* reads as many entries as the limits
-allow; a `Search` is one round. A *block* (`is_block`) is a registry's deliberate refusal to serve content.
-
-A gap *hides attestations* if a limit or a block has left attestations unread. This is marked because an attacker could push
-content that exceeds a limit, in order to hide a failing attestation such as a newer scan.
+A *block* (`is_block`) is a registry's deliberate refusal to serve content. A gap *hides attestations* if a limit or a block
+has left attestations unread. This is marked because an attacker could push content that exceeds a limit, in order to hide a
+failing attestation such as a newer scan.
 """
 
 from collections.abc import Callable, Coroutine, Iterable, Sequence
@@ -145,8 +145,8 @@ class Search:
             check_not_index(manifest, what)
         except SigwardError as error:
             is_too_long = error.reason.code is Code.LIMIT_EXCEEDED
-            # `Refused` is a final answer: the tag offers no usable evidence, so it is reported as empty. The exception is a
-            # manifest that is too long, because it may still contain the layers that were seen earlier.
+            # `Refused` is a final answer: the tag has no usable evidence. An empty listing tells the cache that the earlier
+            # layers are deleted. That would be wrong for a manifest that is too long, which may still contain them.
             if isinstance(error, Refused) and not is_too_long:
                 self._on_listing(suffix, ())
             may_hide_layers = is_too_long or is_block(error)
@@ -247,7 +247,7 @@ class Search:
                 raise Refused(Code.NOT_FOUND, f"{origin.place} is listed, but does not exist")
             artifact_type = artifact_type_of(manifest)
             if manifest.subject is None and artifact_type in media_types.UNSPECIFIC_ARTIFACTS:
-                return []  # Harbor also lists the manifests of cosign's tags as referrers. `read_tag` reads them.
+                return []  # the manifest of a cosign tag, which Harbor lists as a referrer; `read_tag` reads it
             check_subject(manifest, self._digest, origin.place)
             check_notation(manifest, origin.place)
             check_not_index(manifest, origin.place)
@@ -345,7 +345,7 @@ class Search:
 def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, what: str) -> list[UnreadEntry]:
     """Return the signatures in the manifest of a `sig` tag, or the attestations in the manifest of an `att` tag."""
     artifact_type = artifact_type_of(manifest)
-    # All layers inherit the type and the annotations of the manifest. So the hash of both is computed only once.
+    # The ID of a layer includes a hash of its manifest's type and annotations. It is the same for all layers.
     inherited_hash = Digest.of(ascii((artifact_type, manifest.annotations)).encode()).hex
     layers = []
     for number, layer in enumerate(manifest.layers, 1):
@@ -372,7 +372,7 @@ def _belongs_in_tag(media_type: str, suffix: str) -> bool:
 
 
 def _estimate_memory(entries: Sequence[UnreadEntry]) -> int:
-    """Estimate the bytes of unread entries. They share the annotations of their manifest, so these are counted once."""
-    # The text of a whole entry includes those annotations.
+    """Estimate the memory of unread entries in bytes, by the length of their `repr`."""
+    # The entries share the annotations of their manifest. Only the `repr` of a whole entry includes these: count it once.
     shared_bytes = len(repr(entries[0]))
     return shared_bytes + sum(_ENTRY_BYTES + len(repr(entry.descriptor)) for entry in entries)

@@ -45,7 +45,8 @@ async def list_referrers(
 ) -> tuple[Descriptor, ...]:
     """Return the referrers from the API and the fallback tag.
 
-    `proof` finds out whether a 403 means "absent" (`absence.py`). A second attempt is made if the login was renewed.
+    Some registries answer 403 for an absent tag. `proof` tells this from a rejected login, by testing whether the same login
+    can read the image. If the API's 403 may be due to an expired token, the call is repeated with `is_second_attempt`.
     """
     tag_request = asyncio.create_task(_request_fallback_tag(requests, digest))
     tag_request.add_done_callback(retrieve_exception)
@@ -93,7 +94,7 @@ class _ReferrerListing(Struct, frozen=True):
             if is_first_page and answer.status in _NO_REFERRERS_API:
                 tag = await self._read_fallback_tag()
                 return tag.referrers
-            if is_first_page and self.proof.can_explain(answer):  # a 403 of the registry itself
+            if is_first_page and self.proof.can_explain(answer):  # a 403 from the registry, and not from a mirror
                 referrers_despite_403 = await self._read_after_403(answer)
                 if referrers_despite_403 is not None:
                     return referrers_despite_403
@@ -132,8 +133,9 @@ class _ReferrerListing(Struct, frozen=True):
         - If it answers 404 for an absent tag (`uses_404`), a 403 means "forbidden". The login may not list referrers.
         """
         tag = await self._read_fallback_tag()
-        await self.proof.wait_for_reads()  # the answers for the tags `.sig` and `.att` may also set `uses_404`
-        # Reading the tag has raised no error, so its token is accepted. Here the API got the same token.
+        # Cosign's tags `.sig` and `.att` are read concurrently with the same `proof`. A 404 for them sets `uses_404`, too.
+        await self.proof.wait_for_reads()
+        # The tag was read without an error, so its token is valid. If the API got the same token, expiry is not the cause.
         if tag.sent_as == api_answer.sent_as:
             return None if self.proof.uses_404 else tag.referrers
         # The tag was read with a newer token, so the 403 may have been due to the old token. Ask the API once more.
@@ -172,7 +174,7 @@ class _ReferrerListing(Struct, frozen=True):
             if answer.status in _UNUSABLE_TAG:
                 return api_referrers
             tag = await self._read_fallback_tag()
-        except Refused:  # also if the registry blocks the tag: an attacker with push access can cause that
+        except Refused:  # the tag is malformed, or the registry refuses to serve its content: a push can cause both
             return api_referrers
         except Undecided as error:
             raise PartialListing(error, api_referrers) from None
@@ -188,8 +190,8 @@ class _ReferrerListing(Struct, frozen=True):
         requests, seconds = self.requests, self.requests.transport.limits.connect_timeout
         while not self.tag_request.done():
             await asyncio.wait([self.tag_request], timeout=seconds)
-            # Give up only if the registry was slow. `delay_within` says whether the request spent most of the time in
-            # Sigward's own queues. Then wait again: a tenant can fill these queues, and that must not look like an outage.
+            # Give up only if the registry was slow. `delay_within` is not empty if Sigward itself used up most of the time,
+            # as in its queues. Then wait again: a tenant can fill these queues, and that must not look like an outage.
             if not self.tag_request.done() and not current_requesters().delay_within(seconds):
                 found = f"no answer {seconds:g} s after the referrers API (limits.connectTimeout)"
                 raise unreachable(_describe_fallback_tag(requests, self.digest), host_and_port(requests.endpoint.url), found)

@@ -3,8 +3,8 @@
 An error that would otherwise appear only later is denied here: invalid keys, patterns, scopes and expiry times, and misspelt
 fields. The CRDs' schema accepts unknown fields so that this check can name them.
 
-A stored resource may always be deleted. It may always be changed if its spec stays the same: the labels and finalizers of a
-policy must not be blocked because an older version of Sigward accepted it.
+A stored resource may always be deleted. An update that keeps the spec does not check the spec again. An older version of
+Sigward may have accepted a spec that this version refuses, and its labels and finalizers must remain editable.
 """
 
 import asyncio
@@ -40,14 +40,15 @@ _ONE_AT_A_TIME: Final = Share(limit=1, setting="")
 class PolicyReviews:
     """Checks policies, trust roots and exceptions, in threads.
 
-    A costly policy takes a thread for a good part of a second. So the cluster's resources have their own thread and their
-    own budget: administrators can revoke a key or write an exception while namespaces write as many policies as they can.
+    A costly policy takes a thread for a good part of a second. So cluster-scoped and namespaced resources each have their
+    own thread: administrators can revoke a key or write an exception even while tenants flood the webhook with policies.
 
-    A review reserves a unit of its budget, and then runs in the budget's thread. If no unit is free for it, a namespaced
-    review may wait in the budget's queue (`_may_wait`). A review of a cluster resource is answered with `Busy` instead.
+    Each thread has a *budget*, a semaphore with `policy_reviews_in_flight` units. A review holds a unit while it is queued
+    in the thread or runs there. Cluster-scoped reviews may use all units of their budget; further ones get `Busy`.
+    A namespace may hold only one unit, so a limited number of its further reviews may wait for it (`_may_wait`).
 
     Args:
-        limits: The limits for policies, and `policy_reviews_in_flight`, which is the size of each of the two budgets.
+        limits: The limits for policies and for reviews.
         unmatched: The setting `unmatchedImages`.
         snapshot: Returns the policies in force; None before the first are loaded.
         clock: Returns POSIX seconds.
@@ -65,7 +66,6 @@ class PolicyReviews:
         self._snapshot = snapshot
         self._clock = clock
         total, what = limits.policy_reviews_in_flight, "policy reviews under way"
-        # The budgets count the reviews in progress.
         self._cluster_budget = Budget(total, what, namespace=UNLIMITED)
         self._namespaced_budget = Budget(total, what, namespace=_ONE_AT_A_TIME)
         self._cluster_thread = ThreadPoolExecutor(1, thread_name_prefix="policies")
@@ -102,7 +102,7 @@ class PolicyReviews:
         else:
             budget, thread = self._cluster_budget, self._cluster_thread
         requesters = Requesters(review.namespace)
-        # A review that may not wait continues only if a unit is free. `shortage` is empty in that case.
+        # `reserve` waits if no unit is free. So a review that may not wait first asks `shortage`, which is "" if one is.
         if not self._may_wait(review.namespace):
             why_busy = budget.shortage(count=1, holder="", requesters=requesters)
             if why_busy:
@@ -184,7 +184,7 @@ class PolicyReviews:
     def _check_namespace_totals(self, document: Document) -> None:
         """Check the limits for all TrustPolicies of a namespace together. An update that adds nothing always passes.
 
-        If a policy were stored beyond these limits, it would be invalid, or the objects that it names would not be read.
+        Beyond these limits, Sigward would treat the stored policy as invalid, or not read its Secrets and ConfigMaps.
         """
         limits, snapshot = self._limits, self._snapshot()
         new_usage = measure_usage(document, limits)
@@ -247,7 +247,7 @@ def _metadata_bytes(value: Mapping[str, Any]) -> int:
     """Return the size of the metadata as JSON, without `managedFields`."""
     metadata = value.get("metadata")
     if not isinstance(metadata, dict):
-        return 1  # any small size will do: such metadata is refused later
+        return 1  # metadata that is not an object has no labels or annotations to limit
     authored = {name: part for name, part in metadata.items() if name != "managedFields"}
     text = json.dumps(authored, ensure_ascii=False, separators=(",", ":"))
     return len(text.encode(errors="surrogatepass"))

@@ -28,7 +28,7 @@ _STRING: Final = re.compile(rb'"[^"]*"')
 _FEW_QUOTES: Final = 512
 """With up to this many quotation marks in a document, walking its decoded value is faster than encoding the value."""
 _HEAD_BYTES: Final = 32 * 1024
-"""Bytes at the start of a document that are cheap to scan completely. A document of at most this size is short."""
+"""The number of bytes at the start of a document that are cheap to scan completely."""
 _NOT_STRUCTURE: Final = bytes(byte for byte in range(256) if byte not in b'[]{}"')
 _TO_BRACES: Final = bytes.maketrans(b"[]", b"{}")
 _TYPE_NAMES: Final = {dict: "an object", list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
@@ -65,7 +65,7 @@ def read_json(raw: bytes, what: str, *, limit: int, max_depth: int = MAX_DEPTH, 
         value = msgspec.json.decode(raw)
         if _has_every_name(raw, value) and (not fold_names or _is_unique_ignoring_case(value)):
             return value
-        # The fast checks suspect a repeated name. The slow decoder raises the precise error, if there is any.
+        # The fast checks only show that a name is repeated. The slow decoder finds it, and raises the precise error.
         return _decode_with_hooks(raw, fold_names=fold_names)
     except Refused as error:
         raise Refused(error.reason.code, f"{what}: {error.reason.message}", found=error.reason.found) from None
@@ -176,18 +176,19 @@ def _has_every_name(raw: bytes, value: Any) -> bool:
     """Whether the decoded value has every name of the document: msgspec drops the first of two equal names in an object.
 
     This compares the number of strings. `{"a":1,"a":2}` has four quotation marks, and the decoded `{"a":2}` only two.
+    For speed, few strings are counted by walking the value, and many strings by encoding the value again.
     """
     encoded = None
     is_short = len(raw) <= _HEAD_BYTES
+    # A shortcut: most programs write JSON without spaces, as msgspec does. If encoding gives the same bytes, nothing was
+    # dropped. It is tried if it costs little: the document is short, or has many strings and must be encoded in any case.
     if is_short or raw.count(b'"', 0, _HEAD_BYTES) > _FEW_QUOTES:
-        # A shortcut: most programs write JSON without spaces, as msgspec does. If encoding gives the same bytes, nothing was
-        # dropped. Encoding is cheap for a short document, and is needed below anyway for a document with many strings.
         encoded = msgspec.json.encode(value)
         if encoded == raw:
             return True
     unescaped = _without_escaped_quotes(raw)
     quotes = _count_up_to(unescaped, b'"', _FEW_QUOTES)
-    if quotes <= _FEW_QUOTES:  # the strings may be long: count them without encoding them
+    if quotes <= _FEW_QUOTES:  # few strings: walk the value, which is fast even if the strings are long
         return quotes == 2 * _count_strings(value)
     # Many strings: compare the quotation marks of the document with those of the value encoded again.
     if encoded is None:

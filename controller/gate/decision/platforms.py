@@ -12,8 +12,10 @@ evaluates them for `Index` and `IndexOrEach`.
 An image is read only as far as needed (`Depth`). If a result depends on a part that was not read, it names the depth that it
 needs, and the pipeline reads more and evaluates the image again.
 
-A result also lists its `source_digests`: the index or platforms on whose evidence it depends. If older evidence of these
-digests is still unread, it may change the result. `Findings` is the verified evidence of an image, an index or a platform.
+The pipeline fetches only the newest evidence at first. So a result also lists its `source_digests`: the index or platforms
+on whose evidence it depends. The pipeline fetches older evidence only for these digests.
+
+`Findings` is the verified evidence of an image, an index or a platform.
 """
 
 from collections.abc import Sequence
@@ -33,7 +35,7 @@ from controller.policy.compile.requirements import CompiledAttestation, Compiled
 def evaluate_platforms(task: Task, findings: Findings) -> list[RequirementResult]:
     """Return the result of a requirement for an image, or its results for the platforms of an index."""
     rule = task.requirement.rule
-    if isinstance(rule, CompiledAttestation) and rule.places:  # `storedAs` accepts documents that are not attestations
+    if isinstance(rule, CompiledAttestation) and rule.places:  # `places` comes from the policy field `storedAs`
         # The index may store the documents of any platform, so every result depends on its evidence.
         return _add_index_as_source(_evaluate_with_stored_documents(task, rule, findings), findings)
     return _evaluate_in_scope(task, findings, task.requirement.platforms)
@@ -44,7 +46,7 @@ def _add_index_as_source(results: Sequence[RequirementResult], index: Findings) 
 
 
 def _evaluate_with_stored_documents(task: Task, rule: CompiledAttestation, findings: Findings) -> list[RequirementResult]:
-    """Evaluate a requirement that also accepts documents in signed indexes or manifests (`storedAs`)."""
+    """Evaluate a requirement that also accepts *stored* documents: unsigned, but listed in a signed index or manifest."""
     scope = task.requirement.platforms
     if scope is not Platforms.INDEX:
         with_platforms = add_stored_documents(task, rule, findings, with_platform_evidence=True)
@@ -111,7 +113,7 @@ def _evaluate_each_platform(task: Task, findings: Findings, needed_depth: Depth)
 def _evaluate_index_first(task: Task, findings: Findings) -> list[RequirementResult]:
     """Evaluate signatures or digests for the index. With `IndexOrEach`, fall back on the platforms if it does not pass.
 
-    No evidence of a platform can fail such a requirement, so it is not read if the index passes.
+    A pass of the index is final for such a requirement, so the evidence of the platforms is then not fetched.
     """
     index_result = task.evaluate(findings)
     if task.requirement.platforms is Platforms.INDEX:
@@ -129,7 +131,7 @@ def _evaluate_index_first(task: Task, findings: Findings) -> list[RequirementRes
     if not is_empty_index and _index_explains_better(index_result, platform_results):
         platform_sources = [digest for result in platform_results for digest in result.coverage.source_digests]
         return [with_coverage(index_result, source_digests=(findings.digest, *platform_sources))]
-    if findings.depth < Depth.PLATFORM_EVIDENCE:  # then the only result asks the gate to read the platforms
+    if findings.depth < Depth.PLATFORM_EVIDENCE:  # `platform_results` only asks the pipeline to read the platforms
         return platform_results
     return _add_index_as_source(platform_results, findings)
 

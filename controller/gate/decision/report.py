@@ -1,8 +1,10 @@
 """The verdict on an image with its whole explanation: per policy, per requirement and per check.
 
 A `Report` has a `PolicyResult` per matching policy. A `PolicyResult` has a `RequirementResult` per requirement, which has a
-`Check` per authority and piece of evidence. A requirement's `Outcome` leads to an `Effect`, as the policy says, and the
-strictest effect is the `Verdict`.
+`Check` per authority (a trusted signer) and piece of evidence (a signature or attestation). The policy maps a requirement's
+`Outcome` to an `Effect`: ignore, audit, warn or deny. The strictest effect gives the `Verdict`.
+
+A *statement* is a signed in-toto attestation. Its *document* is its predicate, such as an SBOM or a scan.
 """
 
 from collections.abc import Mapping
@@ -31,7 +33,7 @@ class Verdict(StrEnum):
 
 STRICTNESS: Final = (Verdict.ALLOW, Verdict.AUDIT, Verdict.WARN, Verdict.DENY)
 VERDICTS: Final[Mapping[Effect, Verdict]] = dict(zip(Effect, STRICTNESS, strict=True))
-"""The verdict for the strictest effect of all policies."""
+"""The verdict for each effect. `Effect` has the same order as `STRICTNESS`: IGNORE gives ALLOW, and so on."""
 
 
 class Outcome(StrEnum):
@@ -56,16 +58,16 @@ class Coverage(Struct, frozen=True, gc=False):
     """How the result of a requirement relates to the platforms of an index.
 
     Attributes:
-        source_digests: The digests whose unread evidence may change the result.
-        needed_depth: The depth without which the result is undecided.
+        source_digests: The digests (of the image, or of platforms) on whose evidence the result depends.
+        needed_depth: The depth to which the image must be read. Until then, the result is undecided.
         explained_at: The depth at which the message would be more helpful, such as by naming platforms. The outcome does
             not depend on it.
         platforms: The value of the requirement's field `platforms`; None unless the image is known to be an index.
         is_shared: Whether the result comes from documents (SBOMs, scans) that name no platform, and so cover all.
         uncovered: The platforms that no document describes. Set only with `platforms: Index`, which tolerates them.
         is_single: Whether the image is known not to be an index.
-        needs_all_if_index: Whether a further document could fail the result if the image is an index: it might be the only
-            document about some platform.
+        needs_all_if_index: Whether the result holds for an index only if all documents were read. Every platform must pass,
+            and an unread document might be the only one about its platform, and fail.
     """
 
     source_digests: tuple[Digest, ...] = ()
@@ -135,7 +137,7 @@ class Evaluation(Struct, frozen=True):
         checks: The checks of all evidence.
         facts: The verified signatures or statements that the outcome is based on. For a failure these are statements about
             this image that lack the required content.
-        signatures: All signatures that count for a passed requirement, even beyond its threshold.
+        signatures: Only for a passed `signature` requirement: all signatures that count, even beyond its threshold.
         deciding_evidence: The statements on which the outcome depends.
         note: A remark for people.
     """
@@ -183,7 +185,7 @@ class RequirementResult(Struct, frozen=True, gc=False):
         name: The name of the requirement.
         kind: The field of the policy, such as `signature`.
         outcome: The outcome.
-        effect: IGNORE for a pass. `unsafeAllowUnsigned` passes and still warns, with its reason.
+        effect: The effect on the request. A pass has IGNORE, except that a pass by `unsafeAllowUnsigned` warns.
         reason: Why the requirement did not pass, or why it warns: what was expected, and what was found.
         checks: The checks of all evidence.
         note: A remark for people.
@@ -224,11 +226,11 @@ class PolicyResult(Struct, frozen=True, gc=False):
         policy: The policy.
         mode: Its mode.
         effect: The strictest effect.
-        outcome: The worst outcome.
+        outcome: The worst outcome, in the order Failed, Missing, Undecided, Pass.
         requirements: The results of the requirements.
         reason: Why the policy failed as a whole: it is invalid, the digest is revoked, or the digest is unknown.
         exception: The TrustException that turned this failure as a whole into a warning.
-        note: Remarks for people: why the policy was applied if its match is uncertain, and the effect of `unsafeKeepTag`.
+        note: Remarks for people, such as that the policy was applied because a match condition could not be evaluated.
         enforced: The effect if all modes were Enforce.
         revokes: Whether the policy revokes digests, which it denies in every mode.
         help: The policy's own text for refusals.
@@ -290,9 +292,9 @@ class Report(Struct, frozen=True, gc=False):
         stale: Whether the registry is unavailable and earlier evidence was used.
         cached_until: How long the report may be reused (POSIX seconds); 0 if never.
         labels: The labels of the Pod that the object selectors of policies have read.
-        listed_digests: The digests of the possible attestations that the registry has listed. Set only if the report is
-            stale or undecided. In an outage, they reveal a listed attestation that a stale report has not considered, and
-            that might fail the image.
+        listed_digests: The digests of the possible attestations that the registry has listed, whether or not they were
+            read. Set only if the report is stale or undecided. In an outage, two reports of an image are compared by them,
+            to find an attestation that one report has missed.
         tag_kept_by: The policies that let Pods keep this image's tag (`unsafeKeepTag`), with their reasons.
         revocation_check_error: The lookup error that prevented comparing the image with the revoked digests of a cluster
             policy.

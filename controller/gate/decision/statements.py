@@ -80,7 +80,7 @@ def evaluate_attestation(
         facts = [vex.apply(fact) for fact in facts]
         if vex.is_incomplete:
             # OpenVEX *suppresses* a vulnerability by saying that the image is not affected. An OpenVEX statement that was
-            # not fetched may take that back, so drop the scans that need it. If no scan is left, the result is undecided.
+            # not fetched may take that back. So drop the scans that pass only because of a suppression.
             facts = [scan for scan in facts if not _passes_by_suppression(scan)]
         vex_results, vex_checks = vex.results, vex.checks
 
@@ -115,9 +115,9 @@ def evaluate_attestation(
         return Evaluation(kind.field, Outcome.UNDECIDED, undecided_reason, checks)
     if selection.failing:
         problem = selection.failing[0].problem or NO_PROVEN_TIME
-        # A statement is *unconfirmed* if the required second opinion (sigstore-python) did not confirm it, so it may be
-        # forged. If all statements are unconfirmed, report no failing facts. For a failure without facts, the caller applies
-        # the stricter of `onMissing` and `onFailure`. So a forgery cannot earn a milder effect than no statement at all.
+        # With `secondOpinion: Require`, a statement that sigstore-python does not verify is *unconfirmed*: it may be forged.
+        # A forgery must not turn "missing" into "failed", because the policy's `onFailure` may be milder than `onMissing`.
+        # So report no facts if all are unconfirmed. For a failure without facts, the caller applies the stricter effect.
         failing_facts = () if all(fact.is_unconfirmed for fact in facts) else selection.failing
         return Evaluation(kind.field, Outcome.FAILED, problem, checks, failing_facts, deciding_evidence=deciding_evidence)
     reason = limit_reason or _refused_statement_reason(rule, results) or reasons.rejected_lookup_reason(findings, expected)
@@ -142,7 +142,7 @@ def is_document(rule: CompiledAttestation, fact: Verified) -> bool:
 
 
 def kind_of(rule: CompiledAttestation) -> str:
-    """Return the field of the policy."""
+    """Return the name of the requirement's field in the policy, such as `sbom`."""
     return _KINDS[type(rule)].field
 
 
@@ -192,7 +192,7 @@ def _other_image_reason(fact: Verified, findings: Findings) -> Reason:
 
 
 def _passes_by_suppression(scan: Verified) -> bool:
-    """Whether a scan passes although it reports vulnerabilities, which are its `content`."""
+    """Whether a scan passes only because OpenVEX suppresses its vulnerabilities, which `content` lists."""
     return scan.problem is None and bool(scan.content)
 
 
@@ -202,7 +202,10 @@ def _accepts(rule: CompiledAttestation, predicate_type: str) -> bool:
 
 
 def _is_other_content(fact: Verified) -> bool:
-    """Whether the type is right but the document is of another kind. Then the required document is missing, not failed."""
+    """Whether the document is not what its predicate type claims, such as an SBOM that lists only devices.
+
+    Such a statement does not fail the requirement. The required document counts as missing.
+    """
     return fact.problem is not None and fact.problem.code is Code.WRONG_PREDICATE_TYPE
 
 
@@ -241,7 +244,7 @@ def _missing_reason(
 
 
 def _may_have_required_type(rule: CompiledAttestation, result: AuthorityResult) -> bool:
-    """Whether unverified evidence has the required type: by its signed type if that is known, and else by its hints."""
+    """Whether rejected evidence may have the required type: by its signed type if known, else by its unverified claim."""
     if isinstance(result.verification, Refused) and result.verification.predicate_type is not None:
         return _accepts(rule, result.verification.predicate_type)
     hint = reasons.hinted_type(result.evidence)

@@ -1,11 +1,12 @@
-"""The gate in a cluster: while a registry is unavailable, it verifies the evidence that the operator stored (ADR 0023).
+"""Verifies images with stored evidence while their registry is unavailable (ADR 0023).
 
-The operator copies the registries' answers about running images into the cluster. So even a replica with empty caches can
-admit a known image in an outage. It does not trust these answers: a second gate *replays* them as if they came from the
-registry, and verifies everything.
+A `Gate` verifies images (*subjects*) and returns a report for each. Sigward's operator copies the registries' answers about
+running images into the cluster. So even a webhook replica with empty caches can admit a known image in an outage. The
+replica does not trust these answers: a second gate *replays* them as if they came from the registry, and verifies them.
 
 An image may thus have two reports: `live` from the registry and this process's memory, and `stored` from the stored
-answers. `_choose_report` decides between them. A *ping* is a small request that tells whether a registry answers at all.
+answers. `_choose_report` decides between them. A report or digest is *stale* if it rests on earlier answers because the
+registry is unavailable. A *ping* is a small request that tells whether a registry answers at all.
 """
 
 import asyncio
@@ -90,7 +91,7 @@ class _Fallback(Generic[T]):
 
 
 class _ReplayGate(Gate):
-    """The gate for stored evidence. It reads the stored manifest in any case, because that costs no request."""
+    """The gate for stored evidence. It reads an image's manifest even if no policy needs it: no registry is asked."""
 
     def _reads_manifests(self) -> bool:
         return True
@@ -160,8 +161,8 @@ class OutageGate(Gate):
     ) -> _Replay:
         """Evaluate the stored answers, and start to ping the registries of the images that they would admit."""
         stored_source = ReplayedSource(source, read, self.seen, self._settings, self._clock())
-        # Inside a caller's `not_awaiting` block, lookups in silent registries time out at once. These lookups only read
-        # stored answers and must finish, so `not_awaiting(None)` suspends that.
+        # The caller may have chosen not to wait for lookups in registries that are known to be down. The replay only reads
+        # stored answers of such registries and must finish, so `not_awaiting(None)` makes it wait for all lookups.
         with not_awaiting(None):
             reports = await self._replay_gate.evaluate(subjects, snapshot, stored_source, deadline)
         # The pings start here, while the live evaluation may still be waiting. After it, no time might be left for them.
@@ -191,8 +192,8 @@ class OutageGate(Gate):
         if not is_outage(live, UNANSWERED) or _is_denied_for_certain(live):
             return False
         if stored.digest != live.digest:
-            # The stored digest of the tag may be used only if `/mutate` will pin the Pods to it, and the registry has not
-            # just named a different digest.
+            # The tag may have moved since its digest was stored. So that digest is safe only in a Pod template, whose Pods
+            # the mutating webhook will pin to a digest later. A digest that the registry has just named takes precedence.
             will_be_pinned = self._settings.mutate and not live.container_image.in_pod and not live.tag_kept_by
             has_current_digest = live.digest is not None and not live.stale
             if not will_be_pinned or has_current_digest:
@@ -234,7 +235,7 @@ class OutageGate(Gate):
             if not live.stale:
                 return live
             # The registry is unavailable, and `live` is the digest that this process remembers. The stored digest may be
-            # newer, so prefer it. `stored_source` withholds an answer that this process has seen replaced.
+            # newer, so prefer it. If this process knows that the stored digest is outdated, `stored` is None.
             stored = await fallback.start()
             return stored.resolved if stored else live
 
@@ -250,7 +251,7 @@ class OutageGate(Gate):
         return None
 
     def _reads_manifests(self) -> bool:
-        """Read every manifest only in the operator, so that it is stored. It tells replicas whether a digest is an index."""
+        """Whether to fetch manifests that no policy needs. The operator does, so that they are stored for an outage."""
         return self.writer is not None
 
     async def close(self) -> None:

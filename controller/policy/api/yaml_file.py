@@ -32,6 +32,7 @@ _TEXT_TAGS: Final = frozenset({"!", "tag:yaml.org,2002:str"})
 """The tags that force a scalar to be text, as in `! 12` and `!!str 12`."""
 _FREE_TEXT_FIELDS: Final = frozenset({"annotations", "data", "stringData", "status", "message", "owner", "reason", "ticket"})
 _IDENTIFIER_FIELDS: Final = frozenset({"apiVersion", "kind", "namespace", "labels", "image"})
+"""This set and the one above decide where `check_characters` refuses invisible characters; see `_is_in_free_text_field`."""
 _QUOTE_STAR_ADVICE: Final = 'in YAML, * starts an alias; put a pattern in quotes, such as "*"'
 
 
@@ -87,7 +88,8 @@ def _syntax_error(error: yaml.MarkedYAMLError, text: str, name: str) -> Invalid:
     elif _is_indented_with_tab(text, problem_line):
         problem += ": the line starts with a tab; indent it with spaces"
     else:
-        # The parser may notice a pasted character only in the next line, so the search starts a line earlier.
+        # Text pasted from a web page may have an invisible character or curly quotes. The parser may stumble only in the
+        # following line, so the search starts one line before the context.
         first_line = max(context_line - 1, 1)
         paste_error = text_files.find_paste_error(text, first_line, problem_line)
         if paste_error:

@@ -1,9 +1,9 @@
 """Check the content of verified statements.
 
-An *authority* is a trusted signer of a policy. It verifies an in-toto statement, and returns the results as *facts*
-(`Verified`). `ContentAuthority` wraps an authority: it verifies the statement with the authority, and then checks its
-predicate. A *rule* only passes or fails a predicate. A *reader* also extracts values that the admission decision needs
-later, such as the findings of a scan.
+An *authority* is the verifier for a trusted signer of a policy. It verifies an in-toto statement, and returns a *fact*
+(`Verified`) for each valid signature. `ContentAuthority` wraps an authority, and also checks the statement's predicate.
+A *rule* only passes or fails a predicate. A *reader* also extracts values that the admission decision needs later, such as
+the findings of a scan.
 
 The caller caches the facts of every authority, by the evidence and the authority's `fingerprint`. The fingerprint of a
 `ContentAuthority` covers its rules, so the result of the rules is cached, too, and a long predicate is read only once.
@@ -85,7 +85,7 @@ class ContentAuthority:
         max_age: float | None = None,
         reader: ContentReader | None = None,
     ) -> None:
-        on_demand.load(described_image)  # while the policy is compiled, so that no request waits for it
+        on_demand.load(described_image)  # import it when the policy is compiled, so that no request waits for that
         self.inner = inner
         self._types = tuple(types)
         self._rules = tuple(rules)
@@ -165,8 +165,8 @@ class ContentAuthority:
             created_at = min(created_at, result.created)
         age_problem, too_old_at = self._check_age(created_at, now)
 
-        # A document can name its image by digest. `platform_hashes` tell which platform of an index it describes, and
-        # `subject_hashes` are the digests that the reader found for the image.
+        # A predicate can name its image by digests. One of `subject_hashes`, if there are any, must later match the image.
+        # `platform_hashes` need not match: they only tell which platform of an index the predicate describes.
         fact = replace(fact, platform_hashes=result.platform_digests)
         if self._reader:
             fact = replace(
@@ -212,8 +212,8 @@ def _read(reader: ContentReader | None, rules: Sequence[ContentRule], context: R
         raise
     except BaseException as error:  # noqa: BLE001 - a statement that cannot be read fails (CVE-2026-44310)
         result = ReadResult(problem=Reason(Code.INTERNAL, "the content could not be evaluated", found=type(error).__name__))
-    # Find the digests by which the document names its image, even after a violation. They tell which platform of an index
-    # the result belongs to. `known` skips the digests that the reader has found already.
+    # A failing predicate must be assigned to its platform of an index, too. So always find the digests by which it names
+    # its image. `find_digests` leaves out those in `known`, which the reader has found already.
     further_digests = described_image.find_digests(context.predicate_type, predicate, known=result.subject_digests)
     return replace(result, platform_digests=result.platform_digests | further_digests)
 

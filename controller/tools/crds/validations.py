@@ -1,8 +1,10 @@
 """Validation rules in CEL, with which the API server refuses most invalid policies before they reach Sigward's webhook.
 
-A rule never refuses a resource that Sigward accepts. Sigward's webhook checks values that CEL cannot read, such as the
-namespace of a TrustPolicy and the content of a PEM text. All rules work on API servers from 1.28 on, and stay below the cost
-that an API server estimates from the bounds of the schema (k8s.io/apiserver, pkg/apis/cel: StaticEstimatedCostLimit).
+A rule never refuses a resource that Sigward accepts. Sigward's webhook checks what these rules cannot read, such as
+`metadata.namespace` and the content of a PEM text. All rules work on API servers from 1.28 on.
+
+An API server estimates the cost of a rule from the maximum sizes in the schema, and refuses a CRD above its cost limit
+(k8s.io/apiserver, pkg/apis/cel: StaticEstimatedCostLimit). All rules stay below that limit.
 """
 
 from collections.abc import Mapping, Sequence

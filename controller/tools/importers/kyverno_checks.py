@@ -122,7 +122,7 @@ def _reads_evidence(term: Term) -> bool:
 
 
 def _negated(term: Term) -> Term:
-    """Simplify a term and negate it. Use this in place of `_opposite` unless the term is simplified already."""
+    """Return the simplified negation of any term."""
     return _simplified(call("!_", term))
 
 
@@ -133,8 +133,8 @@ def _simplified(term: Term) -> Term:  # noqa: PLR0911 - one case for each law of
             return _opposite(_simplified(inner))
         case Term("call", "_&&_" | "_||_" as operator, parts):
             return call(operator, *map(_simplified, parts))
-        # A test such as `payload.a == 1` is an error if `a` is absent. `error ? x : true` is an error too, and refuses the
-        # image, but `!error || x` is true if `x` is. So this `?:` is not rewritten.
+        # A test such as `payload.a == 1` fails with an error if `a` is absent. `test ? x : true` then refuses the image. But
+        # CEL's `||` ignores an error if its other side is true, so `!test || x` could admit it. So this `?:` is kept.
         case Term("call", "_?_:_", (test, _, _)) if calls(test, *PAYLOADS, *METADATA):
             return term
         # `test ? then : false`
@@ -188,8 +188,8 @@ def _read_list(term: Term) -> list[_ImageList]:  # noqa: PLR0911 - one case for 
         # `images.?containers.orValue([])`
         case Term("call", "orValue", (Term("optional", category, (Term("name", "images"),)), Term("list", _, ()))):
             return [_ImageList(category)]
-        # `has(images.containers) ? then : []`, where `then` is made from the same list. The `[]` changes nothing if it is
-        # chosen only for an absent or empty list. So `!test` must say "this list is absent or empty".
+        # `has(images.containers) ? then : []` equals `then`, on two conditions: `[]` is chosen only if the tested list is
+        # absent or empty, and `then` is made from that same list.
         case Term("call", "_?_:_", (test, then, Term("list", _, ()))) if _empty_category(_negated(test)):
             tested_category = _empty_category(_negated(test))
             items = _read_list(then)

@@ -27,7 +27,8 @@ _NAME_KINDS: Final = frozenset({"URI", "email", "DNS", "otherName"})
 _MAX_PATTERN_LENGTH: Final = 1024
 _MAX_WILDCARDS: Final = 16
 _MAX_CHARACTERS_IN_MESSAGE: Final = 512  # of a certificate's issuer or subject
-# For `IdentityPattern.advice`: regular expressions that are plain text, like `^https://github.com/acme/` or `@acme.com$`.
+# These two recognise the user's regular expressions that `_widen_regex` can widen: a URL prefix such as
+# `^https://github.com/acme/`, and a mail domain such as `@acme.com$`.
 _PATH_PREFIX: Final = re2.compile(r"\^?\w+://([-\w]|\\?\.)+(/([-\w]|\\?\.)+)+[/@]")
 _MAIL_DOMAIN: Final = re2.compile(r"@([-\w]|\\?\.)+\$?")
 _IMPOSSIBLE_IDENTITIES: Final = (
@@ -70,7 +71,7 @@ class IdentityPattern:
         return self._expression.fullmatch(value) is not None
 
     def matches_in_any_case(self, value: str) -> bool:
-        """Whether the value matches if case is ignored. Never use this to trust a signer."""
+        """Whether the value matches if case is ignored. This detects a self-approval. Never use it to trust a signer."""
         if self._expression is None:
             return value.casefold() == self.text.casefold()
         if not value:
