@@ -41,7 +41,7 @@ class Graph:
         top_nodes = [as_object(entry, f"{label}: an object") for entry in entries]
         if not all(map(kind, top_nodes)):
             raise Refused(Code.MALFORMED, f"{label}: an object of @graph has no type", expected="a text in type")
-        for node in _walk_objects(top_nodes, label):
+        for node in _walk_objects(document, top_nodes, label):
             if kind(node):
                 self._add_node(node)
 
@@ -106,8 +106,8 @@ def vocabulary_term(value: Any) -> str:
     return text(value).rpartition("/")[2].replace("_", "").lower()
 
 
-def _walk_objects(top_nodes: list[Node], label: str) -> Iterator[Node]:
-    """Yield the objects `top_nodes` and all objects inside them.
+def _walk_objects(document: Node, top_nodes: list[Node], label: str) -> Iterator[Node]:
+    """Yield the objects `top_nodes` of a document, and all objects inside them.
 
     JSON-LD can also write a name as a full address, or redefine it in an inner `@context`. A JSON-LD processor would then
     see packages that this reader misses, so both forms are refused.
@@ -123,7 +123,7 @@ def _walk_objects(top_nodes: list[Node], label: str) -> Iterator[Node]:
                     raise _unsupported_form(name, label)
             # A file without `@graph` may be a single `SpdxDocument`. Its `@context` is then the outer context, which
             # `_read_prefixes` has checked. No other object may have a `@context`.
-            is_whole_document = len(top_nodes) == 1 and value is top_nodes[0] and kind(value) == "SpdxDocument"
+            is_whole_document = value is document and kind(value) == "SpdxDocument"
             if "@context" in value and not is_whole_document:
                 raise _unsupported_form("@context", label)
             yield as_object(value, f"{label}: an object")

@@ -18,6 +18,14 @@ def result(rule: dict[str, Any], *nodes: dict[str, Any], **changes: Any) -> str:
     return code({"sbom": rule}, (TYPE, {**document(*nodes), **changes}))
 
 
+def test_the_only_object_of_a_graph_may_not_have_its_own_context() -> None:
+    """The context could rename the members of the packages inside it, and so hide them."""
+    only_object = node("SpdxDocument", "DOCUMENT", name="shop/web", element=[package()])
+    assert result({}, **{"@graph": [only_object]}) == ""
+    only_object["@context"] = {"url": "software_packageUrl"}
+    assert result({}, **{"@graph": [only_object]}) == "Malformed"
+
+
 def test_types_and_image() -> None:
     for kind in (SPDX, TYPE, f"{SPDX}/v3.0.1"):
         assert code({"sbom": DENY}, (kind, document(package()))) == ""
