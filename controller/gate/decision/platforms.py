@@ -57,14 +57,15 @@ def _evaluate_with_stored_documents(task: Task, rule: CompiledAttestation, findi
         # The SBOM of the index lists only the platforms' images, so the SBOMs of the platforms are needed after all.
         with_platforms = add_stored_documents(task, rule, findings, with_platform_evidence=True)
         return _evaluate_in_scope(task, with_platforms.findings, scope)
-    if not index_only.describes_platforms:
+    if not index_only.describes_platforms:  # no document inside the index is about a single platform
         return _evaluate_in_scope(task, index_only.findings, scope)
 
     # The index stores documents about its platforms, and `add_stored_documents` has moved them to these platforms. So
     # evaluate as for `IndexOrEach`. Report the result as `Index`, because no evidence attached to a platform was used.
     results = _evaluate_in_scope(task, index_only.findings, Platforms.INDEX_OR_EACH)
-    if not findings.is_index:  # only the results for an index have platform labels to correct
+    if not findings.is_index:  # only the results for an index say which platforms they cover
         return results
+    # A result has a `platform_digest` only if it used evidence that is attached to this digest, so it is cleared.
     return [with_coverage(replace(result, platform_digest=None), platforms=scope) for result in results]
 
 
@@ -87,7 +88,7 @@ def _evaluate_in_scope(task: Task, findings: Findings, scope: Platforms) -> list
         documents = group_documents(task, rule, findings)
         if scope is Platforms.INDEX and not documents.points_to_platforms:
             results = evaluate_index_documents(task, rule, documents)
-        else:
+        else:  # also for `Index`, if the SBOM of the index only lists the platforms' images and no packages
             scope = Platforms.INDEX_OR_EACH
             results = evaluate_index_and_platform_documents(task, rule, documents)
     if not is_index:  # the manifest is unread or unreadable, so it is unknown whether `platforms` applies to the image

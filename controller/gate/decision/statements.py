@@ -114,10 +114,11 @@ def evaluate_attestation(
     if undecided_reason and not is_certain_failure:
         return Evaluation(kind.field, Outcome.UNDECIDED, undecided_reason, checks)
     if selection.failing:
+        # Every failing statement has a `problem`. The `or` only tells the type checker that the result is not None.
         problem = selection.failing[0].problem or NO_PROVEN_TIME
         # With `secondOpinion: Require`, a statement that sigstore-python does not verify is *unconfirmed*: it may be forged.
-        # A forgery must not turn "missing" into "failed", because the policy's `onFailure` may be milder than `onMissing`.
-        # So report no facts if all are unconfirmed. For a failure without facts, the caller applies the stricter effect.
+        # A forgery must not get an image the effect `onFailure`, which may be milder than `onMissing`. So if all statements
+        # are unconfirmed, the failure lists none of them, and the caller then applies the stricter of the two effects.
         failing_facts = () if all(fact.is_unconfirmed for fact in facts) else selection.failing
         return Evaluation(kind.field, Outcome.FAILED, problem, checks, failing_facts, deciding_evidence=deciding_evidence)
     reason = limit_reason or _refused_statement_reason(rule, results) or reasons.rejected_lookup_reason(findings, expected)

@@ -102,9 +102,10 @@ class OlderEvidence:
             # 3. If the remaining expired pieces could still change an outcome, accept none of them from the cache.
             if expired_ids and _depends_on_pieces(result, expired_ids, pending):
                 result = await self._run_rounds(pending, findings, max_age=ttl)
+                expired_ids = result.expired_ids(ttl, now)
 
         # The report may be reused until the next cached piece expires. The pieces in `expired_ids` do not shorten that
-        # time: no outcome depends on them, or they were replaced in step 3, or the registry is unavailable.
+        # time: no outcome depends on them, or the registry is unavailable.
         cached_until = result.report.cached_until
         for piece_id, since in result.fetched_at.items():
             if piece_id not in expired_ids:
@@ -189,7 +190,9 @@ def _may_change(rule: Rule, result: RequirementResult) -> bool:
     # An unread entry may hold the missing signature, or the statement that `select: Any` or `Newest` would choose.
     if isinstance(rule, CompiledSignature) or rule.select is not Select.ALL:
         return True
-    if isinstance(rule, CompiledVulnerabilities) and rule.vex:  # an unread OpenVEX statement may suppress the findings
+    if (
+        isinstance(rule, CompiledVulnerabilities) and rule.vex
+    ):  # an unread OpenVEX statement may suppress the vulnerabilities
         return True
     # `select: All` requires every statement to pass, so a single failing statement is final. `LIMIT_EXCEEDED` can merely
     # mean that entries are unread, so it does not count as a failing statement.

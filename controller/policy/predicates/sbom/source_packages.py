@@ -88,15 +88,15 @@ def source_of(package: PackageUrl, component_source: str = "") -> PackageUrl | N
         return None
 
     # A source without a version gets the version of the package.
-    # Debian rebuilds the unchanged source `1.2-3` as the package `1.2-3+b1`. That source, too, gets `1.2-3+b1`.
-    # Otherwise a rule that denies `<1.2-3+b1` would deny the rebuilt package through its source.
+    # So does the source `1.2-3` of a package that Debian has rebuilt as `1.2-3+b1`. If the source kept its lower version, a
+    # rule that denies `<1.2-3+b1` would deny the rebuilt package through its source.
     version_suffix = package.version_with_epoch.removeprefix(version)
     if not version or _REBUILD_SUFFIX.fullmatch(version_suffix):
         version = package.version
 
     # A package URL may have the epoch as a qualifier: `xz-libs@5.6.1-1?epoch=1`. Neither `package.version` nor the file name
-    # of a source RPM (`xz-5.6.1-1.src.rpm`) contains this epoch. A source with such a version therefore inherits the
-    # package's qualifiers. Any other source version already contains its own epoch, if it has one.
+    # of a source RPM (`xz-5.6.1-1.src.rpm`) contains this epoch. If the source's version comes from one of these
+    # two, it inherits all qualifiers of the package, to get the epoch. Any other source version contains its own epoch.
     needs_epoch_of_package = source_rpm is not None or version == package.version
     details = package.details if needs_epoch_of_package else frozenset[str]()
 
