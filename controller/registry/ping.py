@@ -11,6 +11,7 @@ from typing import Final
 
 from cachetools import TTLCache
 
+from controller.base.concurrency.lookup import begin_shared_lookup
 from controller.base.errors import Code, SigwardError
 from controller.base.settings import Limits, Settings
 from controller.registry.http.calls import Call
@@ -47,7 +48,8 @@ class RegistryPings:
         """Whether the registry itself (the last endpoint, after its mirrors) gives no answer or a 5xx. A 401 is healthy."""
         call = ping_call(self._transport.endpoints.of(registry)[-1], self._transport.limits)
         try:
-            return (await self._transport.fetch(call)).status >= _SERVER_ERROR
+            with begin_shared_lookup(self._transport.limits.lookup_timeout):
+                return (await self._transport.fetch(call)).status >= _SERVER_ERROR
         except SigwardError as error:
             return error.reason.code is Code.UNREACHABLE
 

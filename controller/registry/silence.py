@@ -14,8 +14,10 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from controller.base.errors import Code, SigwardError
+from controller.base.concurrency.lookup import begin_shared_lookup
+from controller.base.errors import SigwardError
 from controller.base.settings import Settings
+from controller.registry.http.calls import NoAnswer
 from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.ping import ping_call
 from controller.registry.transport import RegistryTransport
@@ -138,17 +140,14 @@ class SilentHosts:
     async def _probe(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
         """Send a probe. The transport reports an answer to `note_answer`."""
         try:
-            await self._transport.fetch(ping_call(endpoint, self._transport.limits))
-        except SigwardError as error:
-            # A proxy's refusal and a bad certificate are `UNREACHABLE`, too, although a server has answered. These errors
-            # have a text in `expected`, such as "a certificate of a trusted CA". The error for a missing answer has none.
-            got_no_answer = error.reason.code is Code.UNREACHABLE and not error.reason.expected
-            if not got_no_answer:  # any other error is no proof of silence, so the count starts again
-                host.failures = 0
-                return
+            with begin_shared_lookup(self._transport.limits.lookup_timeout):
+                await self._transport.fetch(ping_call(endpoint, self._transport.limits))
+        except NoAnswer:
             host.failures += 1
             if host.is_silent and host.failures == _FAILURES_UNTIL_SILENT:  # log only when the silence begins
                 _LOG.info("host %s does not answer; earlier evidence is used without waiting for it", name)
+        except SigwardError:  # such as a TLS alert or the refusal of a proxy: no proof of silence, so the count starts again
+            host.failures = 0
 
     async def close(self) -> None:
         """End all probes, and close their connections."""

@@ -47,8 +47,8 @@ from controller.registry.http.addresses import (
     TimedResolver,
 )
 from controller.registry.http.bodies import read_limited_body
-from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, read_url, unreachable
-from controller.registry.http.connection_errors import busy_error, describe_broken_connection, final_error, unused_proxy_hint
+from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, read_url
+from controller.registry.http.connection_errors import broken_connection_error, busy_error, final_error, unused_proxy_hint
 from controller.registry.http.endpoints import Endpoint, Endpoints, host_and_port
 from controller.registry.http.proxy_routes import ProxyRoutes, Route
 from controller.registry.http.quotas import Quotas, ReportQuota
@@ -71,7 +71,7 @@ _CLOUD_NAME_PATTERN: Final = re.compile(r"ecr|gcr\.io|pkg\.dev")
 class _BrokenConnection(Struct, frozen=True):
     """The result of a request whose connection broke. A repetition may succeed."""
 
-    reason: str
+    error: Undecided
 
 
 class RegistryTransport:
@@ -179,7 +179,7 @@ class RegistryTransport:
                     await asyncio.sleep(pause)
                 attempt += 1
         if isinstance(result, _BrokenConnection):
-            raise unreachable(call.what, host_and_port(call.url), f"the connection broke: {result.reason}")
+            raise result.error
         return result
 
     async def _follow_redirects(self, call: Call, lookup: Lookup) -> Answer | _BrokenConnection:
@@ -233,7 +233,7 @@ class RegistryTransport:
                 failure = final_error(call, host, error, self._proxy_hint)
             if failure:
                 raise failure from None
-            return _BrokenConnection(describe_broken_connection(error))
+            return _BrokenConnection(broken_connection_error(call, error))
 
     def _open_request(
         self, call: Call, url: URL, host: str, authorization: str, route: Route | None

@@ -3,7 +3,10 @@
 In most tests the registry holds a newer, failing statement. Only a request that waits for its lookup can see it.
 """
 
+import asyncio
+import ssl
 from collections.abc import AsyncIterator
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +27,7 @@ from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.proxy import Proxy
 from tests.support.servers.registry import FaultyRegistry
+from tests.support.servers.tls import Authority
 
 FAILED = (False, ["ValidationFailed"])
 
@@ -190,3 +194,38 @@ async def test_an_image_in_a_registry_that_answers_is_looked_up(site: Installati
         assert verdict(outage, answer) == (False, ["NoEvidence"])
         assert "shop/other" in answer.message
         assert not other.requests.of(Kind.PING)
+
+
+@pytest.mark.parametrize("in_handshake", [True, False])
+async def test_a_tls_alert_is_no_silence(tmp_path: Path, *, in_handshake: bool) -> None:
+    """With TLS 1.3, the alert about a missing client certificate arrives after the client has finished its handshake."""
+    ca = Authority.create(tmp_path)
+    context = ca.issue("127.0.0.1").context()
+    context.verify_mode = ssl.CERT_REQUIRED
+    if in_handshake:
+        context.maximum_version = ssl.TLSVersion.TLSv1_2
+    alerts = []
+
+    async def demand_certificate(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()  # asyncio's own TLS would close without sending the alert
+        connection = context.wrap_bio(incoming, outgoing, server_side=True)
+        with closing(writer), suppress(ConnectionError):
+            while received := await reader.read(4096):
+                incoming.write(received)
+                try:
+                    connection.do_handshake()
+                except ssl.SSLWantReadError:
+                    pass
+                except ssl.SSLError as error:
+                    alerts.append(error)
+                writer.write(outgoing.read())
+
+    async with await asyncio.start_server(demand_certificate, "127.0.0.1", 0) as server:
+        host = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        registries = {host: RegistrySettings(private_address=True, ca_file=str(ca.certificate))}
+        hosts = SilentHosts(local().model_copy(update={"registries": registries}), lambda _: False)
+        hosts.start_probing(host)
+        await until(lambda: len(alerts) >= 10)
+        is_silent = hosts.is_silent(host)
+        await hosts.close()
+    assert not is_silent

@@ -16,7 +16,7 @@ from typing import Final, Generic, TypeVar
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import UNLIMITED, Budget, Share
-from controller.base.concurrency.lookup import Lookup, begin_lookup
+from controller.base.concurrency.lookup import Lookup, begin_shared_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.concurrency.unawaited import grace_for
 from controller.base.errors import Code, Undecided
@@ -222,7 +222,7 @@ class SharedLookups(Generic[K, V]):
             if reservation is None:
                 async with asyncio.timeout(self._max_seconds):
                     reservation = await self._budget.reserve(1, holder, flight.requesters)
-            with reservation, begin_lookup(self._max_seconds, flight.requesters) as running:
+            with reservation, begin_shared_lookup(self._max_seconds, flight.requesters) as running:
                 flight.running = running
                 # The time starts again after the queue. If the wait counted, the registry could be left too little time to
                 # answer, and we would wrongly report it as unreachable.

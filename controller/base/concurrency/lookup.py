@@ -65,8 +65,7 @@ class Lookup:
 _CURRENT: Final[ContextVar[Lookup | None]] = ContextVar("lookup", default=None)
 
 
-@contextmanager
-def begin_lookup(seconds: float, requesters: Requesters | None = None) -> Iterator[Lookup]:
+def begin_lookup(seconds: float, requesters: Requesters | None = None) -> AbstractContextManager[Lookup]:
     """Start a lookup of at most `seconds`.
 
     Inside another lookup, it ends no later than the outer lookup, and by default has the same `requesters`.
@@ -76,7 +75,19 @@ def begin_lookup(seconds: float, requesters: Requesters | None = None) -> Iterat
     if outer:
         deadline = min(deadline, outer.deadline)
         requesters = requesters or outer.requesters
-    lookup = Lookup(deadline, requesters or Requesters())
+    return _as_current(Lookup(deadline, requesters or Requesters()))
+
+
+def begin_shared_lookup(seconds: float, requesters: Requesters | None = None) -> AbstractContextManager[Lookup]:
+    """Start a lookup of `seconds` whose result serves several callers.
+
+    It takes nothing from an outer lookup: the caller that happens to start it may have less time left than the next one.
+    """
+    return _as_current(Lookup(asyncio.get_running_loop().time() + seconds, requesters or Requesters()))
+
+
+@contextmanager
+def _as_current(lookup: Lookup) -> Iterator[Lookup]:
     token = _CURRENT.set(lookup)
     try:
         yield lookup

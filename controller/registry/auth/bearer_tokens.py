@@ -18,7 +18,7 @@ from cachetools import LRUCache
 from msgspec import Struct
 from yarl import URL
 
-from controller.base.concurrency.lookup import begin_lookup, current_lookup, current_requesters
+from controller.base.concurrency.lookup import begin_shared_lookup, current_lookup, current_requesters
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import DEFAULT_REGISTRY
@@ -125,9 +125,9 @@ class BearerTokens:
                 raise unreachable(what, host, "no answer in time") from None
 
     def _start_request(self, endpoint: Endpoint, key: TokenKey) -> _TokenRequest:
-        """Start a token request as a lookup of its own, which goes on if its first caller is cancelled. Cache its token."""
+        """Start a token request as a lookup of its own, which outlasts its first caller. Cache its token."""
         requesters = Requesters()
-        with begin_lookup(self._limits.lookup_timeout, requesters):  # the task keeps this lookup as its context
+        with begin_shared_lookup(self._limits.lookup_timeout, requesters):  # the task keeps this lookup as its context
             task = asyncio.create_task(self._request_token(endpoint, key))
         request = self._requests[key] = _TokenRequest(task, requesters)
 

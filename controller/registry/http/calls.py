@@ -221,9 +221,13 @@ async def read_body(response: ClientResponse, limit: int) -> bytes:
     return b"".join(pieces)
 
 
-def unreachable(what: str, host: str, found: str) -> Undecided:
+class NoAnswer(Undecided):
+    """A host gave no answer at all. Other errors with the code `Unreachable`, such as a TLS alert, come from a server."""
+
+
+def unreachable(what: str, host: str, found: str) -> NoAnswer:
     """Return the error for a host that gave no answer."""
-    return Undecided(Code.UNREACHABLE, f"{what}: {host} did not answer", source=host, found=found)
+    return NoAnswer(Code.UNREACHABLE, f"{what}: {host} did not answer", source=host, found=found)
 
 
 def undecided(answer: Answer, what: str, *, hint: str = "", refused: bool = False) -> Undecided:

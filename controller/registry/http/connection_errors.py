@@ -9,8 +9,8 @@ from aiohttp import ClientConnectorCertificateError, ClientConnectorDNSError, Cl
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Undecided
 from controller.registry.http.addresses import BlockedAddressError, ResolverBusyError
-from controller.registry.http.calls import Call, unreachable
-from controller.registry.http.endpoints import hosts_setting
+from controller.registry.http.calls import Call, NoAnswer, unreachable
+from controller.registry.http.endpoints import host_and_port, hosts_setting
 
 E = TypeVar("E", bound=BaseException)
 
@@ -89,10 +89,27 @@ def _tls_error(call: Call, host: str, error: ClientSSLError) -> Undecided:
         expected = f"TLS, or insecure: true for {host} in the settings (--insecure-registry)"
         found = "an answer without TLS"
     message = f"{call.what}: the TLS handshake with {host} failed"
-    return Undecided(Code.UNREACHABLE, message, source=host, expected=expected, found=found[:160])
+    error_class = Undecided if _tls_answer(tls_failure) else NoAnswer
+    return error_class(Code.UNREACHABLE, message, source=host, expected=expected, found=found[:160])
 
 
-def describe_broken_connection(error: Exception) -> str:
+def _tls_answer(error: BaseException) -> ssl.SSLError | None:
+    """Return the TLS error behind `error` if bytes of the server caused it, and not the end of the connection."""
+    cause = _find_cause(error, ssl.SSLError)
+    return None if isinstance(cause, ssl.SSLEOFError | ssl.SSLSyscallError | ssl.SSLZeroReturnError) else cause
+
+
+def broken_connection_error(call: Call, error: Exception) -> Undecided:
+    """Return the error for a connection that broke."""
+    host = host_and_port(call.url)
+    # With TLS 1.3, a server that demands a client certificate sends its alert only after the client's handshake.
+    if tls_failure := _tls_answer(error):
+        message = f"{call.what}: the TLS connection with {host} failed"
+        return Undecided(Code.UNREACHABLE, message, source=host, found=str(tls_failure)[:160])
+    return unreachable(call.what, host, f"the connection broke: {_describe_broken_connection(error)}")
+
+
+def _describe_broken_connection(error: Exception) -> str:
     """Return the reason why a connection broke. The system's text is preferred: the text of aiohttp repeats the address."""
     if isinstance(error, OSError) and error.errno:
         return os.strerror(error.errno).lower()

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Callable
 import pytest
 from aiohttp import web
 
+from controller.base.concurrency.lookup import begin_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.model.attachments import EvidenceKind
 from controller.base.model.reference import Repository
@@ -127,6 +128,30 @@ async def test_a_cancelled_request_does_not_cancel_the_shared_token_request(
         given_up.set()
         assert (await second).digest == image.digest
         assert _tokens(token_registry) == 1
+
+
+async def test_a_shared_token_request_outlasts_the_deadline_of_its_first_caller(
+    token_registry: FaultyRegistry, image: Image
+) -> None:
+    first_has_failed, calls = asyncio.Event(), []
+
+    async def late(call: faults.Call) -> web.StreamResponse:
+        calls.append(call)
+        await first_has_failed.wait()
+        return await call.proceed()
+
+    token_registry.inject(late, Kind.TOKEN)
+    async with transport(token_registry) as connections:
+        client = RegistryClient(connections, _alice(token_registry))
+        with begin_lookup(1.0):
+            first = asyncio.ensure_future(client.resolve(image.reference))
+        await until(lambda: connections.authenticator._tokens._requests)
+        second = asyncio.ensure_future(client.resolve(image.reference))
+        with pytest.raises(Undecided):
+            await first
+        first_has_failed.set()
+        assert (await second).digest == image.digest
+    assert len(calls) == 1
 
 
 async def test_a_revoked_token_is_replaced(token_registry: FaultyRegistry, image: Image) -> None:

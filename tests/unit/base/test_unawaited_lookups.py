@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from controller.base.concurrency.cache import SharedLookups
+from controller.base.concurrency.lookup import begin_lookup, current_lookup
 from controller.base.concurrency.unawaited import Unawaited, not_awaiting
 from controller.base.errors import Code, Undecided
 
@@ -37,3 +38,12 @@ async def test_other_lookups_and_the_shared_cache_are_awaited(registry: str, gra
     loop.call_later(0.02, released.set)
     with not_awaiting(Unawaited(lambda name: name != "other.test", grace)):
         assert await lookups.join("key", answering(released), loop.time() + 60, registry=registry) == "answer"
+
+
+async def test_a_shared_lookup_does_not_get_the_deadline_of_the_lookup_that_starts_it() -> None:
+    async def remaining() -> float:
+        with current_lookup(0) as lookup:
+            return lookup.remaining
+
+    with begin_lookup(0):
+        assert await SharedLookups[str, float](4, 600).join("key", remaining, math.inf) > 0
