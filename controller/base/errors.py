@@ -176,7 +176,15 @@ API_SERVER: Final = "the API server"
 
 
 class SigwardError(Exception):
-    """The base class of the three kinds of errors. It has a `Reason`."""
+    """The base class of the three kinds of errors.
+
+    Attributes:
+        reason: The cause.
+        signer_ids: Set if a verification failed after it had found trusted signers. For each of them, it has the IDs by
+            which a policy can revoke the signature. If all signers are revoked, the error has no effect on a verdict.
+    """
+
+    signer_ids: tuple[frozenset[str], ...] = ()
 
     def __init__(self, code: Code, message: str, *, expected: str = "", found: str = "") -> None:
         self.reason = Reason(code, message, expected, found)

@@ -4,9 +4,9 @@ The signed bytes alone determine whether they are a *signature* ("this image is 
 any other predicate type). A signature never meets a requirement for an attestation, and an attestation never one for a
 signature.
 
-The authorities use this module in three steps: `signed_message` returns the bytes over which to verify the signature, `read`
-parses them and checks that they name the image's digest, and `SignedContent.verified` adds the signer to make the *fact*
-(`Verified`) that policies evaluate.
+The authorities use this module in three steps: `signed_message` returns the bytes over which to verify the signature,
+`read_for_signer` parses them and checks that they name the image's digest, and `SignedContent.verified` adds the signer to
+make the *fact* (`Verified`) that policies evaluate.
 """
 
 import hashlib
@@ -58,6 +58,7 @@ class SignedContent(Struct, frozen=True):
         payload_sha256: The SHA-256 (hex) of an attestation's bytes.
         problem: Why an attestation is malformed. Then only its type and its subject are known.
         named_repositories: The repositories that a signature names for the image.
+        refusal: Why a statement is not about the image, or may not be. `verified` raises it.
     """
 
     claim: Claim
@@ -68,6 +69,7 @@ class SignedContent(Struct, frozen=True):
     payload_sha256: str = ""
     problem: Reason | None = None
     named_repositories: frozenset[Repository] = frozenset()
+    refusal: Reason | None = None
 
     def verified(
         self,
@@ -86,12 +88,15 @@ class SignedContent(Struct, frozen=True):
         `depends_on` has the IDs of the keys and certificates that the verification used. Revoking any voids the fact.
 
         Raises:
-            Refused: The evidence has a defect, or the statement is unreadable (`UnreadableStatement`).
+            Refused: The content has a `refusal`, the evidence has a defect, or the statement is unreadable
+                (`UnreadableStatement`).
         """
         # A defect is a fault in the unsigned wrapping, such as a malformed bundle. Anybody who can push to the registry can
         # cause one, so the evidence is refused without a fact.
-        if evidence.defect:
-            raise _refusal(evidence.defect, self.predicate_type)
+        if reason := self.refusal or evidence.defect:
+            error = _refusal(reason, self.predicate_type)
+            error.signer_ids = (depends_on | {signer.id},)
+            raise error
         fact = Verified(
             digest=digest,
             authority=authority,
@@ -160,6 +165,19 @@ def read(content: Content, digest: Digest, limits: Limits) -> SignedContent:
             return SignedContent(Claim.SIGNATURE)
         case OpenPgpMessage() | NotationEnvelope():
             raise _wrong_format()
+
+
+def read_for_signer(content: Content, digest: Digest, limits: Limits) -> SignedContent:
+    """Like `read`, but return a refused statement with its `refusal`, so that `verified` raises it with the signer.
+
+    Such a statement can fail a requirement. It must not if its signer is revoked.
+    """
+    try:
+        return read(content, digest, limits)
+    except Refused as error:
+        if error.predicate_type is None:
+            raise
+        return SignedContent(Claim.ATTESTATION, error.predicate_type, refusal=error.reason)
 
 
 def _read_simple_signing(payload: bytes, digest: Digest, limits: Limits) -> SignedContent:
@@ -249,7 +267,8 @@ def _read_malformed_statement(payload: bytes, digest: Digest, problem: Reason) -
 
 def _refusal(reason: Reason, predicate_type: str) -> Refused:
     """Return the error for a statement of a trusted signer. Its `predicate_type` is empty if it is unknown."""
-    return Refused(reason.code, reason.message, expected=reason.expected, found=reason.found, predicate_type=predicate_type)
+    error = Refused(reason.code, reason.message, expected=reason.expected, found=reason.found, predicate_type=predicate_type)
+    return error.advising(reason.advice)
 
 
 class OtherImage(Struct, frozen=True):

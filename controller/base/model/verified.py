@@ -158,12 +158,20 @@ class Verified(Struct, frozen=True, gc=False):
     second_opinion: Opinion | None = None
     is_unconfirmed: bool = False
 
+    @property
+    def revocable_ids(self) -> frozenset[str]:
+        """The IDs by which a policy can revoke this fact."""
+        return self.depends_on | {self.signer.id}
+
 
 class UnreadableStatement(Refused):
     """A trusted signer made a statement about the image that is over a limit or cannot be parsed.
 
-    `fact` has the reason as its `problem`. A requirement treats it as a failing statement.
+    `fact` has the reason as its `problem`. A requirement treats it as a failing statement. `cosigned` has such a fact for
+    every further trusted signer of the statement.
     """
+
+    cosigned: tuple[Verified, ...] = ()
 
     def __init__(self, fact: Verified, problem: Reason) -> None:
         super().__init__(

@@ -275,6 +275,9 @@ def authority_results(findings: Findings, authority: CompiledAuthority, revoked:
             result = Undecided(Code.INTERNAL, f"a piece of evidence was not verified under authority {name}")
         elif isinstance(result, tuple):
             result = _filter_facts(result, findings, revoked, name)
+        elif result.signer_ids and all(ids & revoked for ids in result.signer_ids):
+            error = Refused(Code.REVOKED, "a policy revokes its signature", found=min(result.signer_ids[0] & revoked))
+            result = error.advising("build the image again, and have it signed by a trusted signer that is not revoked")
         results.append(AuthorityResult(authority, piece.evidence, result))
     return results
 

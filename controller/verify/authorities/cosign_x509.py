@@ -82,7 +82,7 @@ def verify(evidence: Evidence, digest: Digest, now: float, trust: X509Trust, *, 
     return TrustResult(
         chain=chain,
         anchor=chain[-1],
-        content=signed_content.read(evidence.content, digest, limits),
+        content=signed_content.read_for_signer(evidence.content, digest, limits),
         signed_at=validity.earliest(verified_proofs.times),
         existed_by=verified_proofs.existed_by,
         # A proven time never changes. Without one, the result holds only until a certificate expires.

@@ -186,7 +186,7 @@ class KeylessAuthority:
             warnings = (Reason(Code.ANY_SUBJECT, message, found=certified.name.value[:200]),)
 
         # 6. Content.
-        content = signed_content.read(evidence.content, digest, limits)
+        content = signed_content.read_for_signer(evidence.content, digest, limits)
 
         signer = Signer(
             id=identity.signer_id(certified),

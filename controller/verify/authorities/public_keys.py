@@ -11,7 +11,7 @@ import base64
 import binascii
 import hashlib
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
@@ -22,7 +22,7 @@ from controller.base.model import validity
 from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Period
-from controller.base.model.verified import Signer, TrustedKey, Verified, fail_closed
+from controller.base.model.verified import Signer, TrustedKey, UnreadableStatement, Verified, fail_closed
 from controller.base.settings import Limits
 from controller.base.units import KIB
 from controller.verify import signed_content
@@ -172,20 +172,33 @@ class KeyedAuthority:
         next_check = refusal.until if refusal else math.inf
 
         # 3. Content.
-        parsed_content = signed_content.read(content, digest, self._limits)
+        return self._read_content(evidence, digest, passed_keys, next_check)
+
+    def _read_content(
+        self, evidence: Evidence, digest: Digest, passed_keys: Mapping[NamedKey, _KeyedSignatureValidity], next_check: float
+    ) -> tuple[Verified, ...]:
+        """Return a fact for every key, valid until `next_check` at the latest; or refuse the content for all keys."""
+        parsed_content = signed_content.read_for_signer(evidence.content, digest, self._limits)
         facts = []
+        errors: list[Refused] = []
         for trusted_key, signature_validity in passed_keys.items():
             key = trusted_key.key
-            fact = parsed_content.verified(
-                evidence,
-                digest,
-                self.name,
-                Signer(id=f"key:sha256:{key.spki_sha256}", name=f"key {key.fingerprint}", key=key.spki_sha256),
-                depends_on=signature_validity.depends_on,
-                signed_at=signature_validity.signed_at,
-                valid_until=min(signature_validity.until, next_check),
-            )
-            facts.append(fact)
+            try:
+                fact = parsed_content.verified(
+                    evidence,
+                    digest,
+                    self.name,
+                    Signer(id=f"key:sha256:{key.spki_sha256}", name=f"key {key.fingerprint}", key=key.spki_sha256),
+                    depends_on=signature_validity.depends_on,
+                    signed_at=signature_validity.signed_at,
+                    valid_until=min(signature_validity.until, next_check),
+                )
+            except Refused as error:
+                errors.append(error)
+            else:
+                facts.append(fact)
+        if errors:
+            raise _for_all_signers(errors)
         return tuple(facts)
 
     def _find_signers(self, evidence: Evidence, message: Message) -> dict[NamedKey, bytes]:
@@ -245,6 +258,15 @@ class KeyedAuthority:
                 return Refused(Code.SIGNATURE_INVALID, reason, expected=self._listed_fingerprints)
         reason = "no trusted key made this signature"
         return Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=describe_signer(evidence))
+
+
+def _for_all_signers(errors: Sequence[Refused]) -> Refused:
+    """Merge the errors of the keys that signed the same content. It counts against the image while any is not revoked."""
+    first = errors[0]
+    first.signer_ids = tuple(ids for error in errors for ids in error.signer_ids)
+    if isinstance(first, UnreadableStatement):
+        first.cosigned = tuple(error.fact for error in errors[1:] if isinstance(error, UnreadableStatement))
+    return first
 
 
 def _hash_trust(keys: Sequence[NamedKey], root: TrustedRoot | None, *, log_required: bool) -> str:

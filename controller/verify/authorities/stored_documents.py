@@ -127,11 +127,15 @@ class DocumentAuthority:
             raise NeedsStatus(paused.requests, resume) from None
 
         # 3. Subject.
-        if holder.is_statement:
-            document = _read_statement(payload, holder, self._limits)
-        else:
-            document = _read_plain_document(payload, holder, self._limits)
-        _check_manifest_subject(document, holder)
+        try:
+            if holder.is_statement:
+                document = _read_statement(payload, holder, self._limits)
+            else:
+                document = _read_plain_document(payload, holder, self._limits)
+            _check_manifest_subject(document, holder)
+        except Refused as error:
+            error.signer_ids = tuple(signature.revocable_ids for signature in signatures)
+            raise
 
         # 4. Type.
         _check_type(document, holder)

@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Reason, Refused
+from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
 from controller.base.model.evidence import Evidence, Format, NotationEnvelope
 from controller.base.model.reference import Digest
 from controller.base.model.verified import (
@@ -195,6 +195,7 @@ class X509Authority:
         `answers` are the OCSP responses and CRLs that were fetched so far. If more are needed, this raises `NeedsStatus`.
         """
         trust = self._trust
+        signer, depends_on = _signer(result, trust.stores), revocable_ids(result.chain) | result.depends_on
         warnings = [refusal.reason for refusal in result.warnings]
         # `until` is when the fact must be verified again. `result.warnings` are failed checks that the level does not
         # enforce. Such a check may pass after its own `until`, and the warning must then disappear.
@@ -208,7 +209,13 @@ class X509Authority:
             # `existed_by` is a proven time at which the signature existed. A revocation with a later invalidity date does
             # not affect the signature.
             inquiry = Inquiry(answers, now, result.existed_by, trust.limits)
-            outcome = _check_statuses(result, inquiry, _enforced_revocation(trust))
+            try:
+                outcome = _check_statuses(result, inquiry, _enforced_revocation(trust))
+            except Undecided as error:
+                if not result.content.refusal:
+                    error.signer_ids = (depends_on | {signer.id},)
+                    raise
+                outcome = _RevocationOutcome()  # no status could make this statement count, so `verified` refuses it
             if outcome.requests:
 
                 def resume(new_answers: StatusResponses) -> tuple[Verified, ...]:
@@ -222,8 +229,8 @@ class X509Authority:
             evidence,
             digest,
             self.name,
-            _signer(result, trust.stores),
-            depends_on=revocable_ids(result.chain) | result.depends_on,
+            signer,
+            depends_on=depends_on,
             signed_at=result.signed_at,
             valid_until=until,
             warnings=tuple(warnings),

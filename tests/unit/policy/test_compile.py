@@ -14,6 +14,7 @@ from controller.policy.compile.compiled import CompiledPolicy, Namespace
 from controller.policy.compile.effect import Effect
 from tests.support.builders.policies import LIMITS, authority_for, key, namespace, policy_document, spec, without
 from tests.support.signers.keys import signing_key
+from tests.support.signers.pki import root
 from tests.support.tables.policy_specs import BROKEN
 
 SHOP = Repository("registry.example.com", "shop/web")
@@ -216,3 +217,15 @@ def test_a_cluster_policy_above_the_limit_matches_every_image() -> None:
 def test_the_authoritys_description_contains_the_names_of_its_keys() -> None:
     compiled = one(spec({"name": "release", "keys": [key(name="h1")]}))
     assert compiled.authorities[0].verifier.description.startswith("key h1 SHA256:")
+
+
+@pytest.mark.parametrize("store", ["ca", "signingAuthority", "tsa"])
+def test_a_damaged_certificate_beside_a_good_one_makes_the_policy_invalid(store: str) -> None:
+    """If it were skipped, a store `tsa` could end up empty, and then no timestamp would be required."""
+    good = root().pem.decode()
+    damaged = "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n"
+    stores = {"ca": {"pem": good}, store: {"pem": good + damaged}}
+    compiled = one(spec({"name": "pki", "x509": {"stores": stores, "identities": ["C=DE, ST=Berlin, O=Acme"]}}))
+    assert compiled.invalid_reason is not None
+    assert compiled.invalid_reason.code is Code.INVALID_POLICY
+    assert f"stores.{store}.pem: certificate 2 of the store" in str(compiled.invalid_reason)
