@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import Code, Invalid
+from controller.base.model.reference import Repository
 from controller.base.settings import Unmatched
 from controller.cli import exit_codes
 from controller.cli.inputs import options
@@ -16,7 +17,7 @@ from controller.cli.output.tree import write
 from controller.cli.output.yaml import as_comment, as_yaml
 from controller.policy.api.field_types import Mode
 from controller.report import unmatched_warning
-from controller.tools.publishers.entries import Publisher, read_publishers
+from controller.tools.publishers.entries import Publisher, publisher_of, read_publishers
 from controller.tools.publishers.policy import policy_of
 
 _EXAMPLES: Final = """\
@@ -65,7 +66,9 @@ def run(arguments: argparse.Namespace) -> int:
     # The setting `unmatchedImages: Deny` denies images that no policy matches. Once a policy in mode Audit or Warn
     # matches these images, they are admitted even if they fail it. The warning says so.
     warning = "" if mode is Mode.ENFORCE else unmatched_warning.for_printed_policies(unmatched_setting)
-    policies = [as_comment(_comment_lines(publisher)) + as_yaml(policy_of(publisher, mode)) for publisher in publishers]
+    policies = [
+        as_comment(_comment_lines(publisher, known)) + as_yaml(policy_of(publisher, mode)) for publisher in publishers
+    ]
     heading = as_comment([_NOT_VERIFIED, "Try them with `sigward verify --running --policy FILE`.", warning])
     write(f"{heading}\n" + "---\n".join(policies).rstrip("\n"))
     if warning and unmatched_setting is Unmatched.DENY:
@@ -94,8 +97,16 @@ def _listing(known: Mapping[str, Publisher]) -> str:
     return f"{table.text()}\n\n{_NOT_VERIFIED}\nnext: `sigward publishers NAME` prints a policy, with its source"
 
 
-def _comment_lines(publisher: Publisher) -> Iterator[str]:
+def _comment_lines(publisher: Publisher, known: Mapping[str, Publisher]) -> Iterator[str]:
     yield f"{publisher.name}, read on {publisher.read} in {publisher.source}"
     yield publisher.note
     if publisher.unsigned:
         yield f"Not matched, because no signature is known: {', '.join(publisher.unsigned)}."
+    if publisher.companions:
+        images = ", ".join(_with_entry(image, known) for image in publisher.companions)
+        yield f"Not matched, but part of an installation: {images}."
+
+
+def _with_entry(image: str, known: Mapping[str, Publisher]) -> str:
+    publisher = publisher_of(Repository.parse(image), known.values())
+    return f"{image} (entry {publisher.name})" if publisher else image

@@ -95,6 +95,16 @@ class ValuePattern(Part):
     regex: PatternText | None = Field(default=None, description="An RE2 expression, which must match the whole value.")
 
 
+class ClaimPattern(Part):
+    """A pattern for a claim of the certificate: exactly one of `glob` and `regex`. The whole value must match."""
+
+    name: Short = Field(description="The claim, by Fulcio's documented name.")
+    glob: PatternText | None = Field(
+        default=None, description="A pattern, in which `*` matches any text without `/` and `@`."
+    )
+    regex: PatternText | None = Field(default=None, description="An RE2 expression, which must match the whole value.")
+
+
 class Identity(Part):
     """A keyless identity: the issuer and subject in the signer's certificate."""
 
@@ -106,6 +116,11 @@ class Identity(Part):
         default_factory=dict,
         max_length=32,
         description="Further values that the certificate must contain, by Fulcio's documented names. Compared exactly.",
+    )
+    claim_patterns: tuple[ClaimPattern, ...] | None = Field(
+        default=None,
+        max_length=8,
+        description="Claims that must match a pattern. The certificate must meet all of them, and all of `claims`.",
     )
     insecure_any_subject: Flag = Field(
         default=False,

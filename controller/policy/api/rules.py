@@ -13,7 +13,17 @@ from pydantic import BaseModel
 
 from controller.base.model.document_places import StoredAs
 from controller.base.parsing.field_errors import Problem, show
-from controller.policy.api.authorities import X509, Authority, DataRef, Key, Keyring, PemSource, ValuePattern
+from controller.policy.api.authorities import (
+    X509,
+    Authority,
+    ClaimPattern,
+    DataRef,
+    Identity,
+    Key,
+    Keyring,
+    PemSource,
+    ValuePattern,
+)
 from controller.policy.api.field_types import Mode, OnFinding, Operator, TransparencyLog
 from controller.policy.api.requirements import Requirement, Signature
 from controller.policy.api.resources import LabelSelector, Match, MatchCondition, Spec, TrustPolicyResource
@@ -78,7 +88,9 @@ def _check_resource_kind(resource: TrustPolicyResource) -> Iterator[Problem]:
             yield Problem(f"{field}.signingProfiles", "only a ClusterTrustPolicy can name signing profiles")
 
 
-def _check_unique_names(field: str, items: Sequence[Authority | Requirement | Key | MatchCondition]) -> Iterator[Problem]:
+def _check_unique_names(
+    field: str, items: Sequence[Authority | Requirement | Key | MatchCondition | ClaimPattern]
+) -> Iterator[Problem]:
     first_index_by_name: dict[str, int] = {}
     for index, item in enumerate(items):
         if item.name is None:
@@ -143,6 +155,10 @@ def _check_authority(authority: Authority, index: int) -> Iterator[Problem]:
                 yield from one_of(part, path, ("armored", "secretKeyRef", "configMapKeyRef"))
             case ValuePattern():
                 yield from one_of(part, path, ("exact", "glob", "regex"))
+            case Identity():
+                yield from _check_unique_names(f"{path}.claimPatterns", part.claim_patterns or ())
+            case ClaimPattern():
+                yield from one_of(part, path, ("glob", "regex"))
             case _:
                 pass
     if authority.x509:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from controller.base.errors import Reason
 from controller.base.parsing.field_errors import Problems
-from controller.policy.api.authorities import Authority, Identity, Keyless, ValuePattern
+from controller.policy.api.authorities import Authority, ClaimPattern, Identity, Keyless, ValuePattern
 from controller.policy.compile.context import AuthorityContext, compile_without_root
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.verify.authorities.identity import IdentityPattern, Kind, TrustedIdentity
@@ -51,19 +51,37 @@ def _compile_identities(
         identity_field = f"{field}[{index}]"
         issuer = _compile_pattern(identity.issuer, f"{identity_field}.issuer", problems)
         subject = _compile_pattern(identity.subject, f"{identity_field}.subject", problems)
-        if issuer and subject:
+        written_patterns = identity.claim_patterns or ()
+        claim_patterns = _compile_claim_patterns(written_patterns, f"{identity_field}.claimPatterns", problems)
+        if issuer and subject and len(claim_patterns) == len(written_patterns):
             with problems.at(identity_field):
                 identities.append(
                     TrustedIdentity(
-                        issuer, subject, dict(identity.claims), insecure_any_subject=identity.insecure_any_subject
+                        issuer,
+                        subject,
+                        dict(identity.claims),
+                        claim_patterns,
+                        insecure_any_subject=identity.insecure_any_subject,
                     )
                 )
     return tuple(identities)
 
 
-def _compile_pattern(value: ValuePattern, field: str, problems: Problems) -> IdentityPattern | None:
+def _compile_claim_patterns(
+    written_patterns: Sequence[ClaimPattern], field: str, problems: Problems
+) -> tuple[tuple[str, IdentityPattern], ...]:
+    """Return pairs of claim and pattern. Invalid patterns are missing in the result, and `problems` contains the reason."""
+    return tuple(
+        (written.name, pattern)
+        for index, written in enumerate(written_patterns)
+        if (pattern := _compile_pattern(written, f"{field}[{index}]", problems))
+    )
+
+
+def _compile_pattern(value: ValuePattern | ClaimPattern, field: str, problems: Problems) -> IdentityPattern | None:
     """Compile `exact`, `glob` or `regex`. Return None if the pattern is invalid, or if not exactly one is set."""
-    fields: tuple[tuple[Kind, str | None], ...] = (("exact", value.exact), ("glob", value.glob), ("regex", value.regex))
+    exact = value.exact if isinstance(value, ValuePattern) else None
+    fields: tuple[tuple[Kind, str | None], ...] = (("exact", exact), ("glob", value.glob), ("regex", value.regex))
     set_fields = [(kind, text) for kind, text in fields if text is not None]
     if len(set_fields) != 1:  # the validation of the policy has already reported this
         return None

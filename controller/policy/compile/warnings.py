@@ -138,7 +138,8 @@ def _keyless_signer(identity: Identity) -> _ComparableSigner:
     # An exact issuer and subject name a single signer, so the claims do not matter. The same glob or regex with different
     # claims may match different signers, so there the claims are compared, too.
     is_exact = issuer_kind == subject_kind == "exact"
-    claims = [] if is_exact else sorted(identity.claims.items())
+    patterns = [(claim.name, repr((claim.glob, claim.regex))) for claim in identity.claim_patterns or ()]
+    claims = [] if is_exact else sorted([*identity.claims.items(), *patterns])
     return _ComparableSigner(
         SHARED_IDENTITY,
         identity=((issuer_kind, issuer), (subject_kind, subject), *claims),

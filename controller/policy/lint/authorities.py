@@ -13,7 +13,7 @@ from controller.base.errors import Code
 from controller.base.model.kms import KmsKeyName
 from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys, Incomplete
-from controller.policy.api.authorities import Authority, Identity, ValuePattern
+from controller.policy.api.authorities import Authority, ClaimPattern, Identity, ValuePattern
 from controller.policy.api.field_types import TransparencyLog
 from controller.policy.compile.warnings import DISABLED_KEY
 from controller.policy.lint import identities, reusable_workflows
@@ -72,14 +72,17 @@ def _check_identity(policy: LintedPolicy, identity: Identity, field: str) -> Ite
     """
     subject, issuer = _to_identity_pattern(identity.subject), _to_identity_pattern(identity.issuer)
     subject_field = f"{field}.subject.{subject.kind}"
-    has_owner_claim = not identities.OWNER_CLAIMS.isdisjoint(identity.claims)
-    has_ref_claim = not identities.REF_CLAIMS.isdisjoint(identity.claims)
+    patterns = [(claim.name, _to_identity_pattern(claim)) for claim in identity.claim_patterns or ()]
+    owner_patterns = {name: pattern.text for name, pattern in patterns if identities.limits_owner(name, pattern)}
+    has_owner_claim = bool(owner_patterns) or not identities.OWNER_CLAIMS.isdisjoint(identity.claims)
+    has_ref_pattern = any(identities.limits_ref(name, pattern) for name, pattern in patterns)
+    has_ref_claim = has_ref_pattern or not identities.REF_CLAIMS.isdisjoint(identity.claims)
     if identity.insecure_any_subject:
         yield policy.finding("any-subject", f"{field}.insecureAnySubject", "true")
     elif not has_owner_claim and identities.matches_other_owners(subject):
         yield policy.finding("wide-subject", subject_field, subject.text)
     else:
-        if reusable_workflows.trusts_every_caller(subject, issuer, identity.claims):
+        if reusable_workflows.trusts_every_caller(subject, issuer, owner_patterns | identity.claims):
             # The subject is not quoted: it is so long that the correction at the end of the warning would be cut off.
             yield policy.finding("any-caller", subject_field)
         if not has_ref_claim and identities.matches_any_branch(subject):
@@ -92,9 +95,10 @@ def _check_identity(policy: LintedPolicy, identity: Identity, field: str) -> Ite
         yield policy.finding("wide-issuer", f"{field}.issuer", issuer.text)
 
 
-def _to_identity_pattern(value: ValuePattern) -> IdentityPattern:
+def _to_identity_pattern(value: ValuePattern | ClaimPattern) -> IdentityPattern:
     """Return the pattern in `exact`, `glob` or `regex`. A valid policy sets a single field of the three."""
-    fields: tuple[tuple[Kind, str | None], ...] = (("exact", value.exact), ("glob", value.glob), ("regex", value.regex))
+    exact = value.exact if isinstance(value, ValuePattern) else None
+    fields: tuple[tuple[Kind, str | None], ...] = (("exact", exact), ("glob", value.glob), ("regex", value.regex))
     return next(IdentityPattern(kind, text) for kind, text in fields if text is not None)
 
 

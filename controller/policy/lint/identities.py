@@ -34,6 +34,10 @@ OWNER_CLAIMS: Final = frozenset(
 """Claims that limit an identity to a repository or owner, even if the subject does not."""
 REF_CLAIMS: Final = frozenset({"sourceRepositoryRef", "githubWorkflowRef", "buildConfigURI", "buildSignerURI"})
 """Claims that limit an identity to a ref."""
+_CALLER_URI_CLAIMS: Final = frozenset(
+    {"sourceRepositoryURI", "sourceRepositoryOwnerURI", "buildConfigURI", "runInvocationURI"}
+)
+"""Claims whose value starts with `https://HOST/OWNER` of the repository in which the workflow runs."""
 
 _HEAD_TEMPLATES: Final = (
     "https://github.com/{owner}/{repository}/.github/workflows/{file}",
@@ -105,6 +109,26 @@ def matches_other_owners(subject: IdentityPattern) -> bool:
         if _STARTS_WITH_HOST.match(text) and not _has_top_level_alternative(text):
             return False
     return _matches_foreign_example(subject)
+
+
+def limits_owner(claim: str, pattern: IdentityPattern) -> bool:
+    """Whether a pattern for a claim allows only owners that it names.
+
+    Only claims about the calling repository count, and only with a pattern that starts with a public host and an owner.
+    """
+    if claim not in _CALLER_URI_CLAIMS or not _STARTS_WITH_HOST.match(pattern.text):
+        return False
+    has_alternative = pattern.kind == "regex" and _has_top_level_alternative(pattern.text)
+    return not has_alternative and not matches_other_owners(pattern)
+
+
+def limits_ref(claim: str, pattern: IdentityPattern) -> bool:
+    """Whether a pattern for a claim excludes arbitrary branches."""
+    if claim not in REF_CLAIMS:
+        return False
+    if claim.endswith("URI"):  # the value has the form of a subject
+        return not matches_any_branch(pattern) and "@" in pattern.text
+    return not any(map(pattern.matches, _MADE_UP_BRANCHES))
 
 
 def _glob_has_wildcard_owner(text: str) -> bool:

@@ -13,7 +13,17 @@ from typing import Final
 from msgspec import Struct
 from pydantic import BaseModel
 
-from controller.policy.api.authorities import X509, Authority, DataRef, Key, Keyring, PemSource, Stores, ValuePattern
+from controller.policy.api.authorities import (
+    X509,
+    Authority,
+    ClaimPattern,
+    DataRef,
+    Key,
+    Keyring,
+    PemSource,
+    Stores,
+    ValuePattern,
+)
 from controller.policy.api.exception import ExceptionMatch, TrustExceptionSpec
 from controller.policy.api.requirements import Requirement, Signature
 from controller.policy.api.resources import LabelExpression, Match, Spec
@@ -212,6 +222,7 @@ _RULES_BY_MODEL: Final[Mapping[type[BaseModel], Sequence[ValidationRule]]] = {
     Keyring: (_one_of("armored", "secretKeyRef", "configMapKeyRef"),),
     TrustRootSpec: (_one_of(*SOURCES),),
     ValuePattern: (_one_of("exact", "glob", "regex"),),
+    ClaimPattern: (_one_of("glob", "regex"),),
     Stores: (
         ValidationRule("has(self.ca) || has(self.signingAuthority)", "ca or signingAuthority is required", reason=_MISSING),
     ),

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
 from controller.base.model.image_pattern import ImagePattern
-from controller.base.model.reference import Repository
+from controller.base.model.reference import Digest, Repository
 from controller.verify.authorities.identity import IdentityPattern
 
 BUILT_IN_LIST: Final = Path(__file__).with_name("publishers.yaml")
@@ -29,7 +29,8 @@ class DocumentedIdentity(Struct, frozen=True, forbid_unknown_fields=True):
         issuer: The OIDC issuer.
         callers: The repositories (`OWNER/NAME`) in which a workflow of GitHub Actions runs. They are required if the
             issuer is GitHub Actions, because its subject is not enough: any repository can call a reusable workflow and
-            then gets a certificate with the same subject. Every workflow can become reusable.
+            then gets a certificate with the same subject. Every workflow can become reusable. The ref in the subject is
+            that of the called workflow, too. So the caller must run on such a ref as well (`ref`).
     """
 
     subject: str
@@ -41,13 +42,26 @@ class DocumentedIdentity(Struct, frozen=True, forbid_unknown_fields=True):
         has_callers = bool(self.callers)
         if has_callers != is_github_workflow:
             raise ValueError("expected `callers` for a workflow of GitHub Actions, and for no other identity")
+        if is_github_workflow and not self.ref.startswith("refs/"):
+            raise ValueError("expected a `subject` that ends with the release refs, such as @refs/tags/v*")
+
+    @property
+    def ref(self) -> str:
+        """The release refs of a workflow, as a pattern like `subject`."""
+        return self.subject.rpartition("@")[2]
 
     def matches(self, issuer: str, subject: str, claims: Mapping[str, str]) -> bool:
-        """Whether a certificate with this issuer, subject and claims belongs to the identity."""
+        """Whether a certificate with this issuer, subject and claims belongs to the identity.
+
+        Without a claim about the ref that was built, the ref in the subject counts.
+        """
         if issuer != self.issuer or not IdentityPattern("glob", self.subject).matches(subject):
             return False
         if not self.callers:
             return True
+        built_ref = claims.get("sourceRepositoryRef") or claims.get("githubWorkflowRef")
+        if built_ref and not IdentityPattern("glob", self.ref).matches(built_ref):
+            return False
         if "sourceRepositoryURI" in claims:
             return claims["sourceRepositoryURI"] in map(repository_uri, self.callers)
         return claims.get("githubWorkflowRepository") in self.callers  # older certificates have only this claim
@@ -66,6 +80,9 @@ class Publisher(Struct, frozen=True, forbid_unknown_fields=True, rename="camel")
         trust_root: The trusted root of `identities`.
         signature_repositories: Further repositories that hold its signatures.
         unsigned: Images that are installed together with `images`, but have no known signature.
+        companions: The other images that a default installation runs. They belong to another entry, or their signer has
+            not been read.
+        revoked_digests: Digests of images that the publisher has declared malicious, with the advisory in `note`.
         note: Further advice for users of the policy.
         samples: Real images that `make check-publishers` verifies, because it cannot fetch a pattern with `*`. For a
             sample without a tag, it takes the newest version.
@@ -80,6 +97,8 @@ class Publisher(Struct, frozen=True, forbid_unknown_fields=True, rename="camel")
     trust_root: str = "public-good"
     signature_repositories: tuple[str, ...] = ()
     unsigned: tuple[str, ...] = ()
+    companions: tuple[str, ...] = ()
+    revoked_digests: tuple[str, ...] = ()
     note: str = ""
     samples: tuple[str, ...] = ()
 
@@ -88,6 +107,11 @@ class Publisher(Struct, frozen=True, forbid_unknown_fields=True, rename="camel")
             raise ValueError("expected either `identities` or `keys`")
         if not self.checked_images:
             raise ValueError("expected `samples`, because `images` names no single repository")
+        for digest in self.revoked_digests:
+            try:
+                Digest.parse(digest)
+            except Invalid:
+                raise ValueError(f"expected digests in `revokedDigests`, found {digest!r}") from None
 
     @property
     def checked_images(self) -> tuple[str, ...]:

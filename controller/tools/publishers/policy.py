@@ -14,6 +14,8 @@ def policy_of(publisher: Publisher, mode: Mode) -> dict[str, Any]:
         spec["signatureRepositories"] = list(publisher.signature_repositories)
     spec["authorities"] = [_authority(publisher)]
     spec["require"] = [{"name": "signed", "signature": {"threshold": 1, "of": [publisher.name]}}]
+    if publisher.revoked_digests:
+        spec["revoked"] = {"digests": list(publisher.revoked_digests)}
     metadata = {"name": f"publisher-{publisher.name}"}
     return {"apiVersion": API_VERSION, "kind": "ClusterTrustPolicy", "metadata": metadata, "spec": spec}
 
@@ -31,11 +33,15 @@ def _identities(documented: DocumentedIdentity) -> Iterator[dict[str, Any]]:
     """Yield the identities of a policy for a documented signer.
 
     `callers` are the repositories in which the signing workflow of GitHub Actions may run. A policy's claim takes a single
-    value, so each caller needs an identity of its own.
+    value, so each caller needs an identity of its own. The caller must have run on a release ref.
     """
     kind = "glob" if "*" in documented.subject else "exact"
     identity = {"issuer": {"exact": documented.issuer}, "subject": {kind: documented.subject}}
     if not documented.callers:
         yield identity
     for caller in documented.callers:
-        yield {**identity, "claims": {"sourceRepositoryURI": repository_uri(caller)}}
+        claims = {"sourceRepositoryURI": repository_uri(caller)}
+        if "*" in documented.ref:
+            yield {**identity, "claims": claims, "claimPatterns": [{"name": "sourceRepositoryRef", "glob": documented.ref}]}
+        else:
+            yield {**identity, "claims": {**claims, "sourceRepositoryRef": documented.ref}}

@@ -6,7 +6,10 @@
   identities:
   - subject: https://github.com/argoproj/argo-cd/.github/workflows/image-reuse.yaml@refs/tags/v*
     callers: [argoproj/argo-cd]
-  note: The Dex image of its chart is in the entry dex.
+  companions:
+  - ghcr.io/dexidp/dex
+  - public.ecr.aws/docker/library/redis
+  - ecr-public.aws.com/docker/library/redis
   source: https://github.com/argoproj/argo-cd/blob/HEAD/docs/operator-manual/signed-release-assets.md
   read: 2026-12-26
 
@@ -57,6 +60,14 @@
   - quay.io/cilium/operator-aws
   - quay.io/cilium/operator-azure
   - quay.io/cilium/operator-generic
+  - docker.io/cilium/cilium
+  - docker.io/cilium/clustermesh-apiserver
+  - docker.io/cilium/hubble-relay
+  - docker.io/cilium/operator
+  - docker.io/cilium/operator-alibabacloud
+  - docker.io/cilium/operator-aws
+  - docker.io/cilium/operator-azure
+  - docker.io/cilium/operator-generic
   identities:
   - subject: https://github.com/cilium/cilium/.github/workflows/build-images-releases.yaml@refs/tags/v*
     callers: [cilium/cilium]
@@ -65,9 +76,8 @@
   - quay.io/cilium/hubble-ui
   - quay.io/cilium/hubble-ui-backend
   - quay.io/cilium/startup-script
-  note: >-
-    Signed since version 1.13. This workflow does not build quay.io/cilium/cilium-envoy, which needs a policy of its
-    own.
+  companions: [quay.io/cilium/cilium-envoy]
+  note: Signed since version 1.13.
   source: https://docs.cilium.io/en/stable/configuration/verify-image-signatures/
   read: 2026-12-26
 
@@ -104,7 +114,8 @@
   identities:
   - subject: https://github.com/envoyproxy/gateway/.github/workflows/release.yaml@refs/tags/v*
     callers: [envoyproxy/gateway]
-  note: Older releases have no signature. The image of the Envoy proxy is not covered.
+  companions: [docker.io/envoyproxy/envoy]
+  note: Older releases have no signature.
   source: https://gateway.envoyproxy.io/latest/install/verify-images/
   read: 2026-12-26
 
@@ -125,7 +136,16 @@
   identities:
   - subject: https://github.com/falcosecurity/falco/.github/workflows/reusable_publish_docker.yaml@refs/tags/*
     callers: [falcosecurity/falco]
+  companions: [docker.io/falcosecurity/falcoctl]
   source: https://github.com/falcosecurity/falco/blob/HEAD/.github/workflows/reusable_publish_docker.yaml
+  read: 2026-12-26
+
+- name: falcoctl
+  images: [docker.io/falcosecurity/falcoctl]
+  identities:
+  - subject: https://github.com/falcosecurity/falcoctl/.github/workflows/docker-image.yaml@refs/tags/v*
+    callers: [falcosecurity/falcoctl]
+  source: https://github.com/falcosecurity/falcoctl/blob/013ba9772e9565e6a4a7a3112e22d6feaf6d8077/.github/workflows/docker-image.yaml
   read: 2026-12-26
 
 - name: flux
@@ -151,9 +171,8 @@
     - fluxcd/kustomize-controller
     - fluxcd/notification-controller
     - fluxcd/source-controller
-  note: >-
-    The tag in the subject is that of the shared workflow, so builds of the controllers' branches pass too. Older
-    releases were signed by a workflow in each controller's repository, and do not pass.
+  companions: [ghcr.io/fluxcd/source-watcher, docker.io/fluxcd/source-watcher]
+  note: Older releases were signed by a workflow in each controller's repository, and do not pass.
   source: https://github.com/fluxcd/gha-workflows/blob/HEAD/.github/workflows/controller-release.yaml
   read: 2026-12-26
 
@@ -163,6 +182,15 @@
   - subject: https://github.com/controlplaneio-fluxcd/flux-operator/.github/workflows/release.yaml@refs/tags/v*
     callers: [controlplaneio-fluxcd/flux-operator]
   source: https://github.com/controlplaneio-fluxcd/flux-operator/blob/HEAD/.github/workflows/release.yaml
+  read: 2026-12-26
+
+- name: frr-k8s
+  images: [quay.io/metallb/frr-k8s]
+  identities:
+  - subject: https://github.com/metallb/frr-k8s/.github/workflows/publish.yaml@refs/tags/v*
+    callers: [metallb/frr-k8s]
+  companions: [quay.io/frrouting/frr]
+  source: https://github.com/metallb/frr-k8s/blob/021c13e92b4046cacd9a3c58a97165bea2067aae/.github/workflows/publish.yaml
   read: 2026-12-26
 
 - name: headlamp
@@ -209,9 +237,11 @@
   identities:
   - subject: krel-trust@k8s-releng-prod.iam.gserviceaccount.com
     issuer: https://accounts.google.com
+  companions: [registry.k8s.io/coredns/coredns, registry.k8s.io/etcd]
   note: >-
     The documentation covers the images of a Kubernetes release. Before you widen the patterns to registry.k8s.io/**,
-    run `sigward suggest` on the other images.
+    run `sigward suggest` on the other images. In Google Cloud outside us-central1, registry.k8s.io may not serve the
+    signatures of new releases, which are then refused: https://github.com/kubernetes-sigs/promo-tools/issues/1949
   source: https://kubernetes.io/docs/tasks/administer-cluster/verify-signed-artifacts/
   read: 2026-12-26
 
@@ -222,12 +252,14 @@
   - ghcr.io/kyverno/kyverno
   - ghcr.io/kyverno/kyverno-cli
   - ghcr.io/kyverno/kyvernopre
+  - ghcr.io/kyverno/readiness-checker
   - ghcr.io/kyverno/reports-controller
   - reg.kyverno.io/kyverno/background-controller
   - reg.kyverno.io/kyverno/cleanup-controller
   - reg.kyverno.io/kyverno/kyverno
   - reg.kyverno.io/kyverno/kyverno-cli
   - reg.kyverno.io/kyverno/kyvernopre
+  - reg.kyverno.io/kyverno/readiness-checker
   - reg.kyverno.io/kyverno/reports-controller
   identities:
   - subject: https://github.com/kyverno/kyverno/.github/workflows/release.yaml@refs/tags/v*
@@ -241,6 +273,7 @@
   identities:
   - subject: https://github.com/metallb/metallb/.github/workflows/publish.yaml@refs/tags/v*
     callers: [metallb/metallb]
+  companions: [quay.io/metallb/frr-k8s, quay.io/frrouting/frr]
   source: https://github.com/metallb/metallb/blob/HEAD/.github/workflows/publish.yaml
   read: 2026-12-26
 
@@ -268,18 +301,21 @@
   read: 2026-12-26
 
 - name: sealed-secrets
-  images: [docker.io/bitnami/sealed-secrets-controller, ghcr.io/bitnami-labs/sealed-secrets-controller]
+  images:
+  - docker.io/bitnami/sealed-secrets-controller
+  - ghcr.io/bitnami/sealed-secrets-controller
+  - ghcr.io/bitnami-labs/sealed-secrets-controller
   keys:
   - |
     -----BEGIN PUBLIC KEY-----
     MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEseWNtEaI73oDVgjfLzU4eQYHE11i
     MzRSNs1TA+cTT/Lw70ckfCC/vHnOXKACF2dnhsZsNNj647p9mAiYNVl9ug==
     -----END PUBLIC KEY-----
-  signatureRepositories: [ghcr.io/bitnami-labs/sealed-secrets-controller/signs]
-  note: >-
-    Newer releases are reported to have their signatures in ghcr.io/bitnami/sealed-secrets-controller/signs. If none is
-    found, add that repository.
-  source: https://github.com/bitnami-labs/sealed-secrets#readme
+  signatureRepositories:
+  - ghcr.io/bitnami/sealed-secrets-controller/signs
+  - ghcr.io/bitnami-labs/sealed-secrets-controller/signs
+  note: On ghcr.io, images and signatures are under bitnami since version 0.38.0, and under bitnami-labs before.
+  source: https://github.com/bitnami/sealed-secrets#readme
   read: 2026-12-26
 
 - name: spegel
@@ -295,6 +331,16 @@
   identities:
   - subject: https://github.com/spiffe/spire/.github/workflows/release_build.yaml@refs/tags/v*
     callers: [spiffe/spire]
+  companions:
+  - ghcr.io/spiffe/spiffe-csi-driver
+  - ghcr.io/spiffe/spiffe-helper
+  - ghcr.io/spiffe/spire-controller-manager
+  - cgr.dev/chainguard/bash
+  - cgr.dev/chainguard/min-toolkit-debug
+  - docker.io/library/busybox
+  - docker.io/smallstep/step-cli
+  - registry.k8s.io/kubectl
+  - registry.k8s.io/sig-storage/csi-node-driver-registrar
   source: https://github.com/spiffe/spire/blob/HEAD/.github/workflows/release_build.yaml
   read: 2026-12-26
 
@@ -303,15 +349,34 @@
   identities:
   - subject: https://github.com/cilium/tetragon/.github/workflows/build-images-releases.yml@refs/tags/v*
     callers: [cilium/tetragon]
+  companions: [quay.io/cilium/hubble-export-stdout]
   source: https://github.com/cilium/tetragon/blob/HEAD/.github/workflows/build-images-releases.yml
   read: 2026-12-26
 
 - name: trivy
-  images: [docker.io/aquasec/trivy]
+  images: [docker.io/aquasec/trivy, ghcr.io/aquasecurity/trivy, public.ecr.aws/aquasecurity/trivy]
   identities:
   - subject: https://github.com/aquasecurity/trivy/.github/workflows/reusable-release.yaml@refs/tags/v*
     callers: [aquasecurity/trivy]
-  note: The documentation trusts every workflow of the repository. This is the one that release.yaml calls.
+  revokedDigests:
+  - sha256:27f446230c60bbf0b70e008db798bd4f33b7826f9f76f756606f5417100beef3  # 0.69.4
+  - sha256:12c702212dee1cbec9471e9261501a3335963321fe76e60e5a715b5acd3c40a2  # 0.69.4, amd64
+  - sha256:2d7cee41048988eec27615412e7c6e2e21046f2b5faa888c24e11ca6764058ed  # 0.69.4, arm64
+  - sha256:ae3494bd6ae860d7727116681bd09fc7b20dc994ec7a8105738f0a623ea93427  # 0.69.4, ppc64le
+  - sha256:43f46547efd488e56dcf862ed4d7cc342730a803f8d5bec5cac443028fefabef  # 0.69.4, s390x
+  - sha256:5aaa1d7cfa9ca4649d6ffad165435c519dc836fa6e21b729a2174ad10b057d2b  # 0.69.5
+  - sha256:95ff680103570179feb0c6667a9b9b2d98c53fa5a9a451265036810390bbe70a  # 0.69.5, arm64
+  - sha256:4f7a06bb51714713ab308d2f8125f3b09ee1c3ffbba1a5ffd0cc80da95fbb6cc  # 0.69.5, ppc64le
+  - sha256:edef8e5816eced552a909b878ff262c0c47776d3297bcc23796ad4cce1e85414  # 0.69.5, s390x
+  - sha256:425cd3e1a2846ac73944e891250377d2b03653e6f028833e30fc00c1abbc6d33  # 0.69.6
+  - sha256:dd8beb3b40df080b3fd7f9a0f5a1b02f3692f65c68980f46da8328ce8bb788ef  # 0.69.6, amd64
+  - sha256:4b22cedea58780ff76735c3e08b9ee8cb5d06c908ffa868152f11d45349eb696  # 0.69.6, arm64
+  - sha256:9efd59534d2b6b81b8b7a0eeb3ad0e74015f358650e24b9dab00c900d3118593  # 0.69.6, ppc64le
+  - sha256:5e5fb53cf4ce5555171ff5206302ba2f4f66f5381bbf673c354c87a925473f07  # 0.69.6, s390x
+  note: >-
+    The documentation trusts every workflow of the repository. This is the one that release.yaml calls. The revoked
+    digests are the malicious images 0.69.4 to 0.69.6:
+    https://github.com/aquasecurity/trivy/security/advisories/GHSA-69fq-xp46-6x23
   source: https://github.com/aquasecurity/trivy/blob/HEAD/docs/getting-started/signature-verification.md
   read: 2026-12-26
 

@@ -121,11 +121,16 @@ class CertifiedIdentity(Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class TrustedIdentity:
-    """A trusted identity of a policy. `claims` are exact values of Fulcio's extensions, by their documented names."""
+    """A trusted identity of a policy.
+
+    A *claim* is one of Fulcio's extensions, by its documented name. A certificate must have the exact values in `claims`,
+    and match every pair of name and pattern in `claim_patterns`.
+    """
 
     issuer: IdentityPattern
     subject: IdentityPattern
     claims: Mapping[str, str] = field(default_factory=lambda: _NO_CLAIMS)
+    claim_patterns: tuple[tuple[str, IdentityPattern], ...] = ()
     insecure_any_subject: bool = False
 
     def __post_init__(self) -> None:
@@ -138,7 +143,7 @@ class TrustedIdentity:
                 f"subject {self.subject} matches every subject",
                 expected="the subjects you mean, or insecureAnySubject: true",
             )
-        unknown = sorted(set(self.claims) - set(FULCIO_CLAIMS))
+        unknown = sorted({*self.claims, *dict(self.claim_patterns)} - set(FULCIO_CLAIMS))
         if unknown:
             raise Invalid(
                 Code.INVALID_POLICY, "no such claim", expected=", ".join(FULCIO_CLAIMS), found=repr(unknown[0][:64])
@@ -161,13 +166,14 @@ class TrustedIdentity:
             error = Refused(Code.WRONG_SUBJECT, "signed by a different identity", expected=str(self.subject), found=found)
             raise error.advising(self.subject.advice("subject", certified.name.value))
         for name, expected in self.claims.items():
-            claim = claims.get(name)
-            if claim != expected:
-                found = "no such extension" if claim is None else claim[:200]
-                raise Refused(Code.WRONG_CLAIM, f"claim {name} differs", expected=expected, found=found)
+            if claims.get(name) != expected:
+                raise _wrong_claim(name, expected, claims)
+        for name, pattern in self.claim_patterns:
+            if not pattern.matches(claims.get(name, "")):  # no pattern matches the empty string
+                raise _wrong_claim(name, str(pattern), claims)
 
     def __str__(self) -> str:
-        claims = "".join(f", {name} {value}" for name, value in self.claims.items())
+        claims = "".join(f", {name} {value}" for name, value in (*self.claims.items(), *self.claim_patterns))
         return f"{self.subject} (issuer {self.issuer}{claims})"
 
     @property
@@ -179,7 +185,13 @@ class TrustedIdentity:
     def canonical(self) -> str:
         """The patterns and claims as a text that does not depend on the order of the claims."""
         parts = (self.issuer.kind, self.issuer.text, self.subject.kind, self.subject.text, sorted(self.claims.items()))
-        return json.dumps(parts)
+        claim_patterns = sorted((name, pattern.kind, pattern.text) for name, pattern in self.claim_patterns)
+        return json.dumps((*parts, *claim_patterns))
+
+
+def _wrong_claim(name: str, expected: str, claims: Mapping[str, str]) -> Refused:
+    found = claims.get(name, "no such extension")[:200]
+    return Refused(Code.WRONG_CLAIM, f"claim {name} differs", expected=expected, found=found)
 
 
 def read(certificate: Certificate) -> CertifiedIdentity:

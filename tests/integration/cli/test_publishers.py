@@ -79,6 +79,14 @@ def test_each_image_has_one_publisher_and_unsigned_images_have_none() -> None:
             assert publishers_of(Repository.parse(image)) == []
 
 
+async def test_the_other_images_of_an_installation_are_named_with_their_entry() -> None:
+    ran = await sigward("publishers", "metallb")
+    comment = " ".join(line.removeprefix("# ") for line in ran.lines if line.startswith("#"))
+    assert "quay.io/metallb/frr-k8s (entry frr-k8s), quay.io/frrouting/frr." in comment
+    for publisher in KNOWN.values():
+        assert not any(publisher.publishes(Repository.parse(image)) for image in publisher.companions)
+
+
 def test_the_keys_have_not_changed() -> None:
     """A reviewer can compare these digests of the SubjectPublicKeyInfo with the publisher's file."""
     found = {name: parse(pem.encode()).spki_sha256 for name, publisher in KNOWN.items() for pem in publisher.keys}
@@ -95,6 +103,11 @@ def test_the_keys_have_not_changed() -> None:
         ({"keys": ["PEM"], "images": ["registry.example.com/*"]}, "samples"),
         ({"keys": ["PEM"], "signatureRepository": "x"}, "signatureRepository"),
         ({}, "identities"),
+        (
+            {"identities": [{"subject": "https://github.com/a/b/.github/workflows/c.yml", "callers": ["a/b"]}]},
+            "release refs",
+        ),
+        ({"keys": ["PEM"], "revokedDigests": ["sha256:27f4"]}, "revokedDigests"),
     ],
 )
 def test_a_malformed_entry_is_rejected(tmp_path: Path, changes: dict[str, object], expected: str) -> None:

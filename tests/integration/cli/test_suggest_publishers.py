@@ -55,9 +55,10 @@ async def test_a_documented_signer_is_marked_only_for_the_publishers_images(worl
         ([run_of(), UNTRUSTED], {}),
         ([run_of("else/web")], {}),
         ([run_of(ref="refs/heads/main")], {}),
+        ([run_of(built="refs/heads/feature")], {}),
         ([run_of()], {"trustRoot": "public-good"}),
     ],
-    ids=["instead", "beside", "another caller", "a branch", "another root"],
+    ids=["instead", "beside", "another caller", "a branch", "a branch of the caller", "another root"],
 )
 async def test_another_signer_is_a_warning_and_gets_no_policy(
     world: SuggestScene, signers: list[Identity], changes: dict[str, str]

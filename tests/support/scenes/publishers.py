@@ -14,6 +14,7 @@ def entry(host: str, **changes: Any) -> dict[str, Any]:
     return {"name": "acme", "images": [f"{host}/shop/web"], "identities": identities, **origin, **changes}
 
 
-def run_of(caller: str = "acme/web", ref: str = "refs/tags/v1") -> Identity:
-    """The identity of the shared workflow when a repository calls it."""
-    return Identity(f"{SHARED_WORKFLOW}@{ref}", claims={"sourceRepositoryURI": f"https://github.com/{caller}"})
+def run_of(caller: str = "acme/web", ref: str = "refs/tags/v1", built: str = "refs/tags/v7") -> Identity:
+    """The identity of the shared workflow at `ref`, when a repository calls it on its own ref `built`."""
+    claims = {"sourceRepositoryURI": f"https://github.com/{caller}", "sourceRepositoryRef": built}
+    return Identity(f"{SHARED_WORKFLOW}@{ref}", claims=claims)

@@ -41,7 +41,9 @@ def kms(uri: str) -> dict[str, Any]:
 
 
 def keyless(subject: dict[str, str], issuer: dict[str, str] | None = None, **fields: Any) -> dict[str, Any]:
-    more: dict[str, Any] = {name: fields.pop(name) for name in ("claims", "insecureAnySubject") if name in fields}
+    more: dict[str, Any] = {
+        name: fields.pop(name) for name in ("claims", "claimPatterns", "insecureAnySubject") if name in fields
+    }
     identity = {"issuer": issuer or GITHUB, "subject": subject, **more}
     return corp(authorities=[{"name": "ci", "keyless": {"trustRoot": "public-good", "identities": [identity]}, **fields}])
 
@@ -138,6 +140,17 @@ CASES: list[tuple[str, Documents, Documents]] = [
      keyless({"exact": MAIN.replace("release", "reusable-release")},
              claims={"sourceRepositoryURI": "https://github.com/acme/shop"})),
     ("any-branch", keyless({"glob": MAIN.replace("main", "*")}), keyless({"glob": MAIN.replace("release.yml", "*")})),
+    ("any-caller", keyless({"exact": MAIN.replace("release", "reusable-release")},
+                           claimPatterns=[{"name": "sourceRepositoryURI", "glob": "https://github.com/acme*/shop"}]),
+     keyless({"exact": MAIN.replace("release", "reusable-release")},
+             claimPatterns=[{"name": "sourceRepositoryURI", "glob": "https://github.com/acme/*"}])),
+    ("any-caller", keyless({"exact": MAIN.replace("release", "reusable-release")},
+                           claimPatterns=[{"name": "sourceRepositoryURI", "regex": ".*acme/shop"}]),
+     keyless({"exact": MAIN.replace("release", "reusable-release")},
+             claimPatterns=[{"name": "sourceRepositoryURI", "regex": "https://github[.]com/acme/(shop|web)"}])),
+    ("any-branch", keyless({"glob": MAIN.replace("main", "*")},
+                           claimPatterns=[{"name": "sourceRepositoryRef", "glob": "refs/*/*"}]),
+     keyless({"glob": MAIN.replace("main", "*")}, claimPatterns=[{"name": "sourceRepositoryRef", "glob": "refs/heads/v*"}])),
     ("wide-issuer", keyless({"exact": MAIN}, {"glob": "https://*.org"}), keyless({"exact": MAIN})),
     ("nobodys-identity", keyless({"regex": "^https://github.com/acme/"}), keyless({"regex": "^https://github.com/acme/.*"})),
     ("log-optional", keyless({"exact": MAIN}, transparencyLog="Optional"), keyless({"exact": MAIN})),

@@ -160,7 +160,8 @@ def test_maps_are_nullable_so_that_the_webhook_refuses_an_empty_restriction() ->
 
 def test_lists_of_named_items_are_list_maps() -> None:
     maps = {path: node["x-kubernetes-list-map-keys"] for path, node in SPEC.items() if "x-kubernetes-list-map-keys" in node}
-    assert maps == {"authorities": ["name"], "require": ["name"], "match.matchConditions": ["name"]}
+    lists = ("authorities", "authorities[].keyless.identities[].claimPatterns", "require", "match.matchConditions")
+    assert maps == {path: ["name"] for path in lists}
     # The name of a key is optional, and a list map needs its map keys: a validation rule keeps the names unique.
     assert SPEC["authorities[].keys"]["x-kubernetes-list-type"] == "atomic"
     assert SPEC["require[].signature.of"]["x-kubernetes-list-type"] == "set"

@@ -527,6 +527,42 @@ spec:
                                 - rule: self.all(key, key.matches(r'^[^\x00-\x1f\x7f]*$'))
                                   message: keys match ^[^\x00-\x1f\x7f]*$
                                   reason: FieldValueInvalid
+                              claimPatterns:
+                                description: Claims that must match a pattern. The certificate must meet all of them, and
+                                  all of `claims`. At most 8 entries.
+                                type: array
+                                maxItems: 8
+                                items:
+                                  description: 'A pattern for a claim of the certificate: exactly one of `glob` and `regex`.
+                                    The whole value must match.'
+                                  type: object
+                                  required:
+                                  - name
+                                  properties:
+                                    name:
+                                      description: The claim, by Fulcio's documented name.
+                                      type: string
+                                      minLength: 1
+                                      maxLength: 253
+                                      pattern: ^[^\x00-\x1f\x7f]*$
+                                    glob:
+                                      description: A pattern, in which `*` matches any text without `/` and `@`.
+                                      type: string
+                                      minLength: 1
+                                      maxLength: 512
+                                    regex:
+                                      description: An RE2 expression, which must match the whole value.
+                                      type: string
+                                      minLength: 1
+                                      maxLength: 512
+                                  x-kubernetes-preserve-unknown-fields: true
+                                  x-kubernetes-validations:
+                                  - rule: '[has(self.glob), has(self.regex)].exists_one(given, given)'
+                                    message: exactly one of glob, regex
+                                    reason: FieldValueInvalid
+                                x-kubernetes-list-type: map
+                                x-kubernetes-list-map-keys:
+                                - name
                               insecureAnySubject:
                                 description: Allow a subject pattern that matches every user of the issuer. Such a pattern
                                   is an error otherwise. Each use causes a warning.

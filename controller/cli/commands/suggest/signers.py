@@ -235,7 +235,7 @@ def _is_documented(fact: Fact, publisher: Publisher | None) -> bool:
     if publisher is None or signer.root is None or signer.root.name != publisher.trust_root:
         return False
     return any(
-        documented_identity.matches(signer.issuer, fact.subject, dict(signer.repository))
+        documented_identity.matches(signer.issuer, fact.subject, dict(signer.repository + fact.ref))
         for documented_identity in publisher.identities
     )
 

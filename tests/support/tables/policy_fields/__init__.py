@@ -15,6 +15,7 @@ WITHOUT_CASE = {
     "authorities.keyless": "is tested through its fields",
     "authorities.keyless.identities.issuer": "is tested through its fields",
     "authorities.keyless.identities.subject": "is tested through its fields",
+    "authorities.keyless.identities.claimPatterns": "is tested through its fields",
     "authorities.openpgp": "is tested through its fields",
     "authorities.openpgp.keyring": "is tested through its fields",
     "authorities.x509": "is tested through its fields",

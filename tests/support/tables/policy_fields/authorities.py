@@ -21,6 +21,7 @@ from tests.support.tables.policy_fields.specs import (
     BY_CI,
     CLOCK,
     FROM,
+    OF_A_TAG,
     OUTSIDE,
     STAMPED,
     UNLOGGED,
@@ -35,6 +36,15 @@ from tests.support.tables.policy_fields.specs import (
     signature_field,
     subject,
 )
+
+
+def claim_pattern_case(passing: dict[str, str], failing: dict[str, str]) -> FieldCase:
+    before, after = (
+        keyless_spec("private", identity(claimPatterns=[{"name": "sourceRepositoryRef", **fields}]))
+        for fields in (passing, passing | failing)
+    )
+    return FieldCase(before, after, ("Allow", "Deny"), "WrongClaim", OF_A_TAG)
+
 
 CASES: dict[str, FieldCase] = {
     "authorities.name": FieldCase(
@@ -188,6 +198,11 @@ CASES: dict[str, FieldCase] = {
         ("Allow", "Deny"),
         "WrongClaim",
         BY_CI,
+    ),
+    "authorities.keyless.identities.claimPatterns.name": claim_pattern_case({"regex": ".*"}, {"name": "githubWorkflowRef"}),
+    "authorities.keyless.identities.claimPatterns.glob": claim_pattern_case({"glob": "refs/tags/v*"}, {"glob": "refs/*"}),
+    "authorities.keyless.identities.claimPatterns.regex": claim_pattern_case(
+        {"regex": "refs/tags/v.*"}, {"regex": "tags/v.*"}
     ),
     "authorities.keyless.identities.insecureAnySubject": FieldCase(
         subject("regex", ".*"), subject("regex", ".*", insecureAnySubject=True), ("Deny", "Warn"), "InvalidPolicy", BY_CI

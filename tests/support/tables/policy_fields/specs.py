@@ -66,6 +66,11 @@ PRIVATE = PrivateSigstore("private")
 SPARE = PrivateSigstore("spare")
 ROOTS = (trust_root("private", PRIVATE.document()), trust_root("spare", SPARE.document()))
 FROM = {"sourceRepositoryURI": "https://github.com/acme/shop"}
+OF_A_TAG = (
+    sigstore.bundle_evidence(
+        PRIVATE.sign_statement(holder=PRIVATE.holder(Identity(claims={**FROM, "sourceRepositoryRef": "refs/tags/v1.2"})))
+    ),
+)
 BY_CI = (sigstore.bundle_evidence(PRIVATE.sign_statement(holder=PRIVATE.holder(Identity(claims=FROM)))),)
 UNLOGGED = (sigstore.bundle_evidence(PRIVATE.sign_statement((), stamps=1)),)
 
