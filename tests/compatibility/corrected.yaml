@@ -44,6 +44,10 @@
   test: tests/integration/webhook/test_kept_tags.py::test_the_tag_stays_and_the_pod_is_admitted
 - reason: Applying a pinned Pod again replaced its image, or was refused, after the tag had moved.
   test: tests/integration/webhook/test_pod_updates.py::test_an_unchanged_tag_gets_its_digest_back_although_it_has_moved
+- reason: Ranges such as ^1.0.0 and lists denied every version, and 4.1.0-4.1.2 and placeholders such as 0.0.0-development none.
+  test: tests/attacks/test_denied_versions_misread.py::test_the_versions_that_an_entry_means_are_denied
+- reason: The major version in the path of a Go module hid it from an entry whose bounds include this version.
+  test: tests/attacks/test_denied_versions_misread.py::test_a_go_module_is_denied_in_the_major_versions_of_the_bounds
 - reason: The mirror Pod of a node was refused or pinned, which hid the static Pod or showed a digest that does not run.
   test: tests/integration/webhook/test_pod_updates.py::test_the_mirror_pod_of_a_node_is_admitted_and_not_pinned
 - reason: A replica was ready without its trusted root, and repeated a failed request only after 18 minutes.

@@ -122,7 +122,7 @@ class PackageRules(Part):
         max_length=256,
         description=(
             "Package URLs that the SBOM must not contain. Without a version, all versions are denied. `@1.2.3` denies one "
-            "version, and `@>=1.0,<1.4.2` a range. `*` in a name matches any text."
+            "version, `@1.2.3,1.2.5` a list, and `@>=1.0,<1.4.2` or `@^1.2.0` a range. `*` in a name matches any text."
         ),
     )
 

@@ -309,9 +309,24 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "denied-package-passes": LintRule(
             _WARNING,
-            "the entry has an unknown type, lacks its namespace, has no @ before its version or a version like 2.x, so "
-            "the package probably passes",
+            "the entry has an unknown type, lacks its namespace, or has no @ before its version, so the package probably "
+            "passes",
             "write the package URL as an SBOM has it, or with * for the namespace: pkg:maven/*/log4j-core@<2.17.1",
+        ),
+        "denied-versions-ambiguous": LintRule(
+            _WARNING,
+            "the versions have two possible meanings, so the entry may deny other versions than intended",
+            "write a range as @>=1.0,<2.0, several ranges with || between them, and a single version as @=1.0.0-1.0.2",
+        ),
+        "denied-versions-empty": LintRule(
+            _WARNING,
+            "no version meets all bounds, so the package passes",
+            "write the lower bound first, and several ranges with || between them: @>=1.0,<1.2 || >=2.0,<2.3",
+        ),
+        "denied-versions-unreadable": LintRule(
+            _WARNING,
+            "the versions cannot be read or have no order in this ecosystem, so every version is denied",
+            "write a version, a list or a range, such as @1.2.3,1.2.5 or @>=1.0,<2.0",
         ),
         "same-requirement": LintRule(_WARNING, "two requirements are the same, so one has no effect", "remove one of them"),
         "ignore-ended": LintRule(

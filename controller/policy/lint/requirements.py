@@ -5,6 +5,7 @@ a requirement, such as `spec.require[0]`. A requirement accepts the authorities 
 """
 
 from collections.abc import Iterator
+from typing import Final
 
 from controller.base.model.document_places import StoredAs
 from controller.base.model.verified import HasTrustedKeys
@@ -22,7 +23,15 @@ from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.provenance.check import LEVELS
 from controller.policy.predicates.sbom import entry_mistakes
 from controller.policy.predicates.sbom.packages import DeniedPackage
+from controller.policy.predicates.sbom.version_ranges import RangeMistake
 from controller.policy.quorum import maximum_matching
+
+_RULES_BY_RANGE_MISTAKE: Final = {
+    RangeMistake.AMBIGUOUS: "denied-versions-ambiguous",
+    RangeMistake.EMPTY: "denied-versions-empty",
+    RangeMistake.UNREADABLE: "denied-versions-unreadable",
+    RangeMistake.UNORDERED: "denied-versions-unreadable",
+}
 
 
 def check(policy: LintedPolicy, now: float) -> Iterator[LintFinding]:
@@ -133,14 +142,20 @@ def _check_versionless_licenses(policy: LintedPolicy, requirement: Requirement, 
 
 
 def _check_denied_packages(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:
-    """Report entries of `packages.deny` that probably match nothing, because SBOMs spell the package differently."""
+    """Report entries of `packages.deny` that probably miss the package or the versions that their author means."""
     packages = requirement.sbom.packages if requirement.sbom else None
     for number, text in enumerate(packages.deny if packages else ()):
         entry_field = f"{field}.sbom.packages.deny[{number}]"
         entry = DeniedPackage.parse(text, entry_field)
-        is_misspelt = entry_mistakes.has_mistaken_type(entry) or entry_mistakes.is_more_than_a_name(entry.name)
-        if is_misspelt or entry_mistakes.has_placeholder_version(entry) or entry_mistakes.lacks_namespace(entry):
-            yield policy.finding("denied-package-passes", entry_field, text[:MAX_FOUND_LENGTH])
+        if corrected := entry_mistakes.corrected_name(entry):
+            yield policy.finding("denied-package-passes", entry_field, _instead_of(text, corrected))
+        if entry.versions.mistake:
+            found = _instead_of(f"@{entry.versions.text}", f"@{entry.versions.correction}")
+            yield policy.finding(_RULES_BY_RANGE_MISTAKE[entry.versions.mistake], entry_field, found)
+
+
+def _instead_of(written: str, meant: str) -> str:
+    return f"{written[:MAX_FOUND_LENGTH]} instead of {meant[:MAX_FOUND_LENGTH]}"
 
 
 def _check_slsa_level(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:

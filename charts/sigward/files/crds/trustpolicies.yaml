@@ -1260,8 +1260,8 @@ spec:
                           properties:
                             deny:
                               description: Package URLs that the SBOM must not contain. Without a version, all versions are
-                                denied. `@1.2.3` denies one version, and `@>=1.0,<1.4.2` a range. `*` in a name matches any
-                                text. At most 256 entries.
+                                denied. `@1.2.3` denies one version, `@1.2.3,1.2.5` a list, and `@>=1.0,<1.4.2` or `@^1.2.0`
+                                a range. `*` in a name matches any text. At most 256 entries.
                               type: array
                               maxItems: 256
                               items:

@@ -26,6 +26,7 @@ from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.cyclonedx_licenses import is_stated
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
+from controller.policy.predicates.sbom.version_ranges import RangeMistake
 
 _DENIAL_CODES: Final = frozenset({Code.PACKAGE_DENIED, Code.LICENSE_DENIED})
 _VULNERABILITY: Final = re.compile(r"cve-[0-9]{4}-[0-9]+|ghsa(-[a-z0-9]{4}){3}", re.IGNORECASE)
@@ -168,10 +169,10 @@ def _entries_of_url(value: str) -> list[DeniedPackage]:
     entry = DeniedPackage.parse(value, "--package")
     if entry_mistakes.has_mistaken_type(entry):
         raise _invalid_package("has an unknown type", "a type such as maven, npm, pypi or deb, or only the name", value)
-    if entry_mistakes.is_more_than_a_name(entry.name):
+    if entry_mistakes.has_version_in_name(entry):
         raise _invalid_package("is invalid", "one package, with @ before its version: pkg:npm/lodash@<4.17.21", value)
-    if entry_mistakes.has_placeholder_version(entry):
-        raise _invalid_package("has x in its version", "a range such as @>=2.0,<3.0", value)
+    if entry.versions.mistake not in {None, RangeMistake.UNORDERED}:
+        raise _invalid_package("has unclear versions", f"a range such as @{entry.versions.correction}", value)
     if entry_mistakes.lacks_namespace(entry):
         return [entry, DeniedPackage.parse(entry_mistakes.in_any_namespace(entry), "--package")]
     return [entry]

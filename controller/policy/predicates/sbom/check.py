@@ -57,7 +57,7 @@ class SbomRule(Struct, frozen=True):
         """Identifies the rule, and changes whenever the rule changes."""
         licence_lists = (sorted(self.licences.allow), sorted(self.licences.deny), self.licences.unrecognized)
         parts = (
-            "sbom 13",  # results are cached by fingerprint: raise the number when the meaning of the rules changes
+            "sbom 14",  # results are cached by fingerprint: raise the number when the meaning of the rules changes
             sorted(package.text for package in self.denied),
             licence_lists,
             self.requires_supplier,

@@ -4,25 +4,41 @@ import difflib
 import re
 from typing import Final
 
-from controller.policy.predicates.sbom.package_urls import REGISTERED_PREFIXES
+from controller.base.structs import replace
+from controller.policy.predicates.sbom import source_packages
+from controller.policy.predicates.sbom.package_urls import REGISTERED_PREFIXES, parse_purl
 from controller.policy.predicates.sbom.packages import DeniedPackage
 
 _REGISTERED_TYPES: Final = frozenset(prefix.removeprefix("pkg:") for prefix in REGISTERED_PREFIXES)
-_MISTAKEN_TYPES: Final = frozenset(
-    {"apt", "crate", "crates", "debian", "jar", "java", "js", "node", "nodejs", "php", "python", "ruby", "rust", "ubuntu"}
-)
-"""Words that people write as the type of a package URL, although no such type exists: `pkg:python/…` for `pkg:pypi/…`."""
+_MISTAKEN_TYPES: Final = {
+    **dict.fromkeys(("apt", "debian", "ubuntu"), "deb"),
+    **dict.fromkeys(("crate", "crates", "rust"), "cargo"),
+    **dict.fromkeys(("jar", "java"), "maven"),
+    **dict.fromkeys(("js", "node", "nodejs"), "npm"),
+    "php": "composer",
+    "python": "pypi",
+    "ruby": "gem",
+}
+"""Words that people write as the type of a package URL, although no such type exists, and the type that they mean."""
 _ALWAYS_NAMESPACED: Final = frozenset({"bitbucket", "composer", "github", "maven", "swift"})
 _GO_STANDARD_LIBRARY: Final = frozenset({"std", "stdlib"})
-_MORE_THAN_A_NAME: Final = re.compile(r"[<>=,|]|/v?[0-9]+\.[0-9][^/]*$|\.jar$")
+_MORE_THAN_A_NAME: Final = re.compile(r"[<>=,|^]|[/ ][~\[(]?v?[0-9]+\.[0-9*x][^/]*$|\.jar$")
 """A list, a name with a version, or the name of a file."""
+_VERSION_WITHOUT_AT: Final = re.compile(r"(?:[/: -]|(?=[<>=!~^\[(]))(?P<versions>[<>=!~^\[( ]*v?[0-9]+(?:[.,][^/]*)?)$")
+_FULL_VERSION_AFTER_HYPHEN: Final = re.compile(r"-v?[0-9]+\.[0-9]+\.[0-9]+$")
+"""`lodash-4.17.20`, as in the name of an archive. Distributions have such names: `linux-headers-6.1.0`."""
 
 
 def has_mistaken_type(entry: DeniedPackage) -> bool:
     """Whether the type names a language or a tool, or is misspelt. An unknown type alone is no mistake."""
+    return _intended_type(entry) != entry.kind
+
+
+def _intended_type(entry: DeniedPackage) -> str:
     if entry.kind in _REGISTERED_TYPES:
-        return False
-    return entry.kind in _MISTAKEN_TYPES or bool(difflib.get_close_matches(entry.kind, _REGISTERED_TYPES, cutoff=0.75))
+        return entry.kind
+    similar_types = difflib.get_close_matches(entry.kind, sorted(_REGISTERED_TYPES), cutoff=0.75)
+    return _MISTAKEN_TYPES.get(entry.kind) or next(iter(similar_types), entry.kind)
 
 
 def is_more_than_a_name(name: str) -> bool:
@@ -30,9 +46,37 @@ def is_more_than_a_name(name: str) -> bool:
     return _MORE_THAN_A_NAME.search(name) is not None
 
 
-def has_placeholder_version(entry: DeniedPackage) -> bool:
-    """Whether the version is like `2.x`, which is compared as a single version, and not as a range."""
-    return entry.version.lower().endswith(".x")
+def has_version_in_name(entry: DeniedPackage) -> bool:
+    """Whether the name of an entry is more than a name, also by a version behind a hyphen."""
+    name = _written_name(entry)  # the canonical name of a PyPI package has lost its dots
+    if is_more_than_a_name(name):
+        return True
+    may_end_in_version = entry.kind in source_packages.KINDS or bool(entry.versions.text)
+    return not may_end_in_version and _FULL_VERSION_AFTER_HYPHEN.search(name) is not None
+
+
+def corrected_name(entry: DeniedPackage) -> str:
+    """Return the entry that the author probably meant; empty if its type and name have no known mistake.
+
+    A list of names becomes a list of entries.
+    """
+    if not (has_mistaken_type(entry) or has_version_in_name(entry) or lacks_namespace(entry)):
+        return ""
+    kind, name, versions = _intended_type(entry), _written_name(entry), entry.versions.text
+    if has_version_in_name(entry):
+        name = name.removesuffix(".jar")
+        if match := _VERSION_WITHOUT_AT.search(name):
+            name, versions = name[: match.start()].strip(), match["versions"].strip()
+    entries = []
+    for single_name in filter(None, map(str.strip, re.split("[,|]", name))):
+        is_incomplete = lacks_namespace(replace(entry, kind=kind, name=single_name.lower()))
+        entries.append(f"pkg:{kind}/{'*/' * is_incomplete}{single_name}{'@' * bool(versions)}{versions}")
+    return " and ".join(entries) or f"pkg:{kind}/NAME"
+
+
+def _written_name(entry: DeniedPackage) -> str:
+    package = parse_purl(entry.text)
+    return package.original_name if package else entry.name
 
 
 def lacks_namespace(entry: DeniedPackage) -> bool:

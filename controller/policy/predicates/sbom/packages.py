@@ -18,7 +18,7 @@ from msgspec import Struct
 from controller.base.errors import Code, Invalid
 from controller.base.structs import replace
 from controller.policy.predicates.patterns import matches_wildcard
-from controller.policy.predicates.sbom import go_versions, java_groups, source_packages, versions
+from controller.policy.predicates.sbom import go_versions, java_groups, source_packages
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.package_urls import (
     REGISTERED_PREFIXES,
@@ -29,20 +29,23 @@ from controller.policy.predicates.sbom.package_urls import (
     with_slashes,
 )
 from controller.policy.predicates.sbom.packaged_versions import within
+from controller.policy.predicates.sbom.version_ranges import Alternative, VersionRange
 
 _REMOVE_SEPARATORS: Final = str.maketrans("", "", "-_.")
 _SEPARATORS: Final = re.compile(r"[-_.]+")
-_OPERATORS: Final = ("<=", ">=", "<", ">", "!=")
+_GO_MAJOR_IN_KEY: Final = re.compile(r"v\d+$")
 _FILE_PATH_PREFIXES: Final = ("/", "./", "../")
 _FILE_PATH: Final = re.compile(r"(^|/)\.{0,2}/")
 """Finds the same prefixes, also after the component's group: `acme/./core`."""
 _TYPES_WITH_VENDOR: Final = frozenset({"alpm", "apk", "conan", "deb", "rpm"})
 """Types whose namespace is a vendor. Generators leave out a vendor that they do not know."""
-_UNKNOWN_VERSION: Final = re.compile(r"v?0(\.0)*|unknown|unspecified|undefined|noassertion|none|null|\(devel\)")
-"""Values that generators and build tools write for an unknown version.
+_UNKNOWN_VERSION: Final = re.compile(
+    r"[^1-9]*|v?0(\.0)*[-+.](unknown|untagged|dev|development|placeholder|local|snapshot|master|main)(?![a-z]).*", re.DOTALL
+)
+"""Values that generators and build tools write for an unknown version. Most have no digit but 0.
 
 Syft `UNKNOWN` (its setting `compliance.missing-version`), Gradle `unspecified`, Go `(devel)`, SPDX `NOASSERTION`,
-setuptools `0.0.0`.
+setuptools `0.0.0`, Yarn `0.0.0-use.local`, semantic-release `0.0.0-development`, Versioneer `0+untagged.3.g1a2b3c4`.
 """
 
 
@@ -55,22 +58,23 @@ class DenialMatch(Struct, frozen=True):
 _CERTAIN_MATCH: Final = DenialMatch()
 _VERSION_NOT_STATED: Final = DenialMatch(doubt="its version is not stated")
 _VERSION_NOT_COMPARABLE: Final = DenialMatch(doubt="its version cannot be compared")
+_RANGE_NOT_READABLE: Final = DenialMatch(doubt="the versions in the entry cannot be read, so every version matches")
 
 
 class DeniedPackage(Struct, frozen=True):
-    """An entry of the policy. It denies a single `version`, the versions within `bounds`, or without either all versions."""
+    """An entry of the policy. It denies the `versions` of the packages that match its type (`kind`) and its `name`."""
 
     text: str
     kind: str
     name: str
-    version: str
-    bounds: tuple[tuple[str, str], ...]
+    versions: VersionRange
 
     @classmethod
     def parse(cls, text: str, field: str) -> "DeniedPackage":
         """Read `pkg:npm/event-stream@3.3.6`, `pkg:npm/lodash@<4.17.21`, `pkg:pypi/django@>=4.0,<4.2.1`, `pkg:npm/left-pad`.
 
-        `*` in a name stands for any part of the name.
+        `*` in a name stands for any part of the name. `VersionRange` reads the versions. If it cannot, the entry denies
+        every version, or is invalid if they begin with a comparison.
 
         Raises:
             Invalid: `InvalidPolicy`.
@@ -80,10 +84,12 @@ class DeniedPackage(Struct, frozen=True):
             expected = "pkg:type/namespace/name@version, or @<2.0 or @>=1.0,<2.0"
             raise Invalid(Code.INVALID_POLICY, "not a package URL", field=field, expected=expected, found=repr(text[:80]))
         name = _name_with_go_subpath(package)
-        if not package.version.startswith(("<", ">", "!")):
-            return cls(text, package.kind, name, version=package.version, bounds=())
-        bounds = tuple(_parse_bound(part.strip(), package.kind, field) for part in package.version.split(","))
-        return cls(text, package.kind, name, version="", bounds=bounds)
+        versions = VersionRange.parse(package.kind, package.version)
+        if not versions.alternatives and package.version.startswith(("<", ">", "!")):
+            expected = f"versions of {package.kind} such as @{versions.correction[:80]}"
+            found = repr(package.version[:80])
+            raise Invalid(Code.INVALID_POLICY, "not a version range", field=field, expected=expected, found=found)
+        return cls(text, package.kind, name, versions)
 
     def match(
         self, package: PackageUrl, component_version: str = "", *, is_group_certain: bool = False
@@ -111,12 +117,23 @@ class DeniedPackage(Struct, frozen=True):
         # pattern looks for: the Go module `std` becomes `stdlib`.
         if "*" in self.name and matches_wildcard(self.name, package.original_name.lower()):
             return True
+        if self.reaches_go_module(package.name):
+            return True
         namespace, _, short_name = self.name.rpartition("/")
         if not matches_wildcard(short_name, package.short_name):
             return False
         if self.kind in _TYPES_WITH_VENDOR:
             return not namespace or package.name == package.short_name  # the policy or the package names no vendor
         return self.kind == "maven" and self._may_match_group(package, is_group_certain=is_group_certain)
+
+    def reaches_go_module(self, name: str) -> bool:
+        """Whether `name` is another major version of this entry's Go module, and the entry's versions include it."""
+        if self.kind != "golang":
+            return False
+        entry, module = go_versions.split_path(self.name), go_versions.split_path(name)
+        if entry.major == module.major or not matches_wildcard(entry.base, module.base):
+            return False
+        return go_versions.reaches_major(entry, self.versions, module.major)
 
     def _may_match_group(self, package: PackageUrl, *, is_group_certain: bool) -> bool:
         """Whether a Java archive with a matching short name may belong to the denied group, although it states another."""
@@ -140,13 +157,21 @@ class DeniedPackage(Struct, frozen=True):
 
         `with_epoch` is the version with its epoch in front, and `package_name` the name, if a package URL states them.
         """
-        if not self.version and not self.bounds:  # all versions are denied
+        if self.versions.has_all_versions or version == self.versions.text:
             return _CERTAIN_MATCH
-        if self.version and version == self.version:
-            return _CERTAIN_MATCH
-        if not version or _UNKNOWN_VERSION.fullmatch(version.lower()):
+        if _UNKNOWN_VERSION.fullmatch(version.lower()):
             return _VERSION_NOT_STATED
-        bounds = self.bounds or (("=", self.version),)
+        if not self.versions.alternatives:
+            return _RANGE_NOT_READABLE
+        doubtful_match = None
+        for bounds in self.versions.alternatives:
+            match = self._match_bounds(bounds, version, with_epoch, package_name)
+            if match == _CERTAIN_MATCH:
+                return match
+            doubtful_match = doubtful_match or match
+        return doubtful_match
+
+    def _match_bounds(self, bounds: Alternative, version: str, with_epoch: str, package_name: str) -> DenialMatch | None:
         # A Go version `v0.0.0-TIME-COMMIT` may belong to any release. Only a bound of the same form can be compared with it.
         if self.kind == "golang" and go_versions.is_untagged(self.name, version):
             is_denied = go_versions.within(version, bounds)
@@ -174,18 +199,10 @@ class DeniedPackage(Struct, frozen=True):
         """
         namespace_may_differ = self.kind in _TYPES_WITH_VENDOR or self.kind == "maven"
         name = _short_name(self.name) if namespace_may_differ else self.name
+        if self.kind == "golang":
+            name = go_versions.split_path(name).base
         literal_parts = _without_separators(name.replace("@", "*")).split("*")  # a URL may write `@` as `%40`
         return max(literal_parts, key=len)
-
-
-def _parse_bound(text: str, kind: str, field: str) -> tuple[str, str]:
-    """Read a bound such as `<2.0`, and return its operator and its version."""
-    operator = next((candidate for candidate in _OPERATORS if text.startswith(candidate)), "")
-    limit = text[len(operator) :].strip()
-    if not operator or not versions.is_version(kind, limit):
-        expected = f"one of {' '.join(_OPERATORS)} before a version of {kind}"
-        raise Invalid(Code.INVALID_POLICY, "not a version range", field=field, expected=expected, found=repr(text[:40]))
-    return operator, limit
 
 
 class DeniedPackages:
@@ -196,11 +213,12 @@ class DeniedPackages:
         knows_groups: Whether the document's generator never guesses groups of Java archives.
     """
 
-    __slots__ = ("_entries_by_name", "_knows_groups", "_source_package_names", "_wildcard_entries")
+    __slots__ = ("_entries_by_name", "_go_entries", "_knows_groups", "_source_package_names", "_wildcard_entries")
 
     def __init__(self, denied: Iterable[DeniedPackage], *, knows_groups: bool = False) -> None:
         self._knows_groups = knows_groups
         self._entries_by_name: dict[str, list[DeniedPackage]] = {}  # by whole name and by short name, without separators
+        self._go_entries: dict[str, list[DeniedPackage]] = {}  # by `_go_key`, to find other major versions
         self._wildcard_entries: list[DeniedPackage] = []
         self._source_package_names: set[tuple[str, str]] = set()  # type and short name of the entries for distributions
         for entry in denied:
@@ -209,6 +227,8 @@ class DeniedPackages:
             if "*" in entry.name:
                 self._wildcard_entries.append(entry)
                 continue
+            if entry.kind == "golang":
+                self._go_entries.setdefault(_go_key(entry.name), []).append(entry)
             for name in {with_slashes(entry.name), _short_name(entry.name)}:
                 self._entries_by_name.setdefault(_without_separators(name), []).append(entry)
 
@@ -253,12 +273,18 @@ class DeniedPackages:
     def _entries_for(self, package: PackageUrl) -> Iterator[DeniedPackage]:
         """Yield the entries that may match a package."""
         yield from self._entries_by_name.get(_without_separators(package.short_name), ())
+        if package.kind == "golang":
+            yield from self._entries_for_other_majors(package.name)
         yield from self._wildcard_entries
+
+    def _entries_for_other_majors(self, name: str) -> list[DeniedPackage]:
+        """Return the entries that name another major version of a Go module, and also deny versions of this one."""
+        return [entry for entry in self._go_entries.get(_go_key(name), ()) if entry.reaches_go_module(name)]
 
     def _denies_plain_name(self, component: Component, packages: Sequence[PackageUrl]) -> bool:
         """Whether an entry matches the component's name. Its package URL may be missing, or name a different package."""
         name = with_slashes(component.name.lower())
-        entries = list(self._entries_by_name.get(_without_separators(name), ()))
+        entries = [*self._entries_by_name.get(_without_separators(name), ()), *self._entries_for_other_majors(name)]
         short_name = _without_separators(_short_name(name))
         purl_has_same_name = any(
             package.is_registered and _without_separators(package.short_name) == short_name for package in packages
@@ -289,6 +315,8 @@ class DeniedPackages:
         for keys in (name_keys, purl_keys):
             if not self._entries_by_name.keys().isdisjoint(keys):
                 positions |= {position for position, key in enumerate(keys) if key in self._entries_by_name}
+            if self._go_entries:
+                positions |= self._go_candidates(keys)
         if "" in purl_short_names:  # a package URL that the fast search cannot read
             positions |= {position for position, name in enumerate(purl_short_names) if not name and purls[position]}
         if self._wildcard_entries:
@@ -298,6 +326,14 @@ class DeniedPackages:
                 if name_key != purl_key and not names[position].startswith(_FILE_PATH_PREFIXES):
                     positions.add(position)
         return positions
+
+    def _go_candidates(self, keys: Sequence[str]) -> set[int]:
+        """Return the positions of the short names that may be another major version of a denied Go module."""
+        return {
+            position
+            for position, key in enumerate(keys)
+            if key in self._go_entries or (key[-1:].isdigit() and _GO_MAJOR_IN_KEY.search(key))
+        }
 
     def _wildcard_candidates_by_purl(self, purls: Sequence[str]) -> set[int]:
         """Return the positions of the package URLs that may match a wildcard entry, or have a non-standard type."""
@@ -363,6 +399,11 @@ def _is_npm_alias(package: PackageUrl, reference: str) -> bool:
 
 def _short_name(name: str) -> str:
     return with_slashes(name).rpartition("/")[2]
+
+
+def _go_key(name: str) -> str:
+    """Return the short name of a Go module without its major version and without separators."""
+    return _without_separators(_short_name(go_versions.split_path(name).base))
 
 
 def _without_separators(name: str) -> str:

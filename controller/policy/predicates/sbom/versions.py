@@ -10,7 +10,7 @@ some keys end with an end marker, which ranks above a pre-release part and below
 """
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 _MAX_LENGTH: Final = 256
@@ -52,6 +52,11 @@ def order(kind: str, first_version: str, second_version: str) -> int | None:
 def is_version(kind: str, version: str) -> bool:
     """Whether a text is a version of the ecosystem of a purl type."""
     return _key(kind, version) is not None
+
+
+def first_pre_release(kind: str, numbers: Sequence[int]) -> str:
+    """Return the oldest version that begins with these numbers: `2.1-0` for npm, `2.1.dev0` for PyPI."""
+    return ".".join(map(str, numbers)) + _FIRST_PRE_RELEASES.get(_KEY_READERS.get(kind, _plain_key), "")
 
 
 def _key(kind: str, version: str) -> Key | None:
@@ -298,13 +303,13 @@ _MAVEN_NULL_VALUES: Final = frozenset(
 def _maven_key(text: str) -> Key | None:
     """Read the tokens of a version with the separators before them.
 
-    Maven's "null values" (`0`, `final`, `ga`) are left out before every hyphen and at the end.
+    Maven's "null values" (`0`, `final`, `ga`) are left out before every hyphen, before every word, and at the end.
     """
     if not re.fullmatch(r"[0-9A-Za-z][0-9A-Za-z._+-]*", text):
         return None
     parts: list[_VersionPart] = []
     for separator, token in _maven_tokens(text.lower()):
-        if separator == "-":
+        if separator == "-" or isinstance(token, str):  # `2.0.0.RC1` is `2-rc1`, and so older than `2.0.0`
             _drop_trailing_null_values(parts)
         parts.append(_maven_part(separator, token))
     _drop_trailing_null_values(parts)
@@ -364,3 +369,14 @@ _KEY_READERS: Final[Mapping[str, Callable[[str], Key | None]]] = {
     "maven": _maven_key,
     "gem": _gem_key,
 }
+_FIRST_PRE_RELEASES: Final[Mapping[Callable[[str], Key | None], str]] = {
+    _semver_key: "-0",
+    _go_key: "-0",
+    _python_key: ".dev0",
+    _debian_key: "~~",
+    _rpm_key: "~~",
+    _alpine_key: "_alpha",
+    _maven_key: "-alpha",
+    _gem_key: ".a",
+}
+"""The ending of the oldest pre-release, for the orders that have pre-releases."""

@@ -140,7 +140,7 @@ async def test_a_signer_by_fingerprint_or_by_the_claim_of_a_certificate(scene: S
         ("--package", "pkg:mvn/org.apache.logging.log4j/log4j-core"),
         ("--package", "pkg:maven/org.apache.logging.log4j:log4j-core:2.14.1"),
         ("--package", "pkg:npm/lodash<4.17.21"),
-        ("--package", "pkg:maven/org.apache.logging.log4j/log4j-core@2.x"),
+        ("--package", "pkg:maven/org.apache.logging.log4j/log4j-core@2.0.0-2.14.1"),
         ("--package", "log4j-core|xz"),
         ("--package", "CVE-2021-44228"),
         ("--license", "AGPL"),
