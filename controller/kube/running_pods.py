@@ -5,7 +5,7 @@ Re-verification uses them to check the images of running Pods again, against the
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import Any, Final
 
 from msgspec import Struct
@@ -56,7 +56,8 @@ class Pod(Struct, frozen=True):
         waiting: For a template, whether its workload has Pods to create, or is a CronJob that is not suspended.
         refusal: For a template, Sigward's last denial of a Pod, if the status of the workload quotes it.
         is_template: Whether this is a template, and not a real Pod.
-        images: Parallel to `subjects`: the image in spec and status; None for an image volume. Empty for a template.
+        images: Parallel to `subjects`: the image in spec and status; None for an image volume without a status.
+            Empty for a template.
         is_mirror: Whether it has the annotation of a mirror Pod. Users can forge that, so it must never relax a check.
     """
 
@@ -170,17 +171,18 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
         subjects = table.images(_POD_GROUP_AND_KIND, value, namespace)
     except SigwardError:
         return None
-    image_ids = _image_ids(value.get("status"))
+    image_ids, volume_image_ids = _image_ids(value.get("status")), _volume_image_ids(value.get("status"))
     is_mirror = mirror_pods.ANNOTATION in (metadata.get("annotations") or ())
     images: list[RunningImage | None] = []
     running_subjects: list[Subject] = []
     for subject in subjects:
-        if subject.volume is None:
-            image = read_image_id(subject.image, image_ids.get(subject.container, ""), is_mirror=is_mirror)
+        image_id = image_ids.get(subject.container, "") if subject.volume is None else volume_image_ids.get(subject.volume)
+        if image_id is not None:
+            image = read_image_id(subject.image, image_id, is_mirror=is_mirror)
             images.append(image)
             # The spec may name only a tag. `presumed_name` adds the digest that the kubelet reports, if there is one.
             running_subjects.append(replace(subject, image=image.presumed_name(is_mirror=is_mirror)))
-        else:  # an image volume has no container status
+        else:  # most clusters report no digest for an image volume
             images.append(None)
             running_subjects.append(subject)
     pod_itself = Regarding("v1", "Pod", name, namespace, _text(metadata, "uid"))
@@ -191,13 +193,31 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
 
 def _image_ids(status: Any) -> dict[str, str]:
     """Return the `imageID` of each container in a Pod's status, by the name of the container."""
+    return {_text(container, "name"): _text(container, "imageID") for container in _objects(status, *_STATUSES)}
+
+
+def _volume_image_ids(status: Any) -> dict[str, str]:
+    """Return the `imageRef` of each image volume that has one, by the name of the volume.
+
+    Kubelets report it from 1.35 on, as an alpha feature. It has the form of an `imageID`.
+    """
     image_ids = {}
-    for field in _STATUSES:
-        containers = status.get(field) if isinstance(status, dict) else None
-        for container in containers if isinstance(containers, list) else ():
-            if isinstance(container, dict):
-                image_ids[_text(container, "name")] = _text(container, "imageID")
+    for container in _objects(status, *_STATUSES):
+        for mount in _objects(container, "volumeMounts"):
+            match mount:
+                case {"name": str(name), "volumeStatus": {"image": {"imageRef": str(image_id)}}} if image_id:
+                    image_ids[name] = image_id
+                case _:
+                    pass
     return image_ids
+
+
+def _objects(value: Any, *lists: str) -> Iterator[dict[str, Any]]:
+    """Yield the objects in these lists of `value`. Anything of another type is skipped."""
+    for name in lists:
+        items = value.get(name) if isinstance(value, dict) else None
+        if isinstance(items, list):
+            yield from (item for item in items if isinstance(item, dict))
 
 
 def _text(value: Mapping[str, Any], name: str) -> str:

@@ -3,13 +3,14 @@ CVE-2025-52556, CVE-2026-39984).
 """
 
 import hashlib
+import json
 
 import pytest
 from cryptography import x509
 
 from controller.base.errors import Code, Reason, Refused
 from controller.base.parsing import der
-from tests.support.builders.evidence import IMAGE
+from tests.support.builders.evidence import IMAGE, statement
 from tests.support.signers.authorities import (
     CODE_SIGNING,
     T0,
@@ -20,7 +21,7 @@ from tests.support.signers.authorities import (
     certify,
 )
 from tests.support.signers.keys import signing_key
-from tests.support.signers.sigstore import NOW, PrivateSigstore, bundle_evidence
+from tests.support.signers.sigstore import NOW, STAMP, PrivateSigstore, attestation_layer, bundle_evidence, raw_signature
 from tests.support.signers.timestamps import TimestampAuthority, TimestampSpec, oid
 
 SIGSTORE = PrivateSigstore()
@@ -117,6 +118,20 @@ def test_a_timestamp_of_another_signature_is_rejected() -> None:
     reason = refusal(bundle_with(stamp=SIGSTORE.tsa.stamp(b"another signature")))
     assert reason.code is Code.TIMESTAMP_INVALID
     assert "another signature" in reason.message
+
+
+def test_the_timestamp_of_an_att_layer_covers_its_envelope_or_its_signature_and_nothing_else() -> None:
+    content = statement("https://example.com/review/v1")
+    stored, annotations = SIGSTORE.attest_layer(content)
+
+    def verify(stamped: bytes) -> int:
+        stamp = json.dumps({"SignedRFC3161Timestamp": b64(SIGSTORE.tsa.stamp(stamped))})
+        return len(SIGSTORE.authority().verify(attestation_layer(stored, annotations | {STAMP: stamp}), IMAGE, NOW))
+
+    assert verify(stored) == verify(raw_signature(json.loads(stored))) == 1
+    with pytest.raises(Refused) as caught:
+        verify(content)  # the content may be older than its signature
+    assert caught.value.reason.code is Code.TIMESTAMP_INVALID
 
 
 def test_a_timestamp_with_a_changed_time_is_rejected() -> None:

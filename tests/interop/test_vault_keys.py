@@ -117,6 +117,26 @@ async def test_a_signature_of_cosign_counts_until_its_version_is_disabled(
     assert await verify("release/1") == (1, "Revoked")
 
 
+@pytest.mark.parametrize(("major", "storage"), [(2, Storage.TAG), (3, Storage.BUNDLE)])
+async def test_the_refusal_of_an_ed25519_signature_of_cosign_names_its_cause(
+    vault: RunningVault,
+    registries: dict[Product, RunningRegistry],
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    major: int,
+    storage: Storage,
+) -> None:
+    variables = {"VAULT_ADDR": vault.address, "VAULT_TOKEN": "root", "VAULT_CACERT": str(vault.ca)}
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    host, key = registries[Product.REFERRERS].host, f"hashivault://edwards-{major}"
+    vault.call(f"transit/keys/edwards-{major}", type="ed25519")
+    image = push_image(Repository(host, f"vault/edwards-{major}"))
+    Cosign(major, tmp_path, **variables).sign(image.by_digest, KeyFiles(cast("Path", key), tmp_path), storage)
+    ran = await sigward("verify", image.by_digest, "--key", key, "--insecure-registry", host)
+    assert (ran.code, "(SignatureInvalid)" in ran.out, "an ECDSA or RSA key" in ran.out) == (1, True, True), ran.out
+
+
 @pytest.mark.parametrize("kind", ["ecdsa-p384", "ed25519", "rsa-2048"])
 async def test_a_replica_logs_in_and_leaves_no_token(vault: RunningVault, kind: str) -> None:
     vault.call(f"transit/keys/{kind}", type=kind)

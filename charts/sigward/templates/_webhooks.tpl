@@ -112,13 +112,17 @@ annotations:
   scope: Namespaced
 {{- end }}
 
+{{/*
+pods/dynamic is the planned subresource that adds containers to a running Pod (KEP-5972). An API server that has it refuses such a request
+if a webhook for Pods does not cover it. Other API servers ignore the rule.
+*/}}
 {{- define "sigward.validating" -}}
 - name: validate.sigward.dev
   {{- include "sigward.clientConfig" (list . "/validate") | nindent 2 }}
   failurePolicy: {{ .Values.webhook.failurePolicy }}
   timeoutSeconds: {{ .Values.webhook.timeoutSeconds }}
   rules:
-    {{- include "sigward.rule" (list "" "v1" (list "pods" "pods/ephemeralcontainers")) | nindent 4 }}
+    {{- include "sigward.rule" (list "" "v1" (list "pods" "pods/ephemeralcontainers" "pods/dynamic")) | nindent 4 }}
     {{- if .Values.webhook.workloads }}
     {{- include "sigward.rule" (list "" "v1" (list "podtemplates" "replicationcontrollers")) | nindent 4 }}
     {{- include "sigward.rule" (list "apps" "v1" (list "daemonsets" "deployments" "replicasets" "statefulsets")) | nindent 4 }}
@@ -165,7 +169,7 @@ annotations:
   reinvocationPolicy: IfNeeded
   timeoutSeconds: {{ .Values.pinning.timeoutSeconds }}
   rules:
-    {{- include "sigward.rule" (list "" "v1" (list "pods" "pods/ephemeralcontainers")) | nindent 4 }}
+    {{- include "sigward.rule" (list "" "v1" (list "pods" "pods/ephemeralcontainers" "pods/dynamic")) | nindent 4 }}
   namespaceSelector:
     {{- include "sigward.namespaceSelector" . | nindent 4 }}
   {{- with .Values.webhook.objectSelector }}

@@ -78,7 +78,7 @@ class Envelope(Struct, frozen=True, gc=False):
     """A decoded DSSE envelope. Its signatures cover `payload_type` and `payload`, joined by DSSE's encoding "PAE".
 
     `stored_sha256` is the SHA-256 of the stored envelope, if it is stored as a file of its own (cosign `.att`). Log entries
-    and timestamps of such an envelope contain this hash.
+    of such an envelope contain this hash, and its timestamps may.
     """
 
     payload_type: str

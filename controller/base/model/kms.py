@@ -16,6 +16,8 @@ _AWS_ID: Final = r"(?:mrk-[0-9a-f]{32}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{1
 _AWS_ALIAS: Final = r"alias/[\w/-]+"
 _AWS_ARN: Final = rf"arn:aws[a-z-]*:kms:(?P<region_or_host>[a-z0-9-]+):[0-9]{{12}}:(?:key/{_AWS_ID}|{_AWS_ALIAS})"
 _AZURE_DOMAINS: Final = r"(?:vault|managedhsm)\.(?:azure\.net|azure\.cn|usgovcloudapi\.net)"
+_TRANSIT_KEY: Final = r"(?P<key>\w(?:[\w.-]*\w)?)(?:/(?P<version>[1-9][0-9]*))?"
+"""A key of Vault or OpenBao. The version is an addition: cosign accepts none."""
 
 
 class _NameForm(Struct, frozen=True):
@@ -46,10 +48,16 @@ _FORMS_BY_SCHEME: Final = {
         description="azurekms://VAULT.vault.azure.net/KEY, optionally with /VERSION",
     ),
     "hashivault": _NameForm(
-        pattern=r"(?P<key>\w(?:[\w.-]*\w)?)(?:/(?P<version>[1-9][0-9]*))?",
+        pattern=_TRANSIT_KEY,
         description="hashivault://KEY, optionally with /VERSION; the setting kms.vault has the address",
     ),
+    "openbao": _NameForm(
+        pattern=_TRANSIT_KEY,
+        description="openbao://KEY, optionally with /VERSION; the setting kms.vault has the address",
+    ),
 }
+KMS_PREFIXES: Final = tuple(f"{scheme}://" for scheme in _FORMS_BY_SCHEME)
+"""A text that starts with one of these is the name of a key in a KMS, in a policy, a flag or an imported file."""
 
 
 class KmsKeyName(Struct, frozen=True, order=True):
@@ -57,7 +65,7 @@ class KmsKeyName(Struct, frozen=True, order=True):
 
     Attributes:
         uri: The name as the policy spells it.
-        scheme: `awskms`, `gcpkms`, `azurekms` or `hashivault`.
+        scheme: `awskms`, `gcpkms`, `azurekms`, `hashivault` or `openbao`. The last two mean the same.
         key: The name of the key in its service.
         version: The version of the key; empty for the version that signs at present.
         region_or_host: The region in an ARN, or the host of an Azure vault; otherwise empty.
@@ -79,7 +87,7 @@ class KmsKeyName(Struct, frozen=True, order=True):
         scheme, _, rest = uri.partition("://")
         form = _FORMS_BY_SCHEME.get(scheme)
         if form is None:
-            raise _invalid_name(uri, expected="awskms://, gcpkms://, azurekms:// or hashivault://")
+            raise _invalid_name(uri, expected=f"a name that starts with {', '.join(KMS_PREFIXES)}")
         match = re.fullmatch(form.pattern, rest, re.ASCII)
         if match is None:
             raise _invalid_name(uri, expected=form.description)

@@ -11,7 +11,7 @@ _VaultPath = Annotated[str, StringConstraints(max_length=253, pattern=r"^\w[-.\w
 
 
 class VaultSettings(SettingsPart):
-    """The Vault server for `hashivault://`. `VAULT_ADDR` with `VAULT_TOKEN` in the environment takes precedence."""
+    """The Vault or OpenBao server. An address with a token in the environment takes precedence."""
 
     address: str = Field(pattern=r"^https://[^\s@?#]+$", description="Address of Vault, with `https://`.")
     role: str = Field(min_length=1, description="Role with which Sigward's ServiceAccounts log in.")
@@ -33,4 +33,4 @@ class KmsSettings(SettingsPart):
     max_stale: Seconds = Field(
         default=86400.0, description="Time after a failed refresh for which the last key still counts, until one succeeds."
     )
-    vault: VaultSettings | None = Field(default=None, description="The Vault server for `hashivault://`.")
+    vault: VaultSettings | None = Field(default=None, description="The server for `hashivault://` and `openbao://`.")

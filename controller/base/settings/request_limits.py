@@ -88,6 +88,9 @@ class RequestLimits(SettingsPart):
     error_body_bytes: int = Field(default=16 * KIB, description="Bytes read from a registry's error response.")
     tokens: int = Field(default=4096, description="Registry tokens in the cache.")
     token_bytes: int = Field(default=64 * KIB, description="Size of a response of a token service.")
+    vault_key_bytes: int = Field(
+        default=4 * MIB, description="Size of a key's description in Vault, which has up to 1 KiB for each version."
+    )
     cloud_login_timeout: Seconds = Field(default=5.0, description="Time of a login with a cloud identity.")
     cloud_login_pause: Seconds = Field(default=2.0, description="Pause before a failed or refused cloud login is repeated.")
 

@@ -15,6 +15,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
+from controller.base.model.kms import KMS_PREFIXES, KmsKeyName
 from controller.base.parsing import text_files
 from controller.base.settings import Limits
 from controller.cli.inputs.files import read_file, read_root_documents, read_root_json
@@ -28,7 +29,7 @@ NAME: Final = "command-line"
 SIGNED: Final = "signed"
 """The name of the signature requirement."""
 _INVALID_IN_NAME: Final = re.compile(r"[^a-z0-9-]+")
-_KEY_REFERENCE: Final = re.compile(r"(?:awskms|azurekms|gcpkms|hashivault|k8s|env|gitlab|pkcs11|https?):")
+_KEY_REFERENCE: Final = re.compile(r"(?:awskms|azurekms|gcpkms|hashivault|openbao|k8s|env|gitlab|pkcs11|https?):")
 _KEY_BLOCK: Final = re.compile(rb"^[ \t]*-----BEGIN PUBLIC KEY-----[A-Za-z0-9+/=\s]+-----END PUBLIC KEY-----", re.MULTILINE)
 _KEY_NAME_LENGTH: Final = 40
 _POLICY_NAME_LENGTH: Final = 200
@@ -74,6 +75,7 @@ class FlagPolicy(Struct, frozen=True):
 
     Attributes:
         keys: Public keys.
+        kms_keys: Further keys, which are in a KMS.
         identity: The signer, if there are no keys.
         threshold: How many of the keys must have signed.
         annotations: Annotations that the signature must contain.
@@ -82,6 +84,7 @@ class FlagPolicy(Struct, frozen=True):
     """
 
     keys: tuple[FlagKey, ...] = ()
+    kms_keys: tuple[KmsKeyName, ...] = ()
     identity: FlagIdentity | None = None
     threshold: int = 1
     annotations: Mapping[str, str] | None = None
@@ -107,7 +110,7 @@ class FlagPolicy(Struct, frozen=True):
         return (*self._trust_roots(), policy)
 
     def _check_threshold(self) -> None:
-        distinct_keys = {parse(key.pem.encode()).spki_sha256 for key in self.keys}
+        distinct_keys = {parse(key.pem.encode()).spki_sha256 for key in self.keys} | {key.uri for key in self.kms_keys}
         signers = len(distinct_keys) if distinct_keys else 1  # without keys, the identity is the only signer
         if not 1 <= self.threshold <= signers:
             expected = f"1 to {signers}, the number of different keys" if signers > 1 else "1, or more keys"
@@ -120,11 +123,13 @@ class FlagPolicy(Struct, frozen=True):
         if self.identity:
             return _keyless_authorities(self.identity)
         authorities: dict[str, dict[str, Any]] = {}
-        for key in self.keys:
-            name, number = key.name, 2
+        named_keys = [(key.name, {"pem": key.pem}) for key in self.keys]
+        named_keys += [(_key_name(key.key.rpartition("/")[2]), {"kms": key.uri}) for key in self.kms_keys]
+        for key_name, key in named_keys:
+            name, number = key_name, 2
             while name in authorities:
-                name, number = f"{key.name}-{number}", number + 1
-            authorities[name] = {"name": name, "keys": [{"pem": key.pem}]}
+                name, number = f"{key_name}-{number}", number + 1
+            authorities[name] = {"name": name, "keys": [key]}
         return list(authorities.values())
 
     def _requirements(self, authority_names: list[str]) -> list[dict[str, Any]]:
@@ -174,6 +179,19 @@ def policy_name(images: Sequence[str]) -> str:
     """Return a name made of the images, so that policies for different images get different names."""
     names = (_INVALID_IN_NAME.sub("-", image.lower()).strip("-") for image in sorted(set(images)))
     return "-and-".join(names)[:_POLICY_NAME_LENGTH].strip("-") or NAME
+
+
+def read_key_flags(values: Sequence[str]) -> tuple[tuple[FlagKey, ...], tuple[KmsKeyName, ...]]:
+    """Return the keys in the files that `--key` names, and the names of keys in a KMS.
+
+    As in cosign, the name of a key in a KMS never stands for a file, which could otherwise replace the key.
+
+    Raises:
+        Invalid: For the reasons that `read_keys` and `KmsKeyName.parse` list.
+    """
+    files = [Path(value) for value in values if not value.startswith(KMS_PREFIXES)]
+    names = [KmsKeyName.parse(value) for value in values if value.startswith(KMS_PREFIXES)]
+    return tuple(key for path in files for key in read_keys(path)), tuple(names)
 
 
 def read_key(path: Path) -> FlagKey:
@@ -227,8 +245,11 @@ def parse_key(content: bytes, path: Path) -> FlagKey:
     der = unwrap(content, str(path), FIELD_MAX_BYTES)
     lines = textwrap.wrap(base64.b64encode(der).decode(), 64)
     pem = "\n".join(["-----BEGIN PUBLIC KEY-----", *lines, "-----END PUBLIC KEY-----", ""])
-    name = _INVALID_IN_NAME.sub("-", path.stem.lower()).strip("-")[:_KEY_NAME_LENGTH].strip("-")
-    return FlagKey(name or "key", pem)
+    return FlagKey(_key_name(path.stem), pem)
+
+
+def _key_name(text: str) -> str:
+    return _INVALID_IN_NAME.sub("-", text.lower()).strip("-")[:_KEY_NAME_LENGTH].strip("-") or "key"
 
 
 def built_in_root(name: str, limits: Limits) -> Root:

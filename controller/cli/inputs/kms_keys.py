@@ -8,7 +8,7 @@ from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
-from controller.base.errors import Undecided
+from controller.base.errors import Code, Undecided
 from controller.base.model.kms import KmsAnswer, KmsKeyName
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -51,7 +51,8 @@ class CommandKmsKeys:
             try:
                 self.answers[name.uri] = await client.fetch(name)
             except Undecided as error:
-                self.answers[name.uri] = replace(error.reason, advice=_ADVICE)
+                is_too_long = error.reason.code is Code.LIMIT_EXCEEDED
+                self.answers[name.uri] = error.reason if is_too_long else replace(error.reason, advice=_ADVICE)
 
         try:
             await asyncio.gather(*map(fetch, names))

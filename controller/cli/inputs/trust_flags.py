@@ -11,7 +11,7 @@ from typing import Final
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Limits
-from controller.cli.inputs.flag_policy import FlagIdentity, FlagPolicy, built_in_root, read_keys, read_roots
+from controller.cli.inputs.flag_policy import FlagIdentity, FlagPolicy, built_in_root, read_key_flags, read_roots
 from controller.cli.inputs.options import add_kubeconfig
 from controller.cli.output.messages import note
 from controller.verify import roots
@@ -32,9 +32,8 @@ def add_trust(parser: argparse.ArgumentParser) -> None:
     signers.add_argument(
         "--key",
         action="append",
-        type=Path,
-        metavar="FILE",
-        help="public keys (PEM or DER); may be repeated, see --threshold",
+        metavar="FILE|KMS",
+        help="public keys (PEM or DER), or a key in a KMS as for cosign; may be repeated, see --threshold",
     )
     signers.add_argument(
         "--policy",
@@ -106,8 +105,10 @@ def read_flag_policy(arguments: argparse.Namespace, limits: Limits) -> FlagPolic
         raise Invalid(Code.INVALID_POLICY, NO_SIGNER, expected=expected, found="none of them")
 
     annotations = _read_annotations(arguments)
+    keys, kms_keys = read_key_flags(arguments.key or ())
     return FlagPolicy(
-        keys=tuple(key for path in arguments.key or () for key in read_keys(path)),
+        keys=keys,
+        kms_keys=kms_keys,
         identity=_read_identity(arguments, limits) if identity_flag else None,
         threshold=1 if arguments.threshold is None else arguments.threshold,
         annotations=annotations,

@@ -309,7 +309,7 @@ def _depends_on_status(pod: Pod, reports: Sequence[Report]) -> bool:
     # A generation above 1 means that the spec was edited. The status may then still name the image from before the edit.
     was_changed = (pod.generation or 1) > 1
     for image, report in zip(pod.images, reports, strict=False):
-        # An image volume (None) has no container status. The digest of an image that no policy matches does not matter.
+        # None is an image volume without a status. The digest of an image that no policy matches does not matter.
         if image is None or not report.policies:
             continue
         if pod.is_mirror:  # the API's copy of a static Pod: the kubelet does not run this spec, so only the status counts

@@ -52,7 +52,7 @@ class RunningDigests:
         """
         corrected_reports = list(reports)
         for index, (subject, image, report) in enumerate(zip(pod.subjects, pod.images, reports, strict=False)):
-            # Nothing to correct for an image volume (None), an unreadable name, or an image that no policy matches.
+            # Nothing to correct for a volume without a status (None), an unreadable name, or an unmatched image.
             if image is None or report.reference is None or not report.policies:
                 continue
             repository = report.reference.repository

@@ -64,9 +64,9 @@ class Key(Part):
     kms: Url | None = Field(
         default=None,
         description=(
-            "A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`, `azurekms://` or "
-            "`hashivault://`. Its public key is refreshed in the background, and does not count while it is disabled. "
-            "Not in a TrustPolicy."
+            "A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`, `azurekms://`, "
+            "`hashivault://` or `openbao://`. Its public key is refreshed in the background, and does not count while it "
+            "is disabled. Not in a TrustPolicy."
         ),
     )
     not_before: Time | None = Field(

@@ -8,6 +8,7 @@ from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from controller.base.errors import Code, Reason
+from controller.base.settings import Limits
 from controller.base.settings.kms import KmsSettings
 from controller.registry.auth.cloud.services import IdentityServices
 from controller.registry.auth.cloud.tokens import Tokens
@@ -26,6 +27,7 @@ class KmsAccess:
     settings: KmsSettings
     services: IdentityServices
     tokens: Tokens
+    limits: Limits
 
 
 def to_pem(key: PublicKeyTypes) -> str:

@@ -45,7 +45,8 @@ async def fetch_from_azure(name: KmsKeyName, access: KmsAccess) -> KmsAnswer:
     if "KeyDisabled" in error_names(answer):
         return DisabledKey()
     # `check` returns the body of a successful answer. Otherwise it raises an error, which may name the required role.
-    document = json.loads(check(answer, f"the role Key Vault Reader for {account.name}", WHAT))
+    role = "Managed HSM Crypto Auditor" if ".managedhsm." in vault_host else "Key Vault Reader"
+    document = json.loads(check(answer, f"the role {role} for {account.name}", WHAT))
     if document["attributes"]["enabled"] is not True:
         return DisabledKey()
     return _read_key(document["key"])

@@ -22,6 +22,7 @@ _FETCHERS_BY_SCHEME: Final = {
     "gcpkms": fetch_from_google,
     "azurekms": fetch_from_azure,
     "hashivault": fetch_from_vault,
+    "openbao": fetch_from_vault,
 }
 _MAX_CONCURRENT_FETCHES: Final = 8
 _GIVE_ACCESS: Final = "ask the platform team to let Sigward read this key"
@@ -32,7 +33,9 @@ class KmsClient:
     """Fetches public keys. It sends nothing to be signed or verified."""
 
     def __init__(self, settings: Settings) -> None:
-        self._access = KmsAccess(os.environ, settings.kms, IdentityServices(settings), Tokens(settings.limits))
+        self._access = KmsAccess(
+            os.environ, settings.kms, IdentityServices(settings), Tokens(settings.limits), settings.limits
+        )
         self._queue = asyncio.Semaphore(_MAX_CONCURRENT_FETCHES)
 
     async def fetch(self, name: KmsKeyName) -> KmsAnswer:
@@ -41,13 +44,15 @@ class KmsClient:
         The caller replaces its cached key with any of these answers. After an exception, it may keep the cached key.
 
         Raises:
-            Undecided: `KeyUnavailable` if the service said nothing about the key.
+            Undecided: `KeyUnavailable` if the service said nothing about the key. `LimitExceeded` if its answer is too long.
         """
         try:
             async with self._queue:
                 return await _FETCHERS_BY_SCHEME[name.scheme](name, self._access)
         except Undecided as error:
             reason = error.reason
+            if reason.code is Code.LIMIT_EXCEEDED:
+                raise
             failure = Undecided(Code.KEY_UNAVAILABLE, reason.message, expected=reason.expected, found=reason.found)
             raise failure.advising(_GIVE_ACCESS if reason.code is Code.UNAUTHORIZED else _TRY_AGAIN) from None
         except (ValueError, LookupError, TypeError, AttributeError, RecursionError, UnsupportedAlgorithm):

@@ -12,6 +12,7 @@ import re
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from controller.base.model.kms import KMS_PREFIXES
 from controller.tools.importers import signers
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, Translation, UntranslatableError
@@ -19,7 +20,7 @@ from controller.tools.importers.translation import Draft, Json, Translation, Unt
 
 def kms_key(run: Translation, draft: Draft, node: Node, text: str) -> list[Json]:
     """Return the `keys` for the name of a key in a KMS; otherwise an empty list."""
-    if not re.match(r"(awskms|gcpkms|azurekms|hashivault)://", text):
+    if not text.startswith(KMS_PREFIXES):
         return []
     # A draft with a namespace becomes a TrustPolicy, which may not name a KMS. `{{` starts a variable of Kyverno.
     if draft.namespace or "{{" in text:

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import NameOID
 
 from controller.base.errors import Invalid
-from controller.base.model.kms import KmsKeyName
+from controller.base.model.kms import KMS_PREFIXES, KmsKeyName
 from controller.base.parsing import text_files
 from controller.tools.importers.output import policy_problem, resource
 from controller.tools.importers.scopes import across_segments, glob_regex
@@ -47,7 +47,7 @@ def as_text(content: bytes) -> str:
 
 def public_keys(run: Translation, node: Node, text: str) -> list[Json]:
     """Return the `keys` for PEM text, for the name of a key in a KMS, or for cosign's `k8s://NAMESPACE/SECRET`."""
-    if re.match(r"(awskms|gcpkms|azurekms|hashivault)://", text.strip()):
+    if text.strip().startswith(KMS_PREFIXES):
         return [kms_key(run, node, text.strip())]
     if match := re.fullmatch(r"k8s://([^/]+)/([^/]+)", text.strip()):
         return [secret_key(run, node, match[1], match[2])]

@@ -33,7 +33,7 @@ from controller.verify.transparency import proofs, sct
 from controller.verify.transparency.log import VerifiedSignature
 from controller.verify.transparency.proofs import Proofs
 
-_CHECKS_VERSION: Final = "keyless 5"
+_CHECKS_VERSION: Final = "keyless 6"
 """Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _FORMATS: Final = frozenset({Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})

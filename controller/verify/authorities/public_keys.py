@@ -37,7 +37,7 @@ else:
     proofs = on_demand.module("controller.verify.transparency.proofs")
 
 
-_CHECKS_VERSION: Final = "keyed 5"
+_CHECKS_VERSION: Final = "keyed 6"
 """Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _FORMATS: Final = frozenset({Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
@@ -251,6 +251,12 @@ class KeyedAuthority:
         if other_image and self._find_signers(evidence, other_image.message):
             reason = "the message signature is about another image"
             return Refused(Code.WRONG_DIGEST, reason, expected=other_image.expected, found=other_image.found)
+        if vault_key := self._find_signer_of_digest(evidence, message):
+            reason = (
+                f"key {vault_key.key.fingerprint} signed the SHA-256 of the content, as cosign does with Ed25519 in Vault"
+            )
+            error = Refused(Code.SIGNATURE_INVALID, reason, expected="an Ed25519 signature of the content itself")
+            return error.advising("sign with an ECDSA or RSA key of Vault, and have the policy trust that key")
         for _, hint in _signatures_and_hints(evidence):
             hinted_key = self._by_hint.get(hint)
             if hinted_key:
@@ -258,6 +264,21 @@ class KeyedAuthority:
                 return Refused(Code.SIGNATURE_INVALID, reason, expected=self._listed_fingerprints)
         reason = "no trusted key made this signature"
         return Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=describe_signer(evidence))
+
+    def _find_signer_of_digest(self, evidence: Evidence, message: Message) -> NamedKey | None:
+        """Return the Ed25519 key that signed the 32 bytes of the message's SHA-256, and not the message.
+
+        This serves only to explain a refusal. To accept such a signature would be unsafe: every file of 32 bytes that the
+        key has signed would then stand for the content with this hash. Only the first signature is tried.
+        """
+        ed25519_keys = [trusted_key for trusted_key in self._keys if trusted_key.key.algorithm == "Ed25519"]
+        signatures = _signatures_and_hints(evidence)
+        if not ed25519_keys or not signatures or (digest := message.digest("sha256")) is None:
+            return None
+        signature, _ = signatures[0]
+        return next(
+            (trusted_key for trusted_key in ed25519_keys if trusted_key.key.verifies(signature, Message(digest))), None
+        )
 
 
 def _for_all_signers(errors: Sequence[Refused]) -> Refused:

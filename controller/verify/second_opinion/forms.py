@@ -8,6 +8,7 @@ Evidence that lacks something that the authority requires, such as a log entry, 
 refused it, and the library must get the chance to disagree.
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 from cryptography import x509
@@ -16,9 +17,12 @@ from controller.base.errors import Refused
 from controller.base.model.evidence import Envelope, Evidence, Format, LogEntry, Material, MessageSignature
 from controller.base.model.reference import Digest
 from controller.base.parsing import der
+from controller.base.settings import Limits
 from controller.verify import certificates
 from controller.verify.authorities.keyless import KeylessTrust
-from controller.verify.roots import TrustedRoot
+from controller.verify.formats import timestamp as timestamp_format
+from controller.verify.roots import RootAuthority, TrustedRoot
+from controller.verify.transparency.timestamp_authority import is_stated_signer
 
 # The kinds and versions of log entries that the library can check, for DSSE envelopes and for message signatures.
 _ENTRIES_FOR_ENVELOPES: Final = frozenset({("dsse", "0.0.1"), ("hashedrekord", "0.0.2")})
@@ -92,6 +96,31 @@ def _unsupported_in_timestamps(material: Material, trust: KeylessTrust) -> str:
         return "a bundle with the same timestamp twice"
     if any(map(_is_bare_token, timestamps)):
         return "a timestamp token without its response"
+    if any(isinstance(entry, LogEntry) and entry.signed_entry_timestamp for entry in material.log_entries):
+        return ""  # the library skips a timestamp that it cannot verify, and takes the time from the log
+    features = [
+        _unsupported_in_authority(token, authority)
+        for token in _read_tokens(timestamps)
+        for authority in trust.root.timestamp_authorities
+        if authority.chain[0].is_authority or is_stated_signer(token, authority.chain[0])
+    ]
+    return features[0] if features and all(features) else ""  # one usable timestamp is enough
+
+
+def _read_tokens(timestamps: Sequence[bytes]) -> list[timestamp_format.TimestampToken]:
+    """Parse the timestamps. Return none if one is malformed, so that the library can disagree."""
+    try:
+        return [timestamp_format.read(timestamp, Limits()) for timestamp in timestamps]
+    except Refused:
+        return []
+
+
+def _unsupported_in_authority(token: timestamp_format.TimestampToken, authority: RootAuthority) -> str:
+    """Describe why the library cannot use this authority for a timestamp (its `_verify_signed_timestamp`)."""
+    if authority.chain[0].is_authority or len(authority.chain) == 1:
+        return "a timestamp authority that the trusted root does not list with its signing certificate and its CA"
+    if token.time == authority.window.end:
+        return "a timestamp at the very end of its authority's validity"
     return ""
 
 

@@ -129,12 +129,6 @@ def _check_timestamps(
 ) -> tuple[list[VerifiedTimestamp], Refused | None]:
     """Return the timestamps of known authorities, and the error for the first timestamp of an unknown authority."""
     content = signature.content
-    # A timestamp usually covers the signature. For a cosign `.att`, it covers the envelope's bytes as the registry stores
-    # them; only then is their hash (`stored_sha256`) known.
-    if isinstance(content, Envelope) and content.stored_sha256:
-        timestamped_message = Message(raw=None, digests={"sha256": content.stored_sha256})
-    else:
-        timestamped_message = Message(signature.signature)
     # `by_file_tool` marks a file signature made outside Sigstore, as by openssl. Its timestamp may be in BER, not only DER.
     allow_ber = isinstance(content, MessageSignature) and content.by_file_tool
 
@@ -143,13 +137,25 @@ def _check_timestamps(
     for raw in material.timestamps:
         try:
             token = timestamp.read(raw, limits, allow_ber=allow_ber)
-            timestamps.append(timestamp_authority.check(token, timestamped_message, root, limits))
+            timestamps.append(timestamp_authority.check(token, _timestamped_message(token, signature), root, limits))
         except Refused as error:
             if error.reason.code not in _UNTRUSTED_CODES:
                 raise
             if unknown_tsa_error is None:
                 unknown_tsa_error = error
     return timestamps, unknown_tsa_error
+
+
+def _timestamped_message(token: timestamp.TimestampToken, signature: VerifiedSignature) -> Message:
+    """Return the bytes that a timestamp must cover: the signature, or the stored envelope that contains it.
+
+    For a `.att`, cosign before 3.1 timestamps the envelope as the registry stores it, and later versions timestamp the
+    signature (sigstore/cosign, cmd/cosign/cli/attest/attest.go). Both prove that the signature existed.
+    """
+    content = signature.content
+    if isinstance(content, Envelope) and content.stored_sha256 and token.imprint.value == content.stored_sha256:
+        return Message(raw=None, digests={"sha256": content.stored_sha256})
+    return Message(signature.signature)
 
 
 def revocable_ids(logs: Iterable[Log]) -> frozenset[str]:

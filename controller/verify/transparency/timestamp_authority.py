@@ -103,18 +103,18 @@ def _find_signers(
     inside the timestamp (CVE-2026-33753). If the trusted root lists only CAs, a certificate inside the timestamp may chain
     to them.
     """
-    stated_signers = tuple(certificate for certificate in supplied if _is_stated_signer(stamp, certificate))
+    stated_signers = tuple(certificate for certificate in supplied if is_stated_signer(stamp, certificate))
     for authority in root.timestamp_authorities:
         lowest_certificate = authority.chain[0]
         lists_only_cas = lowest_certificate.is_authority
         if lists_only_cas:
             for chain in certificate_chain.find(stated_signers, authority, supplied, limit=limits.certificates_per_chain):
                 yield authority, chain
-        elif _is_stated_signer(stamp, lowest_certificate):
+        elif is_stated_signer(stamp, lowest_certificate):
             yield authority, authority.chain
 
 
-def _is_stated_signer(stamp: TimestampToken, certificate: Certificate) -> bool:
+def is_stated_signer(stamp: TimestampToken, certificate: Certificate) -> bool:
     """Return whether the timestamp names `certificate` as its signer (RFC 5652 section 5.3)."""
     signer_id, parsed = stamp.signer, certificate.parsed
     if signer_id.key_identifier:

@@ -56,7 +56,7 @@ async def test_an_image_with_attestations_only(
     [
         ("verify 127.0.0.1:1/web --insecure-ignore-tlog=true", "--key needs no transparency log"),
         ("verify 127.0.0.1:1/web --allow-http-registry", "use --insecure-registry HOST"),
-        ("verify 127.0.0.1:1/web --key awskms:///alias/release", "cosign public-key"),
+        ("verify 127.0.0.1:1/web --key k8s://shop/release", "cosign public-key"),
         ("verify-blob tool.txt", "use verify-bundle"),
     ],
 )

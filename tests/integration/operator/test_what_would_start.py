@@ -149,6 +149,24 @@ async def test_the_digest_of_a_platform_stands_for_its_signed_index(
         await until(lambda: status_of(api).get("images") == {"passing": 1, "failing": 0, "undecided": 0})
 
 
+@pytest.mark.parametrize("mounts_signed", [False, True])
+async def test_an_image_volume_is_verified_with_the_digest_that_is_mounted(
+    api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signer: Signer, *, mounts_signed: bool
+) -> None:
+    mounted, tagged = (images.image("shop/model", "1", content=content) for content in (b"before", b"after"))
+    signer.sign(mounted if mounts_signed else tagged, RELEASE)
+    program = images.image("shop/web", "1")
+    signer.sign(program, RELEASE)
+    pod = running_pod("web-1-a", pinned(program))
+    pod["spec"]["volumes"] = [{"name": "model", "image": {"reference": str(tagged.reference)}}]
+    mount = {"name": "model", "volumeStatus": {"image": {"imageRef": str(mounted.pinned)}}}
+    pod["status"]["containerStatuses"] = [{"name": "c0", "imageID": str(program.pinned), "volumeMounts": [mount]}]
+    api.put("pods", pod)
+    expected = {"passing": 2, "failing": 0} if mounts_signed else {"passing": 1, "failing": 1}
+    async with operating(api, tmp_path, settings):
+        await until(lambda: status_of(api).get("images") == expected | {"undecided": 0})
+
+
 async def test_a_revoked_digest_is_listed_even_if_a_signed_index_has_the_same_content(
     api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder, signer: Signer
 ) -> None:

@@ -109,15 +109,18 @@ class TestWebhooks:
     def test_the_webhook_receives_every_built_in_kind_with_images(self) -> None:
         rules = webhooks()["validate.sigward.dev"]["rules"]
         asked = {(group, name) for rule in rules for group in rule["apiGroups"] for name in rule["resources"]}
-        assert asked == {(group, f"{kind.lower()}s") for group, kind in BUILT_IN} | {("", "pods/ephemeralcontainers")}
+        assert asked == {(group, f"{kind.lower()}s") for group, kind in BUILT_IN} | {
+            ("", "pods/ephemeralcontainers"),
+            ("", "pods/dynamic"),
+        }
         for webhook in webhooks().values():
             assert all(set(rule["operations"]) == {"CREATE", "UPDATE"} for rule in webhook["rules"])
             assert webhook["matchPolicy"] == "Equivalent"
             assert webhook["sideEffects"] == "NoneOnDryRun", "refusals are Events and notifications"
         pinned = webhooks()["mutate.sigward.dev"]["rules"]
-        assert [rule["resources"] for rule in pinned] == [["pods", "pods/ephemeralcontainers"]]
+        assert [rule["resources"] for rule in pinned] == [["pods", "pods/ephemeralcontainers", "pods/dynamic"]]
         fewer = webhooks({"webhook": {"workloads": False}})["validate.sigward.dev"]["rules"]
-        assert [rule["resources"] for rule in fewer] == [["pods", "pods/ephemeralcontainers"]]
+        assert [rule["resources"] for rule in fewer] == [["pods", "pods/ephemeralcontainers", "pods/dynamic"]]
 
     def test_the_webhook_receives_the_custom_kinds_of_the_values(self) -> None:
         values = {"webhook": {"customKinds": [ROLLOUTS]}, "settings": {"imagePaths": [ROLLOUT]}}

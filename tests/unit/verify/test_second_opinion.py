@@ -13,8 +13,9 @@ from controller.tools.demo.signing_keys import KeyType
 from controller.verify import roots, second_opinion
 from controller.verify.second_opinion import library
 from tests.support.builders.evidence import IMAGE, MANIFEST
-from tests.support.signers.authorities import CertificateLog, Identity
-from tests.support.signers.sigstore import NOW, PrivateSigstore, bundle_evidence, trusted
+from tests.support.signers.authorities import T0, CertificateLog, Identity
+from tests.support.signers.sigstore import NOW, PrivateSigstore, bundle_evidence, certificates, trusted, written
+from tests.support.signers.timestamps import TimestampSpec
 
 SIGSTORE = PrivateSigstore()
 Document = dict[str, Any]
@@ -95,6 +96,28 @@ def test_kinds_of_identities(name: x509.GeneralName, result: str) -> None:
 def test_a_root_without_certificate_logs_is_unsupported() -> None:
     found = opinion(SIGSTORE.sign_statement(), document=SIGSTORE.document() | {"ctlogs": []})
     assert found == Opinion(Agreement.UNCHECKED, "a trusted root without a certificate transparency log")
+
+
+@pytest.mark.parametrize(
+    ("changes", "words"),
+    [
+        ({"certChain": certificates(SIGSTORE.tsa.signer.der)}, "its signing certificate and its CA"),
+        ({"certChain": certificates(SIGSTORE.tsa.root.der)}, "its signing certificate and its CA"),
+        ({"validFor": {"start": written(T0 - 60), "end": written(T0 + 1)}}, "the very end"),
+    ],
+)
+def test_a_timestamp_authority_that_the_library_skips_is_no_disagreement(changes: Document, words: str) -> None:
+    root, stamp_spec = SIGSTORE.document(), TimestampSpec(embedded=[SIGSTORE.tsa.signer.der])
+    (usual,) = root["timestampAuthorities"]
+    root["timestampAuthorities"] = [usual | changes]
+    only_timestamp = SIGSTORE.sign_statement(["hashedrekord 2"], stamps=1, stamp_spec=stamp_spec)
+    found = opinion(only_timestamp, document=root)
+    assert found
+    assert (found.result, words in str(found)) == (Agreement.UNCHECKED, True)
+    # The library is still asked if it has another proof of the time.
+    assert opinion(SIGSTORE.sign_statement(stamps=1, stamp_spec=stamp_spec), document=root) == Opinion(Agreement.AGREED)
+    root["timestampAuthorities"].append(usual)
+    assert opinion(only_timestamp, document=root) == Opinion(Agreement.AGREED)
 
 
 def test_optional_members_of_a_root_cause_no_disagreement() -> None:

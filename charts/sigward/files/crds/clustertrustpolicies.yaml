@@ -405,8 +405,8 @@ spec:
                               reason: FieldValueRequired
                           kms:
                             description: 'A key in a key management service, named as for cosign: `awskms://`, `gcpkms://`,
-                              `azurekms://` or `hashivault://`. Its public key is refreshed in the background, and does not
-                              count while it is disabled. Not in a TrustPolicy.'
+                              `azurekms://`, `hashivault://` or `openbao://`. Its public key is refreshed in the background,
+                              and does not count while it is disabled. Not in a TrustPolicy.'
                             type: string
                             minLength: 1
                             maxLength: 2048

@@ -89,6 +89,7 @@ class IdentityServices:
         local: bool = False,
         ca_bundle: str | None = None,
         what: str = WHAT,
+        max_bytes: int | None = None,
     ) -> Answer:
         """Send a GET, or a POST of `body`, and return the answer with any status.
 
@@ -101,6 +102,8 @@ class IdentityServices:
             local: Whether the service runs on the node, so that no proxy is used for it.
             ca_bundle: The CAs of the service (PEM), in place of the system's.
             what: The purpose, for error messages.
+            max_bytes: Replaces `limits.tokenBytes`. A longer answer is cut after this size and returned, so the caller
+                must compare its length.
 
         Raises:
             Undecided: `Unreachable` without an answer. `Unauthorized` if the answer is too long, as for any unusable answer.
@@ -116,17 +119,26 @@ class IdentityServices:
                 for attempt in range(limits.retries + 1):
                     if attempt > 0:
                         await asyncio.sleep(limits.retry_base * 2**attempt)
-                    answer = await self._send(url, headers, body, proxy, ca_bundle)
+                    answer = await self._send(
+                        url, headers, body, proxy, ca_bundle, max_bytes=max_bytes or limits.token_bytes
+                    )
                     if isinstance(answer, Answer) and not _is_worth_repeating(answer, local=local):
                         break
         if isinstance(answer, _NoAnswer):
             raise unreachable(what, host_and_port(url), answer.reason)
-        if len(answer.body) > limits.token_bytes:
+        if max_bytes is None and len(answer.body) > limits.token_bytes:
             raise Undecided(Code.UNAUTHORIZED, f"{what}: the answer of {answer.host} is over limits.tokenBytes")
         return answer
 
     async def _send(
-        self, url: URL, headers: Mapping[str, str] | None, body: object, proxy: URL | None, ca_bundle: str | None
+        self,
+        url: URL,
+        headers: Mapping[str, str] | None,
+        body: object,
+        proxy: URL | None,
+        ca_bundle: str | None,
+        *,
+        max_bytes: int,
     ) -> Answer | _NoAnswer:
         """Return the answer, or the reason why the connection failed."""
         self._session = self._session or ClientSession(
@@ -143,7 +155,7 @@ class IdentityServices:
             async with self._session.request(
                 "POST" if body else "GET", url, headers=headers, data=body, proxy=proxy, ssl=tls, allow_redirects=False
             ) as response:
-                return Answer(response.status, response.headers, await read_body(response, self._limits.token_bytes), url)
+                return Answer(response.status, response.headers, await read_body(response, max_bytes), url)
         except TimeoutError:  # ends the attempts in `ask`; if it were caught as an `OSError` below, `ask` would retry
             raise
         except ClientHttpProxyError as error:

@@ -247,7 +247,7 @@ spec:
         helm.sh/chart: sigward-VERSION
       annotations:
         checksum/settings: c07bec823b9ada06424a0cb936adc6ae30b9d05437ea78d7106870a2464e768a
-        checksum/webhooks: 44dd85f8d99ca60d98d26a4bf019f4e36a6ca982aa9c15c52247d9853cd038f2
+        checksum/webhooks: 9f9825f502699d22a4aa55c49e1d1fde85be2bc8251d651ba4313d9912bedf37
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: sigward-operator
@@ -569,6 +569,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
           - apiGroups: [""]
@@ -647,6 +648,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
         namespaceSelector:
@@ -703,6 +705,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
       - apiGroups: [""]
@@ -798,6 +801,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
     namespaceSelector:

@@ -453,7 +453,7 @@ spec:
         helm.sh/chart: sigward-VERSION
       annotations:
         checksum/settings: 6ed9d0f5d9071592ad0a3f7d9c8fb18bed70c0a849c9433b4cdfffc5d48d3e07
-        checksum/webhooks: 44dd85f8d99ca60d98d26a4bf019f4e36a6ca982aa9c15c52247d9853cd038f2
+        checksum/webhooks: 9f9825f502699d22a4aa55c49e1d1fde85be2bc8251d651ba4313d9912bedf37
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: sigward-operator
@@ -1154,6 +1154,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
           - apiGroups: [""]
@@ -1232,6 +1233,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
         namespaceSelector:
@@ -1378,6 +1380,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
       - apiGroups: [""]
@@ -1472,6 +1475,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
     namespaceSelector:

@@ -633,7 +633,7 @@ spec:
         team.example/tier: critical
       annotations:
         checksum/settings: aca0c558276b3349f3c76b3fecc42a61eb01b44c06d48be20c61954fa7ddacdf
-        checksum/webhooks: 7072ad3f33b46b810eae20860e2d252398f3a0f3fb124dc1a7ce0f839a8c9253
+        checksum/webhooks: 5078a62764943e35e958676f17b856ccc9d770dfcec0baa2cc40a7a30a3c3df2
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
         team.example/note: gate
     spec:
@@ -1431,6 +1431,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
           - apiGroups: [""]
@@ -1522,6 +1523,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
         namespaceSelector:
@@ -1681,6 +1683,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
       - apiGroups: [""]
@@ -1790,6 +1793,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
     namespaceSelector:

@@ -188,7 +188,7 @@ spec:
         helm.sh/chart: sigward-VERSION
       annotations:
         checksum/settings: 8d9bbf75672fe3c6fffffaac671d789a5edf956a8ea5c25a28bd071f7872aa52
-        checksum/webhooks: 5c1010013ab20180a1b265014863b0a79579181925bbe2794ba12e25ea3c65c1
+        checksum/webhooks: 2450490af9e483a783e8836593597ea2c41db4379d5ba95441ab58ab908ac413
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: sigward-operator
@@ -588,6 +588,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
           - apiGroups: [""]
@@ -668,6 +669,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
         namespaceSelector:
@@ -809,6 +811,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
       - apiGroups: [""]
@@ -905,6 +908,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
     namespaceSelector:

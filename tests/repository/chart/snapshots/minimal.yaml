@@ -328,7 +328,7 @@ spec:
         helm.sh/chart: sigward-VERSION
       annotations:
         checksum/settings: f14424cbfad1c64f5406ebfb7e018b5851d9d8c86fd13dc33a6495cbfddc01a3
-        checksum/webhooks: 62a954256e26c8ef29138811afd6d4e72b7e6993a497742703c299b12ff1387e
+        checksum/webhooks: 447df119897257781af3dc5096500a50358c59f02178a17702dfd42fee6aed94
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: sigward-operator
@@ -629,6 +629,7 @@ data:
             resources:
               - pods
               - pods/ephemeralcontainers
+              - pods/dynamic
             operations: [CREATE, UPDATE]
             scope: Namespaced
         namespaceSelector:
@@ -687,6 +688,7 @@ webhooks:
         resources:
           - pods
           - pods/ephemeralcontainers
+          - pods/dynamic
         operations: [CREATE, UPDATE]
         scope: Namespaced
     namespaceSelector:
