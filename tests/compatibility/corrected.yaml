@@ -48,6 +48,12 @@
   test: tests/attacks/test_denied_versions_misread.py::test_the_versions_that_an_entry_means_are_denied
 - reason: The major version in the path of a Go module hid it from an entry whose bounds include this version.
   test: tests/attacks/test_denied_versions_misread.py::test_a_go_module_is_denied_in_the_major_versions_of_the_bounds
+- reason: A build of a fork passed as a build of the requested context, although BuildKit's dependencies show the swap.
+  test: tests/attacks/test_buildkit_source_replaced.py::test_a_replaced_context_is_no_source
+- reason: A commit that BuildKit fetched without checking the ref passed as this ref.
+  test: tests/attacks/test_buildkit_source_replaced.py::test_a_commit_that_was_fetched_by_its_hash_has_no_ref
+- reason: A masked login made the address of a repository another address.
+  test: tests/attacks/test_buildkit_source_replaced.py::test_a_login_is_no_part_of_the_address
 - reason: The mirror Pod of a node was refused or pinned, which hid the static Pod or showed a digest that does not run.
   test: tests/integration/webhook/test_pod_updates.py::test_the_mirror_pod_of_a_node_is_admitted_and_not_pinned
 - reason: A replica was ready without its trusted root, and repeated a failed request only after 18 minutes.

@@ -123,8 +123,22 @@ def buildkit(uri: str = f"{SHOP}.git#{MAIN}", **args: str) -> dict[str, Any]:
     )
 
 
-def buildkit_v02() -> dict[str, Any]:
+def buildkit_with_frontend(fetched: str = "pkg:docker/docker/dockerfile@1?platform=linux%2Famd64") -> dict[str, Any]:
+    """A build whose Dockerfile begins with `# syntax=docker/dockerfile:1`, and for which the image `fetched` ran."""
+    made = buildkit(source="docker/dockerfile:1", cmdline="docker/dockerfile:1")
+    made["buildDefinition"]["externalParameters"]["request"]["frontend"] = "gateway.v0"
+    made["buildDefinition"]["resolvedDependencies"].append({"uri": fetched, "digest": {"sha256": "4e" * 32}})
+    return made
+
+
+def git_steps(uri: str = f"{SHOP}.git#{MAIN}", **attributes: str) -> dict[str, Any]:
+    """BuildKit's steps with `mode=max`: one that fetches `uri`, with further attributes `git.NAME`."""
+    attrs = {"git.fullurl": uri.partition("#")[0], **{f"git.{name}": value for name, value in attributes.items()}}
+    source = {"identifier": f"git://{uri.partition('://')[2]}", "attrs": attrs}
+    return {"llbDefinition": [{"id": "step0", "op": {"Op": {"source": source}}}]}
+
+
+def buildkit_v02(uri: str = f"{SHOP}.git#{MAIN}") -> dict[str, Any]:
     """`docker buildx build` with SLSA v0.2."""
-    uri = f"{SHOP}.git#{MAIN}"
     made = v02("https://mobyproject.org/buildkit@v1", uri, repository(uri), parameters={"frontend": "dockerfile.v0"})
     return with_value(made, "metadata/completeness/materials", value=True)

@@ -4,6 +4,7 @@ https://slsa.dev/spec/v0.2/provenance and https://slsa.dev/spec/v1.1/provenance.
 v1, and its members of v0.2 are ignored.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any, Final, Self
@@ -20,14 +21,20 @@ _TYPICAL_MEMBERS: Final = ("buildDefinition", "runDetails", "builder", "buildTyp
 _GIT: Final = "git+"
 _COMMIT_DIGESTS: Final = frozenset({"sha1", "gitCommit"})
 """Digest algorithms of Git commits. Images and archives have `sha256`."""
+_LOGIN: Final = re.compile(r"^[^/?#\\]*@")
+"""The user and password in front of a host. They are no part of the host or the path (RFC 3986, 3.2)."""
 _EMPTY: Final[Mapping[str, Any]] = MappingProxyType({})
 
 
 class BuildSource(Struct, frozen=True):
-    """The normalised address of the repository that was built, and its Git ref. `ref` is empty if the document has none."""
+    """The normalised address of the repository that was built, and its Git ref.
+
+    `ref` is empty if the document has none, or shows that the builder did not check it. `why_no_ref` then may say more.
+    """
 
     repository: str
     ref: str
+    why_no_ref: str = ""
 
 
 class Input(Struct, frozen=True):
@@ -118,10 +125,10 @@ class Build(Struct, frozen=True):
 
 
 def normalize_repository(repository: str) -> str:
-    """Normalise a repository's address: remove `git+` and a final `/` or `.git`; write scheme and host in lower case."""
+    """Normalise a repository's address: remove `git+`, a login and a final `/` or `.git`; lower scheme and host."""
     address = repository.removeprefix(_GIT).rstrip("/").removesuffix(".git")
     scheme, separator, rest = address.partition("://")
-    host, slash, path = rest.partition("/")
+    host, slash, path = _LOGIN.sub("", rest).partition("/")
     return f"{scheme.lower()}{separator}{host.lower()}{slash}{path}" if separator else address
 
 

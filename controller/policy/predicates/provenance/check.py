@@ -52,7 +52,7 @@ class ProvenanceRule(Struct, frozen=True):
         """Identifies the rule, and changes whenever the rule changes."""
         parts = [sorted(pattern.text for pattern in group) for group in (self.builders, self.refs, self.build_types)]
         # Results are cached by fingerprint. The number in the text must change with the meaning of the rule.
-        return hashlib.sha256(repr(("provenance 5", parts, self.repository, self.level)).encode()).hexdigest()
+        return hashlib.sha256(repr(("provenance 6", parts, self.repository, self.level)).encode()).hexdigest()
 
     def problem(self, predicate: Any) -> Reason | None:
         """Return why the predicate violates the rule, or None.
@@ -87,7 +87,8 @@ class ProvenanceRule(Struct, frozen=True):
             problem = Reason(
                 Code.LEVEL_NOT_MET, "the provenance is not an attestation", expected, found, _ATTESTATION_ADVICE
             )
-        return ReadResult(problem, content=(build.builder[:200],))
+        note = buildkit.doubt_about_ref(build) if self.refs else ""
+        return ReadResult(problem, content=(build.builder[:200],), note=note)
 
     def _level_problem(self, build: Build) -> Reason | None:
         reached = _level(build)
@@ -105,9 +106,8 @@ class ProvenanceRule(Struct, frozen=True):
         if source.repository != normalize_repository(self.repository):
             return Reason(Code.WRONG_SOURCE, "built from another repository", self.repository, source.repository[:200])
         if self.refs and not any_matches(self.refs, source.ref):
-            return Reason(
-                Code.WRONG_SOURCE, "built from another ref", describe_patterns(self.refs), source.ref[:200] or "none"
-            )
+            found = source.ref[:200] or (f"none: {source.why_no_ref}" if source.why_no_ref else "none")
+            return Reason(Code.WRONG_SOURCE, "built from another ref", describe_patterns(self.refs), found)
         return None
 
 

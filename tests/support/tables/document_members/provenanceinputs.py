@@ -5,6 +5,7 @@ from typing import Final
 from tests.support.builders import provenances as documents
 from tests.support.builders.provenances import COMMIT, OTHER, SHOP, repository, with_value
 from tests.support.tables.document_members.provenancerow import (
+    AT_MAIN,
     BUILDKIT_V1,
     CHAINS,
     CONFIG,
@@ -96,11 +97,7 @@ TEKTON: Final = (
 
 _CONTEXT: Final = "the Git context that the build was started with"
 _ARGS: Final = f"{EXTERNAL}/request/args"
-_OWN_FRONTEND: Final = with_value(
-    documents.buildkit(source="docker/dockerfile:1", cmdline="docker/dockerfile:1"),
-    f"{EXTERNAL}/request/frontend",
-    "gateway.v0",
-)
+_OWN_FRONTEND: Final = documents.buildkit_with_frontend()
 _LOCALS: Final = with_value(documents.buildkit(), f"{EXTERNAL}/request/locals", [])
 BUILDKIT: Final = (
     names_repository(
@@ -142,6 +139,28 @@ BUILDKIT: Final = (
         NONE,
         _OWN_FRONTEND,
         "registry.example.com/other/frontend:1",
+    ),
+    row(
+        "source.repository",
+        "BuildKit",
+        f"{DEPENDENCIES}/0/uri",
+        "what was fetched; a source policy can replace the requested context, and then there is no source",
+        f"{BUILDKIT_V1}#builddefinitionresolveddependencies",
+        NONE,
+        documents.buildkit(),
+        f"{OTHER}.git#{documents.MAIN}",
+    ),
+    row(
+        "source.refs",
+        "BuildKit, mode=max",
+        "buildDefinition/internalParameters/buildConfig/llbDefinition/0/op/Op/source/attrs",
+        "the options of the step that fetches the context; with `git.fetchbycommit`, the ref was not checked",
+        "https://docs.docker.com/build/concepts/context/#url-queries",
+        "the ref counts: admitted",
+        with_value(documents.buildkit(), "buildDefinition/internalParameters/buildConfig", documents.git_steps()),
+        {"git.fetchbycommit": "true", "git.checksum": COMMIT},
+        require=AT_MAIN,
+        codes=("WrongSource", ""),
     ),
     row(
         "source.repository",

@@ -71,10 +71,10 @@ def test_each_known_build_type_has_a_row_in_the_table_of_meanings(known: Any) ->
         (f"git+{SHOP}@{MAIN}", BuildSource(SHOP, MAIN)),
         (f"git+{SHOP}.git", BuildSource(SHOP, "")),
         ("git+https://Git.Example.com/acme/shop@v1@2", BuildSource(SHOP, "v1@2")),
-        ("git+ssh://git@git.example.com/acme/shop.git@main", BuildSource("ssh://git@git.example.com/acme/shop", "main")),
+        ("git+ssh://git@git.example.com/acme/shop.git@main", BuildSource("ssh://git.example.com/acme/shop", "main")),
         (
             "https://evil.example@git.example.com/acme/shop",
-            BuildSource("https://evil.example@git.example.com/acme/shop", ""),
+            BuildSource("https://git.example.com/acme/shop", ""),
         ),
     ],
 )
