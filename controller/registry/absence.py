@@ -55,7 +55,7 @@ class SearchedRepository(Struct, frozen=True):
     """The repository that is searched for evidence, and the functions that send requests to it.
 
     Attributes:
-        host: The name of the registry itself, never of a mirror.
+        host: The name of the registry itself, or of a mirror that is declared complete.
         repository: The repository.
         holds_image: Whether the repository holds the image; false if it holds evidence only.
         limits: Bounds for the documents that are read.

@@ -1,16 +1,16 @@
 """A `Source` that reads from registries (OCI distribution specification).
 
 Every public method of `RegistryClient` passes a small function (`Read`) to `_read`. That chooses the host (the mirrors, then
-the registry) and the login, and calls the function with a `RepositoryRequests` for this pair, which sends the HTTP requests.
-`_Counted` reports the outcome to the metrics.
+the registry unless they are complete) and the login. It calls the function with a `RepositoryRequests` for this pair, which
+sends the HTTP requests. `_Counted` reports the outcome to the metrics.
 
 *Evidence* is the signatures and attestations of an image. A *lookup* is all requests for an image or its evidence, with one
 deadline. A *block* (`is_block`) is a registry's deliberate refusal to serve content, such as a vulnerable image in Harbor.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from collections.abc import Awaitable, Callable
+from contextlib import ExitStack
 from functools import partial
 from typing import Self, TypeVar
 
@@ -88,9 +88,13 @@ class RegistryClient:
         """Return a manifest that may hold evidence, or None if it does not exist."""
         # A tag such as `sha256-<hex>.sig` names the image to which its evidence belongs. For other names, `image` is None.
         image = image_of(name) if isinstance(name, str) else None
-        login_proof = self._login_proof(repository, image) if image else nullcontext()
-        with _Counted(self._count, "manifest") as counted, login_proof as proof:
-            manifest = await self._read(repository, lambda requests: requests.manifest(name, proof), evidence_of=image)
+        with _Counted(self._count, "manifest") as counted:
+            if image:
+                manifest = await self._read_evidence(
+                    repository, image, lambda requests, proof: requests.manifest(name, proof)
+                )
+            else:
+                manifest = await self._read(repository, lambda requests: requests.manifest(name))
             counted.is_empty = manifest is None
             return manifest
 
@@ -109,9 +113,9 @@ class RegistryClient:
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
-        with _Counted(self._count, "referrers") as counted, self._login_proof(repository, digest) as proof:
-            referrers = await self._read(
-                repository, lambda requests: list_referrers(requests, digest, proof), evidence_of=digest
+        with _Counted(self._count, "referrers") as counted:
+            referrers = await self._read_evidence(
+                repository, digest, lambda requests, proof: list_referrers(requests, digest, proof)
             )
             counted.is_empty = not referrers
             return referrers or ()
@@ -121,7 +125,7 @@ class RegistryClient:
 
         These are the lookaside servers in the settings, else the registry's signature extension.
 
-        Mirrors are not searched, because they mirror images and not signatures.
+        Mirrors usually have images and no such signatures, so they are searched only if they are declared complete.
         """
         transport, limits = self._transport, self._limits
         servers = transport.endpoints.lookasides(repository.registry)
@@ -133,13 +137,21 @@ class RegistryClient:
                 lookaside = Lookaside(transport.fetch, server, repository, limits, shares_host=shares_host)
                 stores.append(_CountedStore(lookaside, self._count))
             return tuple(stores)
-        fetch_with_login = partial(self._fetch_from_registry, repository)
-        registry = self._registry_endpoint(repository)
-        extension = SignatureExtension(transport.fetch, fetch_with_login, registry, repository, limits)
-        return (_CountedStore(extension, self._count),)
+        return tuple(
+            self._signature_extension(endpoint, repository)
+            for endpoint in transport.endpoints.of(repository.registry)
+            if endpoint.is_authoritative
+        )
 
-    async def _fetch_from_registry(self, repository: Repository, url: URL, what: str) -> Answer | None:
-        """Request `url` with the logins for a repository, without asking mirrors. None if the content is absent."""
+    def _signature_extension(self, endpoint: Endpoint, repository: Repository) -> SignatureStore:
+        fetch_with_login = partial(self._fetch_from, endpoint, repository)
+        extension = SignatureExtension(
+            self._transport.fetch, fetch_with_login, endpoint, endpoint.copy_of(repository), self._limits
+        )
+        return _CountedStore(extension, self._count)
+
+    async def _fetch_from(self, endpoint: Endpoint, repository: Repository, url: URL, what: str) -> Answer | None:
+        """Request `url` from a single host, with the logins for a repository. None if the content is absent."""
 
         async def read(requests: RepositoryRequests) -> Answer | None:
             answer = await requests.request(url, what)
@@ -148,11 +160,29 @@ class RegistryClient:
             requests.check_status(answer, what)
             return answer
 
-        return await self._read(repository, read, ask_mirrors=False)
+        return await self._read(repository, read, only_from=endpoint)
 
-    def _registry_endpoint(self, repository: Repository) -> Endpoint:
-        """Return the registry itself. It is the last endpoint, after its mirrors."""
-        return self._transport.endpoints.of(repository.registry)[-1]
+    async def _read_evidence(
+        self, repository: Repository, image: Digest, read: Callable[[RepositoryRequests, LoginProof], Awaitable[T | None]]
+    ) -> T | None:
+        """Read an image's evidence. `read` also gets the `LoginProof` for its host."""
+        endpoints = self._transport.endpoints.of_repository(repository)
+        with current_lookup(self._limits.lookup_timeout), ExitStack() as stack:
+            # A proof waits for all reads that may still reach its host. So this read registers with every proof now, and
+            # leaves a proof when it moves on to the next host. Staying would let two reads wait for each other.
+            ahead: list[_Registration] = []
+            for endpoint in endpoints:
+                if endpoint.is_authoritative:  # the answers of other mirrors prove nothing
+                    proof, reading = self._login_proof(endpoint, repository, image), stack.enter_context(ExitStack())
+                    reading.enter_context(proof.reading())
+                    ahead.append(_Registration(endpoint, proof, reading))
+
+            def read_with_proof(requests: RepositoryRequests) -> Awaitable[T | None]:
+                while requests.endpoint.is_authoritative and ahead[0].endpoint != requests.endpoint:
+                    ahead.pop(0).reading.close()
+                return read(requests, ahead[0].proof)
+
+            return await self._read(repository, read_with_proof, evidence_of=image)
 
     async def _read(
         self,
@@ -161,25 +191,24 @@ class RegistryClient:
         *,
         evidence_of: Digest | None = None,
         is_image: bool = False,
-        ask_mirrors: bool = True,
+        only_from: Endpoint | None = None,
     ) -> T | None:
         """Read from the mirrors in order, then from the registry itself. Return the first content.
 
         A mirror may hold only a part of the registry's content. So after a mirror's error, or its answer that the content
-        is absent, the next host is asked.
+        is absent, the next host is asked. Complete mirrors replace the registry. They may be complete only together, so
+        content is absent only if each of them says so.
 
         Args:
             repository: The repository, by its name at the registry.
             read: Sends the requests to a host.
             evidence_of: The digest of the image, if `read` reads its evidence.
             is_image: Whether `read` reads an image. If a mirror blocks an image on purpose, no further host is asked.
-            ask_mirrors: Whether the mirrors are asked at all.
+            only_from: The host to ask in place of all hosts.
         """
-        endpoints = self._transport.endpoints.of(repository.registry)
-        registry = endpoints[-1]
-        if not ask_mirrors:
-            endpoints = (registry,)
+        endpoints = [only_from] if only_from else self._transport.endpoints.of_repository(repository)
         content = None
+        failure: Refused | Undecided | None = None  # the last error of a host that may have the content
         with current_lookup(self._limits.lookup_timeout) as lookup:
             for endpoint in endpoints:
                 repository_at_host = endpoint.copy_of(repository)
@@ -198,14 +227,16 @@ class RegistryClient:
                         holds_image = lookup.holds_image(repository)
                         content = await self._try_logins(requests, logins, read, evidence_of, holds_image=holds_image)
                 except (Refused, Undecided) as error:
-                    # The registry's own error is final. So is a mirror's if no time is left to ask the next host.
-                    if endpoint is registry or lookup.remaining <= 0:
+                    if lookup.remaining <= 0 or (is_image and is_block(error)):
                         raise
-                    if is_image and is_block(error):
-                        raise
+                    # An unavailable host must not hide the final answer of an earlier host, such as a block.
+                    if endpoint.is_authoritative and not isinstance(failure, Refused):
+                        failure = error
                     continue
                 if content:
-                    break
+                    return content
+        if failure:
+            raise failure
         return content
 
     async def _try_logins(
@@ -264,40 +295,46 @@ class RegistryClient:
                 if holds_image or error.reason.code is Code.BUSY:
                     raise
 
-    @contextmanager
-    def _login_proof(self, repository: Repository, image: Digest) -> Iterator[LoginProof]:
-        """Yield the `LoginProof` for a read of an image's evidence. All such reads of a lookup share it.
+    def _login_proof(self, endpoint: Endpoint, repository: Repository, image: Digest) -> LoginProof:
+        """Return the `LoginProof` for a read of an image's evidence at a host. All such reads of a lookup share it.
 
         Some registries answer 403 for evidence that does not exist. After a 403, the proof requests the image's manifest
         with the same login (`get`), and can replace an expired token (`renew`). If the login works, the evidence is absent.
         """
-        endpoint = self._registry_endpoint(repository)  # the answers of mirrors prove nothing
+        repository_at_host = endpoint.copy_of(repository)
 
         async def get(path: str, sent_as: SentAs) -> Answer:
-            requests = RepositoryRequests(self._transport, endpoint, repository, sent_as.login)
-            what = f"manifest {image.short} of {repository}"
+            requests = RepositoryRequests(self._transport, endpoint, repository_at_host, sent_as.login)
+            what = f"manifest {image.short} of {repository_at_host}"
             return await requests.request(path, what, accept=media_types.ACCEPT_MANIFEST, sent_as=sent_as)
 
         async def renew(sent_as: SentAs) -> SentAs | None:
             authenticator = self._transport.authenticator
-            renewed = await authenticator.renew(endpoint, repository, sent_as.login, sent_as.authorization)
+            renewed = await authenticator.renew(endpoint, repository_at_host, sent_as.login, sent_as.authorization)
             return replace(sent_as, authorization=renewed) if renewed else None
 
         with current_lookup(self._limits.lookup_timeout) as lookup:
-            key = (self.scope, repository, image)
-            proof = lookup.login_checks.get(key)
+            key = (self.scope, repository, repository_at_host, image)
+            proof: LoginProof | None = lookup.login_checks.get(key)
             if proof is None:
                 searched = SearchedRepository(
                     host=host_and_port(endpoint.url),
-                    repository=repository,
+                    repository=repository_at_host,
                     holds_image=lookup.holds_image(repository),
                     limits=self._limits,
                     get=get,
                     renew=renew,
                 )
                 proof = lookup.login_checks[key] = LoginProof(searched, image)
-            with proof.reading():
-                yield proof
+            return proof
+
+
+class _Registration(Struct, frozen=True):
+    """A read that is registered with the `LoginProof` of a host, until `reading` is closed."""
+
+    endpoint: Endpoint
+    proof: LoginProof
+    reading: ExitStack
 
 
 class _Counted(Struct):

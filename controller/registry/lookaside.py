@@ -89,7 +89,7 @@ class SignatureExtension(Struct, frozen=True):
     @property
     def name(self) -> str:
         """Names the store in messages."""
-        return f"signature extension of {self.endpoint.name}"
+        return f"signature extension of {self.endpoint.mirror or self.endpoint.name}"
 
     async def signatures(self, digest: Digest) -> tuple[StoredSignature, ...]:
         """Return the OpenPGP signatures that are stored for a digest.

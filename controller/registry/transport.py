@@ -99,7 +99,7 @@ class RegistryTransport:
     ) -> None:
         self._on_answer = on_answer
         self.limits = settings.limits
-        self.endpoints = Endpoints(settings.registries)
+        self.endpoints = Endpoints(settings.registries, settings.remap)
         self._private_allowed = private_allowed
         self.authenticator = Authenticator(self.fetch, settings.limits)
         self.logins = AcceptedLogins(settings.limits)

@@ -205,7 +205,12 @@ def leading_finding(report: Report) -> Finding | None:
 
 
 def pinned_name(report: Report) -> str:
-    """Return the image as commands name it: by its digest, or as the placeholder IMAGE if the digest is unknown."""
+    """Return the image as commands name it: by its digest, or as the placeholder IMAGE if the digest is unknown.
+
+    A copy (setting `remap`) is named by its origin, because new evidence belongs there.
+    """
+    if report.places and not report.undecided:
+        return f"{report.places.origin}@{report.digest}"
     return f"{report.reference.repository}@{report.digest}" if report.reference and report.digest else "IMAGE"
 
 

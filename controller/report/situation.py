@@ -19,6 +19,7 @@ from controller.base.structs import replace
 from controller.gate.decision.report import Check, Demand, Report, RequirementResult
 from controller.report.advice import NEW_IMAGE, Step
 from controller.report.command_arguments import WITH_CERTIFICATE, are_certificates, with_annotations
+from controller.report.copy_advice import copy_hint
 from controller.report.document_commands import with_creation
 from controller.report.new_image import has_image_fault, needs_new_image
 from controller.report.platform_advice import PlatformSituation
@@ -62,6 +63,7 @@ class Situation(Struct, frozen=True):
         lacks_issuer: Whether a bundle has a company's certificate that does not chain to the policy's CAs.
         demand: The evidence that the requirement asks for. With `needs_name`, a signature must contain the image's name.
         found: The text `found` of the requirement's reason.
+        copy_hint: A sentence about the settings for copies and mirrors; usually empty.
     """
 
     platform: PlatformSituation = PlatformSituation()
@@ -74,6 +76,7 @@ class Situation(Struct, frozen=True):
     lacks_issuer: bool = False
     demand: Demand = Demand()
     found: str = ""
+    copy_hint: str = ""
 
     @classmethod
     def of(cls, report: Report, result: RequirementResult) -> Self:
@@ -99,6 +102,7 @@ class Situation(Struct, frozen=True):
             lacks_issuer=is_untrusted and any(map(_lacks_issuer, result.checks)),
             demand=demand_of(result),
             found=found,
+            copy_hint=copy_hint(report, result),
         )
 
     def adapt(self, step: Step) -> Step:
@@ -118,6 +122,8 @@ class Situation(Struct, frozen=True):
             step = replace(step, command=command).adding(_OLD_COSIGN)
         if removal := self._removal_advice(step):
             return step.adding(removal)
+        if self.copy_hint:
+            return step.adding(self.copy_hint)
         # Copying signatures from the original does not help if a single platform fails, or a new build is needed anyway.
         # `platform_image` is the reference of such a platform, or empty.
         if self.may_be_copy and not self.platform.platform_image and not self.needs_new_image:

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from controller.base.concurrency.cache import gather
 from controller.base.model.source import Source
-from controller.base.settings import Limits, Unmatched
+from controller.base.settings import Limits, SecondName, Unmatched
 from controller.base.structs import replace
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.review import ReviewAnswer, pin_images
@@ -40,6 +40,7 @@ class Evaluator(Struct, frozen=True):
         restart_warnings: Makes the warnings from the reports of unchanged images that new Pods will start.
         evaluates_owned_replica_sets: The setting `evaluateOwnedReplicaSets`.
         unmatched: The setting `unmatchedImages`.
+        second_name: Returns the original name of a copy, under the setting `matchOriginalNames`.
         limits: Limits.
         pins: Whether `/mutate` pins the images of Pods to digests.
         clock: Returns POSIX seconds.
@@ -56,6 +57,7 @@ class Evaluator(Struct, frozen=True):
     restart_warnings: Callable[[Sequence[Report]], Sequence[str]]
     evaluates_owned_replica_sets: bool
     unmatched: Unmatched
+    second_name: SecondName
     limits: Limits
     pins: bool
     clock: Callable[[], float] = time.time

@@ -292,7 +292,7 @@ class AdmissionHandler:
         subjects = evaluator.table.added_images(review)
         # An update may apply the original manifest again, with `app:1` where the Pod has `app:1@sha256:…`. Such an image
         # gets its pinned name back, so that it does not change. The remaining images are resolved in their registries.
-        old_names = pinned_names_to_restore(review, subjects, evaluator.table) if subjects else {}
+        old_names = pinned_names_to_restore(review, subjects, evaluator.table, evaluator.second_name) if subjects else {}
         restored_images, new_images = [], []
         for subject in subjects:
             if subject.pointer in old_names:

@@ -8,7 +8,7 @@ pinned name. So a condition is evaluated twice: for the Pod as `/mutate` sees it
 In the second evaluation, every value that may still change is `UNKNOWN`.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import Any, Final
 
@@ -17,7 +17,7 @@ from controller.base.settings import Limits
 from controller.gate.admission.pods import CONTAINERS
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.match_conditions import MatchConditions
-from controller.gate.decision.matching import Candidates, PolicySelector
+from controller.gate.decision.matching import Candidates, ImageName, PolicySelector
 from controller.policy.cel import UNKNOWN
 from controller.policy.compile.compiled import CompiledPolicy, Snapshot
 
@@ -38,7 +38,8 @@ class Pinning:
     def is_needed(self, image: str, candidates: Candidates) -> bool:
         """Whether a policy needs the digest in this image's name. `candidates` are the policies with a matching pattern."""
         for policy in candidates.possible_in(self._workload.namespace, self._snapshot):
-            if policy.would_pin and self._selector.may_select(policy) and self._policy_needs_digest(policy, image):
+            may_pin = policy.would_pin and self._selector.may_select(policy)
+            if may_pin and self._policy_needs_digest(policy, image, candidates):
                 return True
         return False
 
@@ -57,23 +58,26 @@ class Pinning:
         reference = Reference.parse(image)
         if self._selector.select(candidates, image, reference).is_covered:
             return False  # a cluster policy certainly matches the tag
-        values = {**self._conditions_at_mutate.values(image, reference), **self._unknown_at_validate}
         for policy in audit_policies:
-            if self._selector.may_select(policy) and _may_match(self._conditions_at_validate, policy, values):
+            names = candidates.names_for(policy, image, reference)
+            if self._selector.may_select(policy) and self._may_match_at_validate(policy, names):
                 return True
         return False
 
-    def _policy_needs_digest(self, policy: CompiledPolicy, image: str) -> bool:
+    def _policy_needs_digest(self, policy: CompiledPolicy, image: str, candidates: Candidates) -> bool:
         """Whether a policy makes `/mutate` pin the image. The caller has checked the policy's selectors."""
         allows_tag = bool(policy.keep_tag_reason)  # the policy has `unsafeKeepTag`
         if not policy.scope.conditions:
             return not allows_tag
-        values = self._conditions_at_mutate.values(image, Reference.parse(image))
-        if _may_match(self._conditions_at_mutate, policy, values):
+        names = candidates.names_for(policy, image, Reference.parse(image))
+        if _may_match(self._conditions_at_mutate, policy, names, overrides={}):
             return not allows_tag
         # The policy does not match the tag. If it may match the pinned name, pin even with `unsafeKeepTag`: a Pod that kept
         # its tag would escape this policy altogether.
-        return _may_match(self._conditions_at_validate, policy, {**values, **self._unknown_at_validate})
+        return self._may_match_at_validate(policy, names)
+
+    def _may_match_at_validate(self, policy: CompiledPolicy, names: Sequence[ImageName]) -> bool:
+        return _may_match(self._conditions_at_validate, policy, names, overrides=self._unknown_at_validate)
 
     @cached_property
     def _conditions_at_mutate(self) -> MatchConditions:
@@ -94,9 +98,11 @@ class Pinning:
         return values | {"object": _mask_changing_fields(self._workload.object or {})}
 
 
-def _may_match(conditions: MatchConditions, policy: CompiledPolicy, values: Mapping[str, Any]) -> bool:
-    """Whether the match conditions of a policy are true or unknown."""
-    return conditions.evaluate(policy, values) is not False
+def _may_match(
+    conditions: MatchConditions, policy: CompiledPolicy, names: Sequence[ImageName], *, overrides: Mapping[str, Any]
+) -> bool:
+    """Whether the match conditions of a policy are true or unknown for any name. `overrides` replace variables."""
+    return any(conditions.evaluate(policy, {**conditions.values(*name), **overrides}) is not False for name in names)
 
 
 def _mask_changing_fields(pod: Mapping[str, Any]) -> dict[str, Any]:

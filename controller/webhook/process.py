@@ -195,6 +195,7 @@ class Replica:
             cluster=self._cluster,
             evaluates_owned_replica_sets=settings.evaluate_owned_replica_sets,
             unmatched=settings.unmatched_images,
+            second_name=settings.second_name,
             restart_warnings=restart_warnings,
         )
 

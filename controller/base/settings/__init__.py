@@ -4,6 +4,7 @@ Start with `Settings`. Its limits are in `limits.py` and the files that it impor
 `controller/base/settings/operator.py`. An unknown key is an error, so that a misspelt limit does not keep its default.
 """
 
+from collections.abc import Callable, Sequence
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any, Self
@@ -28,6 +29,7 @@ __all__ = [
     "Limits",
     "RegistrySettings",
     "RootSettings",
+    "SecondName",
     "SecondOpinion",
     "Settings",
     "SharedCacheSettings",
@@ -35,6 +37,10 @@ __all__ = [
     "Unpinned",
     "parse",
 ]
+
+
+SecondName = Callable[[Reference], Reference | None]
+"""The type of `Settings.second_name`."""
 
 
 class Unmatched(StrEnum):
@@ -205,9 +211,16 @@ class Settings(SettingsPart):
     remap: Annotated[dict[str, str], AfterValidator(check_remap)] = Field(
         default_factory=dict,
         description=(
-            "Mirrors and their origins, as prefixes of repository names. Evidence is fetched from the origin. OpenPGP "
-            "signatures and `signedName` need its name. Policies match the name in the workload, and its digest is resolved "
-            "there. The longest prefix applies."
+            "Copies and their origins, as prefixes of repository names. Evidence is fetched from the origin and its "
+            "`mirrors`. OpenPGP signatures and `signedName` need its name. A tag is resolved in the copy. The longest "
+            "prefix applies."
+        ),
+    )
+    match_original_names: bool = Field(
+        default=False,
+        description=(
+            "Policies, their revocations and exceptions match the original name that `remap` gives, in addition to the name "
+            "in the workload. Needed if a webhook rewrites images to a mirror."
         ),
     )
     revocation_hosts: tuple[str, ...] = Field(
@@ -275,13 +288,32 @@ class Settings(SettingsPart):
         return self.model_copy(update={"second_opinion": SecondOpinion.DISABLED})
 
     def origin(self, reference: Reference) -> Reference:
-        """Return the reference with the repository's origin, if `remap` says that the repository is a mirror."""
-        name = str(reference.repository)
-        for prefix in sorted(self.remap, key=len, reverse=True):
-            if name == prefix or name.startswith(f"{prefix}/"):
-                origin = Repository.parse(self.remap[prefix] + name[len(prefix) :])
-                return Reference(origin, reference.tag, reference.digest)
-        return reference
+        """Return the reference with the repository's origin, if `remap` says that the repository is a copy."""
+        prefix = self.copy_prefix(reference.repository)
+        if not prefix:
+            return reference
+        origin = Repository.parse(self.remap[prefix] + str(reference.repository).removeprefix(prefix))
+        return Reference(origin, reference.tag, reference.digest)
+
+    def copy_prefix(self, repository: Repository) -> str:
+        """Return the key of `remap` that applies to a repository; empty if it is not a copy."""
+        name = f"{repository}/"
+        return max((prefix for prefix in self.remap if name.startswith(f"{prefix}/")), key=len, default="")
+
+    def second_name(self, reference: Reference) -> Reference | None:
+        """Return the original name if policies match it, too (`matchOriginalNames`); None if the image has only one name.
+
+        Raises:
+            Invalid: `remap` gives no valid name, such as one that is too long.
+        """
+        if not self.match_original_names:
+            return None
+        origin = self.origin(reference)
+        return None if origin == reference else origin
+
+    def matched_repositories(self, reference: Reference) -> Sequence[Repository]:
+        """Return the repositories of the names that policies match: the image's own, and that of its `second_name`."""
+        return [name.repository for name in (reference, self.second_name(reference)) if name]
 
 
 def parse(document: Any, name: str = "settings") -> Settings:

@@ -50,6 +50,13 @@ class RegistrySettings(SettingsPart):
             "in this order."
         ),
     )
+    mirrors_complete: bool = Field(
+        default=False,
+        description=(
+            "The `mirrors` together have all images and evidence that the cluster needs, so the registry itself is never "
+            "asked. Evidence that every mirror lacks counts as absent."
+        ),
+    )
     lookaside: tuple[Annotated[str, AfterValidator(_check_lookaside)], ...] = Field(
         default=(),
         max_length=4,
@@ -74,6 +81,12 @@ class RegistrySettings(SettingsPart):
         pattern=r"^[a-z0-9][a-z0-9.-]*$",
         description="With `cloudIdentity`: the cloud's own host name for this registry. For ECR, it gives the region.",
     )
+
+    @model_validator(mode="after")
+    def _check_mirrors(self) -> Self:
+        if self.mirrors_complete and not self.mirrors:
+            raise ValueError("mirrorsComplete needs mirrors")
+        return self
 
     @property
     def mirror_hosts(self) -> tuple[str, ...]:

@@ -222,8 +222,8 @@ def _request_by_flags(arguments: argparse.Namespace) -> EvaluationRequest:
         policies = session.compile_flags(flag_policy, typed_repositories, CommandRoots(settings))
     else:
         policies = session.compile_files(arguments.policy, CommandRoots(settings), images.namespaces)
-        session.print_skipped_policies(images.subjects, policies)
-        _print_unused_exceptions(images.subjects, policies)
+        session.print_skipped_policies(images.subjects, policies, settings)
+        _print_unused_exceptions(images.subjects, policies, settings)
     denies_unmatched_by_default = not arguments.config and not arguments.unmatched
     return EvaluationRequest(
         images, settings, policies, cluster=None, denies_unmatched_by_default=denies_unmatched_by_default
@@ -235,19 +235,19 @@ async def _request_by_cluster(arguments: argparse.Namespace) -> EvaluationReques
         images = read_images(arguments, cluster.settings, arguments.namespace or cluster.namespace)
         namespaces = {subject.workload.namespace for subject in images.subjects} - {""}
         policies = await cluster.policies(namespaces, images.namespaces)
-        _print_unused_exceptions(images.subjects, policies)
+        _print_unused_exceptions(images.subjects, policies, cluster.settings)
         denies_unmatched_by_default = not (arguments.config or arguments.unmatched or cluster.has_settings)
         return EvaluationRequest(
             images, cluster.settings, policies, cluster.document(namespaces), denies_unmatched_by_default
         )
 
 
-def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot) -> None:
+def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot, settings: Settings) -> None:
     """Print a note for exceptions that have no effect: they are invalid, have expired, or need a namespace."""
     for name, reason in policies.invalid_exceptions:
         note(f"exception {name} is invalid and has no effect: {reason}")
     for exception in policies.exceptions:
-        matching_subjects = list(_subjects_matching(exception, subjects))
+        matching_subjects = list(_subjects_matching(exception, subjects, settings))
         if matching_subjects and time.time() >= exception.until:
             note(f"exception {exception.name} expired at {format_expiry(exception)} and has no effect")
         elif exception.namespaces is not None and any(not subject.workload.namespace for subject in matching_subjects):
@@ -255,12 +255,12 @@ def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot) ->
             note(f"exception {exception.name} applies only to namespace {namespaces}: add -n")
 
 
-def _subjects_matching(exception: TrustException, subjects: Sequence[Subject]) -> Iterator[Subject]:
+def _subjects_matching(exception: TrustException, subjects: Sequence[Subject], settings: Settings) -> Iterator[Subject]:
     """Yield the subjects with an image that the exception names, in any namespace."""
     for subject in subjects:
         with contextlib.suppress(Invalid):  # the evaluation reports an invalid image name
-            repository = Reference.parse(subject.image).repository
-            if any(pattern.matches(repository) for pattern in exception.images):
+            repositories = settings.matched_repositories(Reference.parse(subject.image))
+            if any(pattern.matches(repository) for pattern in exception.images for repository in repositories):
                 yield subject
 
 

@@ -173,9 +173,10 @@ def invalid_documents(
         seen.add(identity)
 
 
-def print_skipped_policies(subjects: Sequence[Subject], snapshot: Snapshot) -> None:
+def print_skipped_policies(subjects: Sequence[Subject], snapshot: Snapshot, settings: Settings) -> None:
     """Print the TrustPolicies that match an image of the command line, but do not apply because it has no namespace."""
-    repositories = [Reference.parse(subject.image).repository for subject in subjects if not subject.workload.namespace]
+    references = [Reference.parse(subject.image) for subject in subjects if not subject.workload.namespace]
+    repositories = [repository for reference in references for repository in settings.matched_repositories(reference)]
     for policy in snapshot.policies:
         if not policy.is_cluster and any(map(policy.scope.matches, repositories)):
             note(f"skipped TrustPolicy {policy.id}, because no namespace is given: add -n {policy.id.namespace}")

@@ -4,18 +4,24 @@
 
 Example: a Pod runs `app:1.0@sha256:ab12…`, and an update writes `app:1.0`. `/mutate` restores the old name. Otherwise the
 container would restart, perhaps with another image.
+
+If a later webhook rewrites images to a mirror, the Pod runs `mirror/app:1.0@sha256:ab12…`, and `/mutate` still sees
+`app:1.0` in the update. With the setting `matchOriginalNames`, this original name counts as the same image.
 """
 
 from collections.abc import Mapping, Sequence
 
 from controller.base.errors import Invalid, Refused
 from controller.base.model.reference import Reference
+from controller.base.settings import SecondName
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.review import Operation, Review
 from controller.gate.admission.subject import Subject
 
 
-def pinned_names_to_restore(review: Review, added: Sequence[Subject], table: ImageTable) -> Mapping[str, str]:
+def pinned_names_to_restore(
+    review: Review, added: Sequence[Subject], table: ImageTable, second_name: SecondName
+) -> Mapping[str, str]:
     """Return the pinned names to restore, by the JSON pointer of the image in the new Pod.
 
     `added` are the images that the update changes. An image is restored if its container or volume had the same image name
@@ -32,7 +38,7 @@ def pinned_names_to_restore(review: Review, added: Sequence[Subject], table: Ima
     names_to_restore = {}
     for subject in added:
         old_name = old_names.get(_container_key(subject))
-        if old_name is not None and _lacks_only_digest(subject.image, old_name):
+        if old_name is not None and _lacks_only_digest(subject.image, old_name, second_name):
             names_to_restore[subject.pointer] = old_name
     return names_to_restore
 
@@ -45,12 +51,13 @@ def _container_key(subject: Subject) -> tuple[str, str, str | None]:
     return subject.pointer.split("/")[2], subject.container, subject.volume
 
 
-def _lacks_only_digest(new_name: str, old_name: str) -> bool:
+def _lacks_only_digest(new_name: str, old_name: str, second_name: SecondName) -> bool:
     try:
         new, old = Reference.parse(new_name), Reference.parse(old_name)
+        old_repositories = {name.repository for name in (old, second_name(old)) if name}
     except Invalid:
         return False
-    if new.digest is not None or old.digest is None or new.repository != old.repository:
+    if new.digest is not None or old.digest is None or new.repository not in old_repositories:
         return False
     # `wanted_tag` is the tag, or `latest` for a name without a tag. So the new name `app` matches both `app@sha256:…` and
     # `app:latest@sha256:…`.

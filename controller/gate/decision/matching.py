@@ -4,18 +4,21 @@ There are two stages. `PolicyIndex` belongs to a snapshot of the policies, and f
 match. `PolicySelector` belongs to a request, and applies the label selectors and match conditions to these candidates. The
 result is `MatchedPolicies`. To *pin* an image is to add its verified digest to its name in the Pod. A policy can also
 *revoke*: list image digests, keys and certificates that are not accepted.
+
+With the setting `matchOriginalNames`, a copy of an image has two names: the name in the workload, and the original name that
+`remap` gives. Each name is matched separately, with exclusions and match conditions. Either match applies the policy.
 """
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
-from typing import Any
+from typing import Any, NamedTuple
 
 from cachetools import LRUCache
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.reference import Reference, Repository
-from controller.base.settings import Limits
+from controller.base.settings import Limits, SecondName
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.match_conditions import NAME_LABEL, MatchConditions
 from controller.policy.api.field_types import Mode
@@ -126,11 +129,30 @@ class _LabelIndex:
         return sum(len(self.by_label.get(label, ())) for label in labels)
 
 
+class ImageName(NamedTuple):
+    """A name of an image, as text and parsed."""
+
+    text: str
+    reference: Reference
+
+
 class Candidates(Struct, frozen=True, eq=False, gc=False):
-    """The policies whose image patterns match an image: cluster policies first, then the namespace's policies."""
+    """The policies whose image patterns match an image: cluster policies first, then the namespace's policies.
+
+    `second_name` is the original name of a copy, if policies match it, too.
+    """
 
     cluster: _LabelIndex = _LabelIndex()
     namespaced: tuple[CompiledPolicy, ...] = ()
+    second_name: Reference | None = None
+
+    def names_for(self, policy: CompiledPolicy, image: str, reference: Reference) -> Sequence[ImageName]:
+        """Return the names that the patterns of a candidate match; first `image`, which is the name in the workload."""
+        written = ImageName(image, reference)
+        if self.second_name is None:
+            return (written,)
+        names = written, ImageName(str(self.second_name), self.second_name)
+        return [name for name in names if policy.scope.matches(name.reference.repository)]
 
     @property
     def has_audit(self) -> bool:
@@ -166,8 +188,11 @@ class PolicyIndex:
     The result of `match` is cached for the last `cache_entries` images.
     """
 
-    def __init__(self, policies: Sequence[CompiledPolicy] = (), cache_entries: int = 1) -> None:
+    def __init__(
+        self, policies: Sequence[CompiledPolicy] = (), cache_entries: int = 1, second_name: SecondName = lambda _: None
+    ) -> None:
         self._policies = policies
+        self._second_name = second_name
         self._matches: LRUCache[Hashable, tuple[Reference, Candidates]] = LRUCache(cache_entries)
         # Images that match the same groups share one `_LabelIndex`.
         self._by_groups: LRUCache[frozenset[int], _LabelIndex] = LRUCache(cache_entries)
@@ -190,29 +215,36 @@ class PolicyIndex:
         """Parse an image name, and return the policies of the cluster and the namespace whose image patterns match.
 
         Raises:
-            Invalid: The name is not an image reference.
+            Invalid: The name or its original name is not an image reference.
         """
         key = (image, namespace) if namespace in self._namespaced else image  # namespaces without policies share an entry
         match = self._matches.get(key)
         if match is None:
             reference = Reference.parse(image)
-            match = self._matches[key] = reference, self.match_repository(reference.repository, namespace)
+            match = self._matches[key] = reference, self.match_reference(reference, namespace)
         return match
 
-    def match_repository(self, repository: Repository, namespace: str) -> Candidates:
-        """Return the policies whose image patterns match a repository."""
-        name, policies = f"{repository.registry}/{repository.path}", self._policies
+    def match_reference(self, reference: Reference, namespace: str) -> Candidates:
+        """Return the policies whose image patterns match any name of an image."""
+        second_name = self._second_name(reference)
+        repositories = [reference.repository, second_name.repository] if second_name else [reference.repository]
+        groups = frozenset(chain.from_iterable(map(self._matching_groups, repositories)))
+        cluster = self._by_groups.get(groups)
+        if cluster is None:
+            positions = sorted(position for group_id in groups for position in self._groups[group_id])
+            cluster = self._by_groups[groups] = _LabelIndex([self._policies[position] for position in positions])
+        in_namespace = self._namespaced.get(namespace, ())
+        namespaced = tuple(policy for policy in in_namespace if any(map(policy.scope.matches, repositories)))
+        return Candidates(cluster, namespaced, second_name)
+
+    def _matching_groups(self, repository: Repository) -> list[int]:
+        """Return the IDs of the groups whose patterns match a repository."""
+        name = f"{repository.registry}/{repository.path}"
         # Cut the name to each length that a prefix has, and look that up. Only the groups found need a full match.
         possible_groups = {
             group_id for length in self._prefix_lengths for group_id in self._by_prefix.get(name[:length], ())
         }
-        groups = frozenset(group_id for group_id in possible_groups if policies[group_id].scope.matches(repository))
-        cluster = self._by_groups.get(groups)
-        if cluster is None:
-            positions = sorted(position for group_id in groups for position in self._groups[group_id])
-            cluster = self._by_groups[groups] = _LabelIndex([policies[position] for position in positions])
-        namespaced = self._namespaced.get(namespace, ())
-        return Candidates(cluster, tuple(policy for policy in namespaced if policy.scope.matches(repository)))
+        return [group_id for group_id in possible_groups if self._policies[group_id].scope.matches(repository)]
 
     def has_match(self, image: str, namespace: str) -> bool:
         """Whether the image patterns of any policy match. False for an invalid name, which is denied without a lookup."""
@@ -246,6 +278,7 @@ class PolicySelector:
         self._limits = limits
         self._now = now
         self._conditions: MatchConditions | None = None  # only needed if a policy has expressions
+        self._values_by_name: dict[str, Mapping[str, Any]] = {}  # their variables, by the name of the image
 
     def select(self, candidates: Candidates, image: str, reference: Reference) -> MatchedPolicies:
         """Select from the result of `PolicyIndex.match` by the selectors and match conditions of the policies.
@@ -260,7 +293,7 @@ class PolicySelector:
         evaluated: list[CompiledPolicy] = []
         failed: list[tuple[CompiledPolicy, Reason]] = []
         uncertain: list[tuple[CompiledPolicy, Reason]] = []
-        cel_values: Mapping[str, Any] = {}  # the variables for CEL expressions, computed when a policy first needs them
+        cel_values: Mapping[str, Any] = {}  # the variables for the CEL expressions of the present policy
         labels: list[tuple[str, str]] = []
         for policy in candidates.possible_in(workload.namespace, self._snapshot):
             if object_selector := policy.scope.object_selector:
@@ -272,8 +305,8 @@ class PolicySelector:
                 continue
             # `request_variables` are the values of the request that the policy's rules read. They need `cel_values`, too.
             if policy.scope.conditions or policy.request_variables:
-                cel_values = cel_values or self._match_conditions().values(image, reference)
-                conditions_result = self._match_conditions().evaluate(policy, cel_values)
+                names = candidates.names_for(policy, image, reference)
+                conditions_result, cel_values = self._evaluate_conditions(policy, names)
                 if conditions_result is False:
                     continue
                 if isinstance(conditions_result, Reason):  # a condition could not be evaluated
@@ -294,10 +327,27 @@ class PolicySelector:
             tuple(evaluated),
             tuple(failed),
             is_covered=any(policy.counts_as_match and policy.id not in uncertain_ids for policy in matched),
-            exceptions=self._exceptions(reference),
+            exceptions=self._exceptions(reference, candidates.second_name),
             uncertain=tuple(uncertain),
             labels=tuple(sorted(set(labels))),
         )
+
+    def _evaluate_conditions(
+        self, policy: CompiledPolicy, names: Sequence[ImageName]
+    ) -> tuple[bool | Reason, Mapping[str, Any]]:
+        """Return whether the match conditions are true for any name, or why this is unknown, and that name's variables."""
+        conditions = self._match_conditions()
+        unknown_results: list[tuple[Reason, Mapping[str, Any]]] = []
+        for name in names:
+            values = self._values_by_name.get(name.text)
+            if values is None:
+                values = self._values_by_name[name.text] = conditions.values(*name)
+            result = conditions.evaluate(policy, values)
+            if result is True:
+                return True, values
+            if isinstance(result, Reason):
+                unknown_results.append((result, values))
+        return unknown_results[0] if unknown_results else (False, {})
 
     def _match_conditions(self) -> MatchConditions:
         if self._conditions is None:
@@ -334,15 +384,17 @@ class PolicySelector:
             return selector.matches({NAME_LABEL: workload.namespace})
         return None
 
-    def _exceptions(self, reference: Reference) -> tuple[TrustException, ...]:
-        """Return the exceptions for an image that are in force; none if the time is unknown."""
+    def _exceptions(self, reference: Reference, second_name: Reference | None) -> tuple[TrustException, ...]:
+        """Return the exceptions for any name of an image that are in force; none if the time is unknown."""
         now, namespace = self._now, self.workload.namespace
         if now is None or not self._snapshot.exceptions:
             return ()
+        repositories = [name.repository for name in (reference, second_name) if name]
         return tuple(
             exception
             for exception in self._snapshot.exceptions
-            if exception.since <= now < exception.until and exception.matches(reference.repository, namespace)
+            if exception.since <= now < exception.until
+            and any(exception.matches(repository, namespace) for repository in repositories)
         )
 
 
@@ -356,10 +408,14 @@ def _unknown_namespace_reason(namespace: str) -> Reason:
 
 
 def match_policies(
-    snapshot: Snapshot, workload: Workload, reference: Reference, now: float | None = None
+    snapshot: Snapshot,
+    workload: Workload,
+    reference: Reference,
+    now: float | None = None,
+    second_name: SecondName = lambda _: None,
 ) -> MatchedPolicies:
     """Return the policies of a snapshot that match an image of a workload; `now` is in POSIX seconds."""
-    candidates = PolicyIndex(snapshot.policies).match_repository(reference.repository, workload.namespace)
+    candidates = PolicyIndex(snapshot.policies, second_name=second_name).match_reference(reference, workload.namespace)
     return PolicySelector(workload, snapshot, Limits(), now).select(candidates, str(reference), reference)
 
 

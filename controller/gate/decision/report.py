@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from controller.base.errors import Reason
 from controller.base.model.document_places import StoredAs
-from controller.base.model.reference import Digest, Reference
+from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.verified import Agreement, Opinion, Signer, Verified
 from controller.policy.api.field_types import Mode, Platforms
 from controller.policy.compile.compiled import NO_HELP, Help, PolicyId, TrustException
@@ -279,6 +279,20 @@ class ContainerImage(Struct, frozen=True, gc=False):
     namespace: str = ""
 
 
+class EvidencePlaces(Struct, frozen=True, gc=False):
+    """Where the evidence of an image is searched under the settings `remap` and `mirrors`.
+
+    Attributes:
+        origin: The image's repository, after `remap`.
+        searched: The repositories that are asked, in order: those in the mirrors, then `origin` unless they are complete.
+        missing_mirror: The entry of `mirrors` that would make the evidence beside a copy count; empty if it counts.
+    """
+
+    origin: Repository
+    searched: tuple[Repository, ...]
+    missing_mirror: str = ""
+
+
 class Report(Struct, frozen=True, gc=False):
     """The verdict on an image with its explanation.
 
@@ -298,6 +312,7 @@ class Report(Struct, frozen=True, gc=False):
         tag_kept_by: The policies that let Pods keep this image's tag (`unsafeKeepTag`), with their reasons.
         revocation_check_error: The lookup error that prevented comparing the image with the revoked digests of a cluster
             policy.
+        places: Where evidence is searched. Set only if the image did not pass, and `remap` or `mirrors` applies to it.
     """
 
     container_image: ContainerImage
@@ -312,6 +327,7 @@ class Report(Struct, frozen=True, gc=False):
     listed_digests: frozenset[Digest] = frozenset()
     tag_kept_by: tuple[tuple[PolicyId, str], ...] = ()
     revocation_check_error: Reason | None = None
+    places: EvidencePlaces | None = None
 
     @property
     def enforced(self) -> Verdict:

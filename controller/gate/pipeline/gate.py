@@ -28,6 +28,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision import verdict
+from controller.gate.decision.copies import explain_copy
 from controller.gate.decision.matching import Candidates, MatchedPolicies, PolicyIndex, PolicySelector
 from controller.gate.decision.report import ContainerImage, Report
 from controller.gate.pipeline.digests import DigestResolver
@@ -164,7 +165,7 @@ class Gate:
             evaluations = [self._evaluate_reference(images, source, deadline) for images in pending_by_reference.values()]
             for new_reports in await gather(evaluations):
                 reports |= new_reports
-        return tuple([reports[position] for position in range(len(subjects))])
+        return tuple([explain_copy(reports[position], self._settings, index) for position in range(len(subjects))])
 
     def _find_cached_report(self, key: _ReportKey, named_image: ContainerImage, policies: MatchedPolicies) -> Report | None:
         """Return the cached report, adapted to the container that names the image; None if it is missing or expired."""
@@ -301,7 +302,7 @@ class Gate:
         current = (snapshot.number, snapshot.fingerprint)
         if self._indexed_snapshot != current:
             self._indexed_snapshot = current
-            self._index = PolicyIndex(snapshot.policies, self._settings.cache.entries)
+            self._index = PolicyIndex(snapshot.policies, self._settings.cache.entries, self._settings.second_name)
             self._reports.clear()
         return self._index
 

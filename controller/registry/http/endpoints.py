@@ -6,17 +6,18 @@ OpenPGP signatures. `Endpoints` builds them from the settings.
 
 import re
 import ssl
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
 from msgspec import Struct
 from yarl import URL
 
-from controller.base.errors import Code, Invalid
+from controller.base.errors import Code, Invalid, Undecided
 from controller.base.model.reference import DEFAULT_REGISTRY, Repository, registry_name
 from controller.base.net.tls import client_context
 from controller.base.settings import RegistrySettings
+from controller.base.settings.mirrors import Mirror
 from controller.base.structs import replace
 
 # References name Docker Hub docker.io, but that host serves a web page. The API has a different host.
@@ -34,25 +35,27 @@ class Endpoint(Struct, frozen=True):
         url: The root of its API.
         settings: Its settings.
         tls: The CAs for its certificate; None for the system's CAs.
-        prefix: The path below which a mirror has the registry's repositories, with a slash at the end; usually empty.
+        mirror: The place of the registry's repositories at this host; None unless the host is a mirror.
+        is_authoritative: Whether content is absent only if this host says so. False for a mirror that is not complete.
     """
 
     name: str
     url: URL
     settings: RegistrySettings
     tls: ssl.SSLContext | None
-    prefix: str = ""
+    mirror: Mirror | None = None
+    is_authoritative: bool = True
 
     def copy_of(self, repository: Repository) -> Repository:
         """Return the name that a repository of the registry has at this host. Logins and tokens are for this name."""
-        return Repository(self.name, self.prefix + repository.path)
+        return self.mirror.copy_of(repository) if self.mirror else Repository(self.name, repository.path)
 
 
 class Endpoints:
     """Finds the hosts for a registry, whether the settings contain it or not."""
 
-    def __init__(self, settings: Mapping[str, RegistrySettings]) -> None:
-        """Check the host names in the settings, and load the CA files.
+    def __init__(self, settings: Mapping[str, RegistrySettings], remap: Mapping[str, str] | None = None) -> None:
+        """Check the host names in the setting `registries`, and load the CA files. `remap` is the setting of that name.
 
         Raises:
             Invalid: `InvalidSettings` for an invalid host name, two spellings of the same host, or an unreadable CA file.
@@ -69,7 +72,10 @@ class Endpoints:
                     host_settings.ca_file, f"registries.{key}.caFile"
                 )
         self._mirrors = {
-            name: tuple(self._parse_mirror(mirror, f"registries.{name}.mirrors") for mirror in host_settings.mirrors)
+            name: tuple(
+                self._mirror_endpoint(Mirror.parse(text, name, remap or {}), is_complete=host_settings.mirrors_complete)
+                for text in host_settings.mirrors
+            )
             for name, host_settings in self._settings.items()
         }
         self._lookasides = {
@@ -80,12 +86,26 @@ class Endpoints:
         self._lookaside_hosts = frozenset(server.name for servers in self._lookasides.values() for server in servers)
 
     def of(self, name: str) -> tuple[Endpoint, ...]:
-        """Return the hosts for the registry `name` in order: its mirrors, then the registry itself."""
+        """Return the hosts for the registry `name` in order: its mirrors, then itself unless they are complete."""
         endpoints = self._by_registry.get(name)
         if endpoints is None:
             if len(self._by_registry) >= _MAX_CACHED_REGISTRIES:  # Pods can name any number of registries
                 self._by_registry.clear()
-            endpoints = self._by_registry[name] = (*self._mirrors.get(name, ()), self._make_endpoint(name))
+            itself = () if self.settings(name).mirrors_complete else (self._make_endpoint(name),)
+            endpoints = self._by_registry[name] = (*self._mirrors.get(name, ()), *itself)
+        return endpoints
+
+    def of_repository(self, repository: Repository) -> Sequence[Endpoint]:
+        """Return the hosts for a repository in order, without the mirrors that are only for other repositories.
+
+        Raises:
+            Undecided: `AddressNotAllowed` if no host remains.
+        """
+        name = repository.registry
+        endpoints = [endpoint for endpoint in self.of(name) if not endpoint.mirror or endpoint.mirror.is_for(repository)]
+        if not endpoints:
+            message = f"no mirror is for {repository}, and registries.{name}.mirrorsComplete forbids asking the registry"
+            raise Undecided(Code.ADDRESS_NOT_ALLOWED, message).advising(f"ask the platform team to mirror {repository}")
         return endpoints
 
     def lookasides(self, name: str) -> tuple[Endpoint, ...]:
@@ -116,20 +136,8 @@ class Endpoints:
         url = URL(f"{scheme}://{_API_HOSTS.get(name, name)}/")
         return Endpoint(name, url, host_settings, self.tls(name))
 
-    def _parse_mirror(self, text: str, field: str) -> Endpoint:
-        """Parse `host` or `host/path`."""
-        host, slash, path = text.partition("/")
-        if "://" in text:
-            raise _invalid_mirror(text, field)
-        endpoint = self._make_endpoint(registry_name(host, field))
-        if not slash:
-            return endpoint
-        try:
-            # The path is a prefix for repositories. Check it by parsing it with a made-up repository `x` at its end.
-            Repository.parse(f"{endpoint.name}/{path}/x")
-        except Invalid:
-            raise _invalid_mirror(text, field) from None
-        return replace(endpoint, prefix=f"{path}/")
+    def _mirror_endpoint(self, mirror: Mirror, *, is_complete: bool) -> Endpoint:
+        return replace(self._make_endpoint(mirror.host), mirror=mirror, is_authoritative=is_complete)
 
     def _parse_lookaside(self, base: str) -> Endpoint:
         url = URL(base)
@@ -138,11 +146,6 @@ class Endpoints:
         # An `http` address in the settings already chooses plain HTTP, so `insecure` need not be set as well.
         insecure = url.scheme == "http" or host_settings.insecure
         return Endpoint(name, url, host_settings.model_copy(update={"insecure": insecure}), self.tls(name))
-
-
-def _invalid_mirror(text: str, field: str) -> Invalid:
-    expected = "a host with an optional port and path, such as harbor.example.com/cache"
-    return Invalid(Code.INVALID_SETTINGS, "not a mirror", field=field, expected=expected, found=repr(text[:80]))
 
 
 def all_hosts(settings: Mapping[str, RegistrySettings]) -> frozenset[str]:

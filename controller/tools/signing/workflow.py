@@ -60,7 +60,8 @@ class Workflow:
     ) -> None:
         self._cluster, self._access, self._announce, self._clock = cluster, access, announce, clock
         # Only the registry in the image's name is asked: a mirror may still have an approval that was withdrawn.
-        registries = {name: registry.model_copy(update={"mirrors": ()}) for name, registry in settings.registries.items()}
+        no_mirrors = {"mirrors": (), "mirrors_complete": False}
+        registries = {name: registry.model_copy(update=no_mirrors) for name, registry in settings.registries.items()}
         self._settings = settings.model_copy(update={"registries": registries, "remap": Settings().remap})
         self._image_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._signed_uids: LRUCache[str, bool] = LRUCache(_MAX_SIGNED_UIDS)  # UIDs of requests with an audit line `Signed`

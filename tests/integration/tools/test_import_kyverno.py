@@ -336,5 +336,5 @@ async def test_no_spelling_escapes_a_filter(migration: Migration, test: str, cho
     for name in (chosen, other):
         selector = PolicySelector(Workload(namespace=""), snapshot, Limits(), None)
         reference = Reference.parse(name)
-        found = selector.select(PolicyIndex(snapshot.policies).match_repository(reference.repository, ""), name, reference)
+        found = selector.select(PolicyIndex(snapshot.policies).match_reference(reference, ""), name, reference)
         assert (bool(found.evaluated), found.uncertain) == (name == chosen, ())

@@ -100,7 +100,7 @@ class BatchRunner:
     async def _verify_image(self, entry: Container, gate_session: Session) -> output_models.Artifact:
         subjects = session.subjects_of([entry.image], self._namespace)
         snapshot = self._compile_policy_files(entry.policy) if entry.policy else self._compile_signer_policy(entry)
-        session.print_skipped_policies(subjects, snapshot)
+        session.print_skipped_policies(subjects, snapshot, self._settings)
         (report,) = await gate_session.evaluate(subjects, snapshot)
         reason = refusals(report)[0].reason if report.verdict is Verdict.DENY else None
         return output_models.Artifact(

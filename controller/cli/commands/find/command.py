@@ -150,7 +150,7 @@ def _build_query(arguments: argparse.Namespace, limits: Limits) -> Query:
 
 async def _search(query: Query, inventory: Inventory, arguments: argparse.Namespace) -> list[TargetAnswer]:
     settings, snapshot = inventory.settings, inventory.policies
-    targets = find_targets(inventory.workloads.items, snapshot, settings.limits, time.time())
+    targets = find_targets(inventory.workloads.items, snapshot, settings, time.time())
     async with session.open_session(settings, arguments.timeout, snapshot.named_registries) as gate_session:
         source = with_cache(gate_session.source, arguments.cache_size * MIB)
         search = ImageSearch(query, source, settings, arguments.timeout, unverified=arguments.unverified)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from controller.base.errors import Invalid
-from controller.base.settings import Limits
+from controller.base.settings import Settings
 from controller.cli.evaluation.workloads import OwnedWorkload
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.matching import MatchedPolicies, PolicyIndex, PolicySelector
@@ -51,15 +51,17 @@ class _ImageUse(NamedTuple):
     is_static: bool = False
 
 
-def find_targets(workloads: Sequence[OwnedWorkload], snapshot: Snapshot, limits: Limits, now: float) -> list[SearchTarget]:
+def find_targets(
+    workloads: Sequence[OwnedWorkload], snapshot: Snapshot, settings: Settings, now: float
+) -> list[SearchTarget]:
     """Return the distinct targets of all workloads. `now` is in POSIX seconds."""
-    index = PolicyIndex(snapshot.policies, cache_entries=len(workloads) + 1)
+    index = PolicyIndex(snapshot.policies, cache_entries=len(workloads) + 1, second_name=settings.second_name)
     targets: dict[Hashable, SearchTarget] = {}
     for workload in workloads:
         for subject, running, is_static in _image_uses(workload):
             try:
                 reference, candidates = index.match(subject.image, subject.workload.namespace)
-                selector = PolicySelector(subject.workload, snapshot, limits, now)
+                selector = PolicySelector(subject.workload, snapshot, settings.limits, now)
                 policies = selector.select(candidates, subject.image, reference)
             # The image name is invalid. Keep the target without policies, so that the search reports it as unknown.
             except Invalid:

@@ -136,7 +136,7 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
         # for. `report.suggestion` groups the images again, with the documents that were found.
         sources, _ = find_sources(images, arguments.signer)
         images = await StoredDocumentFinder(gate_session, command_roots, arguments.parallel).add_documents(images, sources)
-    enforcement = None if cluster_policies is None else enforcement_of(images, cluster_policies, time.time())
+    enforcement = None if cluster_policies is None else enforcement_of(images, cluster_policies, settings, time.time())
     context = report.SurveyContext(
         gaps=input_workloads.gaps, unmatched=settings.unmatched_images if has_settings else None, enforcement=enforcement
     )

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from controller.base.errors import Invalid
 from controller.base.model.reference import Reference
+from controller.base.settings import Settings
 from controller.cli.commands.suggest.survey import ObservedImage
 from controller.gate.decision.matching import MatchedPolicies, match_policies
 from controller.policy.compile.compiled import Snapshot
@@ -32,11 +33,13 @@ class ClusterEnforcement(Struct, frozen=True):
     watching_new_signers: int
 
 
-def enforcement_of(images: Sequence[ObservedImage], policies: Snapshot, now: float) -> ClusterEnforcement:
+def enforcement_of(
+    images: Sequence[ObservedImage], policies: Snapshot, settings: Settings, now: float
+) -> ClusterEnforcement:
     """Count the images by the demands of the policies at `now` (POSIX seconds)."""
     needing_signature = needing_several_signers = watching_new_signers = 0
     for image in images:
-        matches_by_container = list(_match_containers(image, policies, now))
+        matches_by_container = list(_match_containers(image, policies, settings, now))
         needed_signers = min(map(_needed_signers, matches_by_container), default=0)
         if needed_signers == 0:
             continue
@@ -48,14 +51,14 @@ def enforcement_of(images: Sequence[ObservedImage], policies: Snapshot, now: flo
     return ClusterEnforcement(needing_signature, needing_several_signers, watching_new_signers)
 
 
-def _match_containers(image: ObservedImage, policies: Snapshot, now: float) -> Iterator[MatchedPolicies]:
+def _match_containers(image: ObservedImage, policies: Snapshot, settings: Settings, now: float) -> Iterator[MatchedPolicies]:
     """Yield the matching policies for every container in `image.workloads` whose image is in the repository of `image`."""
     for workload in image.workloads:
         for subject in workload.subjects:  # a subject is the image of a container or of an image volume
             with suppress(Invalid):  # an invalid image name, which `survey.py` has already reported
                 reference = Reference.parse(subject.image)
                 if reference.repository == image.reference.repository:
-                    yield match_policies(policies, subject.workload, reference, now)
+                    yield match_policies(policies, subject.workload, reference, now, settings.second_name)
 
 
 def _needed_signers(matched_policies: MatchedPolicies) -> int:

@@ -17,7 +17,7 @@ from controller.base.model.attachments import Attachment, Gap
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Envelope, Evidence
 from controller.base.model.reference import Digest, Reference
 from controller.base.model.source import Descriptor, Manifest, Source
-from controller.base.settings import Limits
+from controller.base.settings import Limits, SecondName
 from controller.gate.admission.subject import Workload
 from controller.gate.decision.findings import Findings, VerificationResult, VerifiedPiece, authority_results
 from controller.gate.decision.matching import match_policies
@@ -96,6 +96,7 @@ async def list_attachments(
     now: float,
     *,
     needs_second_opinion: bool = False,
+    second_name: SecondName = lambda _: None,
 ) -> Inventory:
     """List the attachments of an image, and verify them under every authority of the matching policies.
 
@@ -111,6 +112,7 @@ async def list_attachments(
         limits: Counts and sizes.
         now: Time of verification, POSIX seconds.
         needs_second_opinion: Whether keyless evidence counts only if sigstore-python accepts it, too.
+        second_name: Returns the original name if policies match it, too.
 
     Raises:
         Refused: The image does not exist or is invalid.
@@ -118,7 +120,7 @@ async def list_attachments(
     """
     image = await source.resolve(reference)
     # The empty `Workload` has no namespace and no labels: the command is given only an image.
-    policies = match_policies(snapshot, Workload(), reference, now).evaluated if snapshot else ()
+    policies = match_policies(snapshot, Workload(), reference, now, second_name).evaluated if snapshot else ()
     signature_repositories = dict.fromkeys(
         repository for policy in policies for repository in policy.repositories if repository != origin.repository
     )

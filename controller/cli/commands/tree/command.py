@@ -137,6 +137,7 @@ async def _fetch_inventory(trust: _Trust, reference: Reference, time_limit: floa
                     settings.limits,
                     time.time(),
                     needs_second_opinion=needs_second_opinion,
+                    second_name=settings.second_name,
                 )
     except TimeoutError:
         raise Undecided(Code.DEADLINE, f"{reference} was not listed in time", source=reference.repository.registry) from None
