@@ -13,7 +13,7 @@ import math
 import shlex
 import sys
 from asyncio import CancelledError
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 from typing import Final, Self
 
 from msgspec import Struct
@@ -142,8 +142,23 @@ evidence accepted. `Unauthorized` is left out because a registry that rejects cr
 """
 
 
+class Trait(Enum):
+    """A property of a reason that other code must know, and that its code does not tell. No verdict depends on a text."""
+
+    VIOLATION = auto()
+    """An SBOM or a scan shows something in the image that the policy forbids, such as a denied package."""
+    NO_COMPONENTS = auto()
+    """An SBOM is empty."""
+    ONLY_IMAGES = auto()
+    """An SBOM lists the images of an index, and not their software."""
+    NO_LISTING = auto()
+    """An answer is no listing of referrers at all, such as a web page."""
+    LONGER_THAN_SIGNATURE = auto()
+    """Content is over the size limit for signatures, so it is something else."""
+
+
 class Reason(Struct, frozen=True, gc=False):
-    """A reason for people (`message`, `expected`, `found`) and for programs (`code`).
+    """A reason for people (`message`, `expected`, `found`) and for programs (`code`, `trait`).
 
     `expected` and `found` are short phrases without a full stop. `found` may quote the response of a foreign server, so
     `report/sanitize.py` cleans it before it is shown.
@@ -158,6 +173,7 @@ class Reason(Struct, frozen=True, gc=False):
     found: str = ""
     advice: str = ""
     cause: "Reason | None" = None
+    trait: Trait | None = None
 
     def __str__(self) -> str:
         text = self.message
@@ -193,6 +209,11 @@ class SigwardError(Exception):
     def advising(self, advice: str) -> Self:
         """Set `Reason.advice`, and return this error."""
         self.reason = replace(self.reason, advice=advice)
+        return self
+
+    def having(self, trait: Trait) -> Self:
+        """Set `Reason.trait`, and return this error."""
+        self.reason = replace(self.reason, trait=trait)
         return self
 
 

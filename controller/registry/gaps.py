@@ -4,8 +4,7 @@ A gap *hides attestations* if content that an attacker may have pushed kept atte
 hide a failing scan in this way, so a requirement that an unread attestation could fail does not pass.
 """
 
-from controller.base.errors import Refused, SigwardError, Undecided
-from controller.base.model import media_types
+from controller.base.errors import Refused, SigwardError, Trait, Undecided
 from controller.base.model.attachments import Gap, UnreadEntry
 from controller.base.structs import replace
 from controller.registry.blocks import is_block
@@ -26,7 +25,7 @@ def gap_for_referrers(source: str, error: SigwardError) -> Gap:
     """Return the gap for a listing of referrers that could not be read.
 
     A single bad referrer can get the whole listing refused, and so hide the remaining referrers. But an answer that is no
-    listing at all, such as a web page, hides nothing. The error for such an answer says that an index was expected.
+    listing at all, such as a web page, hides nothing.
     """
-    is_no_listing = error.reason.expected == media_types.OCI_INDEX
+    is_no_listing = error.reason.trait is Trait.NO_LISTING
     return gap_for_error(source, error, hides_attestations=isinstance(error, Refused) and not is_no_listing)

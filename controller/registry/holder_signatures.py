@@ -19,7 +19,7 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget
-from controller.base.errors import Code
+from controller.base.errors import Code, Trait
 from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, ListingEntryId, UnreadEntry
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Manifest, Source
@@ -30,7 +30,6 @@ from controller.registry.manifests import over_limit
 from controller.registry.rounds import fetch_round
 from controller.verify.formats.stored_documents import signatures_in
 
-_SIGNATURE_SIZE_LIMIT: Final = "limits.signatureBytes"
 """The name of the size limit for signatures, as the message of an error has it."""
 _HOLDER_LISTING_PREFIX: Final = "signatures of "
 """Begins the names of a holder's listings. The holder's digest follows, to tell the listings of two holders apart."""
@@ -165,8 +164,8 @@ def _may_hide_signature(gap: Gap) -> bool:
     if not gap.is_final or gap.hides_attestations:
         return True
     # Content that exceeded a limit or was blocked may be a signature. But a layer above the size limit for signatures is
-    # something else, such as an SBOM. Only the message tells which limit was exceeded.
-    return gap.reason.code in {Code.LIMIT_EXCEEDED, Code.BLOCKED} and _SIGNATURE_SIZE_LIMIT not in gap.reason.message
+    # something else, such as an SBOM.
+    return gap.reason.code in {Code.LIMIT_EXCEEDED, Code.BLOCKED} and gap.reason.trait is not Trait.LONGER_THAN_SIGNATURE
 
 
 def _to_document_gap(gap: Gap, holder: Manifest, limits: Limits) -> Gap:

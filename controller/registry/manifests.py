@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from controller.base.errors import Code, Invalid, Refused
+from controller.base.errors import Code, Invalid, Refused, Trait
 from controller.base.model import media_types
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, Manifest
@@ -83,7 +83,8 @@ def read_listing(raw: bytes, limits: Limits, what: str = "referrers listing") ->
     document = _decode_document(raw, limits, what)
     if "manifests" not in document:
         found = str(document.get("mediaType"))[:80]
-        raise Refused(Code.MALFORMED, f"{what} has no manifests", expected=media_types.OCI_INDEX, found=found)
+        error = Refused(Code.MALFORMED, f"{what} has no manifests", expected=media_types.OCI_INDEX, found=found)
+        raise error.having(Trait.NO_LISTING)
     _check_image_or_index(document, media_types.OCI_INDEX)
     return _read_descriptors(document, "manifests", what, limits.referrer_entries, limit_name="limits.referrerEntries")
 
@@ -120,7 +121,8 @@ def _decode_document(raw: bytes, limits: Limits, what: str) -> dict[str, Any]:
 
 def over_limit(what: str, name: str, limit: int, found: int | str) -> Refused:
     """Return the error for external data that exceeds a limit. `name` is the setting, for example `limits.manifestBytes`."""
-    return Refused(Code.LIMIT_EXCEEDED, f"{what} is over {name}", expected=f"at most {limit}", found=str(found))
+    error = Refused(Code.LIMIT_EXCEEDED, f"{what} is over {name}", expected=f"at most {limit}", found=str(found))
+    return error.having(Trait.LONGER_THAN_SIGNATURE) if name == "limits.signatureBytes" else error
 
 
 def _check_image_or_index(document: Mapping[str, Any], content_media_type: str) -> None:

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.concurrency.lookup import current_requesters
-from controller.base.errors import Code, Refused, Undecided
+from controller.base.errors import Code, Refused, Trait, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, PartialListing
@@ -157,7 +157,7 @@ class _ReferrerListing(Struct, frozen=True):
             f"referrers of {self.digest.short} in {self.requests.repository} are not a listing",
             expected=media_types.OCI_INDEX,
             found=api_answer.headers.get("Content-Type", "")[:80],
-        )
+        ).having(Trait.NO_LISTING)
 
     async def _add_fallback_referrers(self, api_referrers: tuple[Descriptor, ...]) -> tuple[Descriptor, ...]:
         """Add the referrers that only the fallback tag lists, as in proxy caches and in registries that got the API later.

@@ -18,13 +18,13 @@ from collections.abc import Collection, Iterable, Mapping
 
 from msgspec import Struct
 
+from controller.base.errors import Trait
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, PlatformFindings, authority_results
 from controller.gate.decision.platform_task import Task
 from controller.gate.decision.statements import is_document, statement_results
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
-from controller.policy.predicates.markers import ONLY_IMAGES
 
 
 class DocumentGroup(Struct, frozen=True):
@@ -121,7 +121,7 @@ def group_documents(task: Task, rule: CompiledAttestation, findings: Findings) -
         by_platform={name: frozenset(ids) for name, ids in by_platform.items()},
         groups=tuple(groups),
         about_other_images=frozenset(about_other_images),
-        points_to_platforms=any(problem.found == ONLY_IMAGES for problem in problems),
+        points_to_platforms=any(problem.trait is Trait.ONLY_IMAGES for problem in problems),
         vex_suppression_hashes=suppression_hashes,
         vex_withdrawal_hashes=withdrawal_hashes,
     )

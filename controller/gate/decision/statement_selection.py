@@ -12,7 +12,7 @@ from typing import Final, assert_never
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Code, Reason, Trait
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.policy.api.field_types import Select
@@ -20,10 +20,8 @@ from controller.policy.compile.requirements import CompiledAttestation, Compiled
 from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 
 NO_PROVEN_TIME: Final = Reason(Code.TIME_NOT_PROVEN, "nothing proves which is the newest", expected="a proven time of each")
-_COMPONENT_PROBLEMS: Final = frozenset(
-    {Code.PACKAGE_DENIED, Code.LICENSE_DENIED, Code.SUPPLIER_MISSING, Code.SBOM_INCOMPLETE, Code.LIMIT_EXCEEDED}
-)
-"""The problems of an SBOM that are about its components, and not about its age or its format."""
+_COMPONENTS_UNKNOWN: Final = frozenset({Code.SBOM_INCOMPLETE, Code.LIMIT_EXCEEDED})
+"""The problems of an SBOM whose components could not all be checked."""
 
 
 class Selection(Struct, frozen=True):
@@ -74,7 +72,9 @@ def _only_empty_sboms_pass(sboms: Sequence[Verified]) -> bool:
 
 
 def _has_component_problem(sbom: Verified) -> bool:
-    return sbom.problem is not None and sbom.problem.code in _COMPONENT_PROBLEMS
+    """Whether the SBOM fails because of its components, and not because of its age or its format."""
+    problem = sbom.problem
+    return problem is not None and (problem.trait is Trait.VIOLATION or problem.code in _COMPONENTS_UNKNOWN)
 
 
 def _select_any(facts: Sequence[Verified]) -> Selection:

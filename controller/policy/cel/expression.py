@@ -49,6 +49,11 @@ class CompiledExpression:
     _evaluate: "evaluation.Evaluator"
 
     @property
+    def fingerprinted_as(self) -> str:
+        """The source from which it is compiled."""
+        return self.text
+
+    @property
     def variables(self) -> frozenset[str]:
         """The variables that it reads."""
         return frozenset(path[0] for path in self.paths)

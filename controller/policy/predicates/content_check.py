@@ -9,14 +9,14 @@ The caller caches the facts of every authority, by the evidence and the authorit
 `ContentAuthority` covers its rules, so the result of the rules is cached, too, and a long predicate is read only once.
 """
 
-import hashlib
 import math
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from controller.base import on_demand
 from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused
+from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Claim, Envelope, Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, RemotePredicate, Verified, map_facts
@@ -29,9 +29,6 @@ if TYPE_CHECKING:
     from controller.policy.predicates import described_image
 else:
     described_image = on_demand.module("controller.policy.predicates.described_image")
-
-_VERSION: Final = "content 2"
-"""A part of the fingerprint. It must change with the meaning of the rules."""
 
 
 class ContentRule(Protocol):
@@ -93,11 +90,14 @@ class ContentAuthority:
         self._reader = reader
         self.name = inner.name
         self.description = inner.description
-        fingerprints = [rule.fingerprint for rule in self._rules]
-        if reader:
-            fingerprints.append(reader.fingerprint)
-        parts = (_VERSION, inner.fingerprint, *self._types, f"age={max_age}", *fingerprints)
-        self.fingerprint = hashlib.sha256(repr(parts).encode()).hexdigest()
+        self.fingerprint = fingerprint_of(
+            self,
+            name=None,
+            description=None,
+            inner=inner.fingerprint,
+            _rules=[rule.fingerprint for rule in rules],
+            _reader=reader.fingerprint if reader else None,
+        )
 
     def verify(self, evidence: Evidence, subject: Digest, now: float) -> tuple[Verified, ...]:
         """Verify a statement as `EvidenceVerifier.verify`. A result whose content violates a rule has `problem` set.

@@ -15,6 +15,7 @@ from typing import Any, Final, Self
 from msgspec import Struct, field
 
 from controller.base.errors import Code, Reason, Refused
+from controller.base.fingerprints import fingerprint_of
 from controller.base.model.reference import Digest
 from controller.base.model.validity import format_time
 from controller.base.parsing.strict_json import object_member, optional_string_member, read_object, string_map_member
@@ -143,8 +144,8 @@ class ConfigRules(Struct, frozen=True):
     @classmethod
     def of(cls, validations: Sequence[CompiledValidation], *, is_namespaced: bool) -> Self:
         """Return the rules with their fingerprint."""
-        texts = [(rule.expression.text, rule.message) for rule in validations]
-        return cls(tuple(validations), _hash(texts, is_namespaced), is_namespaced)
+        rules = cls(tuple(validations), "", is_namespaced)
+        return replace(rules, fingerprint=fingerprint_of(rules))
 
     @property
     def paths(self) -> tuple[Path, ...]:

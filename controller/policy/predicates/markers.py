@@ -12,7 +12,5 @@ IN_JSON: Final = "CycloneDX or SPDX in JSON"
 """`Reason.expected` for a document that must be converted."""
 EMPTY_SBOM_CONTENT: Final = ("no components",)
 """`Verified.content` of a document that needs `allowEmpty`."""
-ONLY_IMAGES: Final = "only images"
-"""`Reason.found` for an SBOM that lists images instead of their software."""
 UNPROVEN: Final = "no timestamp or log entry"
 """The value in a message about a statement whose signing time is not proven."""

@@ -22,6 +22,7 @@ import msgspec
 from msgspec import Struct
 
 from controller.base.errors import Code, Reason, Refused
+from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Claim, Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, Verified, map_facts
@@ -34,8 +35,6 @@ from controller.policy.cel.expression import Path
 from controller.policy.cel.variables import ADMISSION_CONTEXT, IMAGE
 from controller.policy.predicates.fields import is_wrapped
 
-_VERSION: Final = "validations 4"
-"""A part of the fingerprint. It must change with the meaning of the rules."""
 _VIOLATED: Final = "the statement violates a rule of the policy"
 _MAX_EXPRESSION_LENGTH: Final = 120
 """Characters of an expression in a message."""
@@ -153,12 +152,9 @@ class ValidationAuthority:
         self.name = inner.name
         self.description = inner.description
         self.paths = request_paths(validations)
-        # The name of the authority only matters if a rule reads it. JSON keeps the parts apart, whatever the texts of the
-        # rules contain: different rules must never have the same fingerprint.
-        name = inner.name if self._reads_variable(_AUTHORITY_VARIABLE) else None
-        rules = [(rule.expression.text, rule.message) for rule in self._validations]
-        self._rules_id = json.dumps([_VERSION, inner.fingerprint, self._types, rules, name])
         self.context = ""  # identifies the values that the rules read from the request; `for_request` sets it
+        name = inner.name if self._reads_variable(_AUTHORITY_VARIABLE) else None  # it matters only if a rule reads it
+        self._rules_id = fingerprint_of(self, name=name, description=None, _inner=inner.fingerprint, _rules_id=None)
         self.fingerprint = self._fingerprint()
 
     def _reads_variable(self, variable: str) -> bool:

@@ -181,13 +181,6 @@ class TrustedIdentity:
         """Whether it matches every user with a token of the issuer."""
         return self.subject.matches_everything
 
-    @property
-    def canonical(self) -> str:
-        """The patterns and claims as a text that does not depend on the order of the claims."""
-        parts = (self.issuer.kind, self.issuer.text, self.subject.kind, self.subject.text, sorted(self.claims.items()))
-        claim_patterns = sorted((name, pattern.kind, pattern.text) for name, pattern in self.claim_patterns)
-        return json.dumps((*parts, *claim_patterns))
-
 
 def _wrong_claim(name: str, expected: str, claims: Mapping[str, str]) -> Refused:
     found = claims.get(name, "no such extension")[:200]

@@ -8,13 +8,13 @@ transparency log or timestamp authority has signed. `KeylessAuthority.verify` li
 The `fingerprint` of an authority is a hash of everything that it trusts. Results are cached by it.
 """
 
-import hashlib
 from collections.abc import Sequence
 from typing import Final
 
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid, Reason, Refused, Undecided, merge_refusals
+from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
 from controller.base.model.evidence import Content, Envelope, Evidence, Format, MessageSignature, SimpleSigning
 from controller.base.model.reference import Digest
@@ -32,9 +32,6 @@ from controller.verify.roots import RootAuthority, TrustedRoot
 from controller.verify.transparency import proofs, sct
 from controller.verify.transparency.log import VerifiedSignature
 from controller.verify.transparency.proofs import Proofs
-
-_CHECKS_VERSION: Final = "keyless 6"
-"""Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _FORMATS: Final = frozenset({Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
 _MAX_NAMES_IN_MESSAGE: Final = 2  # of identities or CAs
@@ -112,14 +109,7 @@ class KeylessAuthority:
         more = f" or {len(identities) - _MAX_NAMES_IN_MESSAGE} more" if len(identities) > _MAX_NAMES_IN_MESSAGE else ""
         self.description = "identity " + ", ".join(map(str, identities[:_MAX_NAMES_IN_MESSAGE])) + more
         # The authority's name is left out, so that authorities with the same trust share their cached results.
-        trusted = (
-            _CHECKS_VERSION,
-            f"root={root.fingerprint if root else ''}",
-            f"log={log_required}",
-            *sorted(trusted_identity.canonical for trusted_identity in identities),
-            *sorted(revoked),
-        )
-        self.fingerprint = hashlib.sha256(repr(trusted).encode()).hexdigest()
+        self.fingerprint = fingerprint_of(self, name=None, description=None, _identities=unordered(identities))
 
     def recognizes_signer(self, fact: Verified) -> bool:
         """Return whether an identity has the signer's subject, regardless of issuer, claims and trusted root.

@@ -7,12 +7,12 @@ A *claim* is the signed JSON document with the image's digest and name. A *fact*
 verification. The `fingerprint` of the authority is a hash of its key ring, by which results are cached.
 """
 
-import hashlib
 import math
 from collections.abc import Mapping
 from typing import Any, Final
 
 from controller.base.errors import Code, Invalid, Refused
+from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Claim, Evidence, OpenPgpMessage
 from controller.base.model.reference import Digest, Reference
 from controller.base.model.verified import Signer, TrustedKey, Verified, fail_closed
@@ -25,8 +25,6 @@ from controller.verify.authorities.openpgp_certificate import OpenPgpCertificate
 SIMPLE_SIGNING_TYPE: Final = "atomic container signature"
 """`critical.type` of an OpenPGP signature. Cosign signatures have another type."""
 
-_CHECKS_VERSION: Final = "openpgp 5"
-"""Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _CLAIM: Final = "OpenPGP claim"
 
@@ -42,7 +40,7 @@ class OpenPgpAuthority:
         self._limits = limits or Limits()
         self.name = name
         self.description = list_names(ring.certificates)
-        self.fingerprint = hashlib.sha256(f"{_CHECKS_VERSION}\n{ring.fingerprint}".encode()).hexdigest()
+        self.fingerprint = fingerprint_of(self, name=None, description=None, _ring=ring.fingerprint)
 
     @property
     def trusted(self) -> tuple[TrustedKey, ...]:

@@ -9,7 +9,6 @@ The `fingerprint` of an authority is a hash of everything that it trusts. Result
 
 import base64
 import binascii
-import hashlib
 import math
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final
@@ -18,12 +17,14 @@ from msgspec import Struct
 
 from controller.base import on_demand
 from controller.base.errors import Code, Invalid, Refused, SigwardError, merge_refusals
+from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
 from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage
 from controller.base.model.reference import Digest
 from controller.base.model.validity import Period
 from controller.base.model.verified import Signer, TrustedKey, UnreadableStatement, Verified, fail_closed
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.base.units import KIB
 from controller.verify import signed_content
 from controller.verify.formats import log_entry, rekor_entry
@@ -36,9 +37,6 @@ if TYPE_CHECKING:
 else:
     proofs = on_demand.module("controller.verify.transparency.proofs")
 
-
-_CHECKS_VERSION: Final = "keyed 6"
-"""Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _FORMATS: Final = frozenset({Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
 _MAX_KEYS_IN_MESSAGE: Final = 3
@@ -122,7 +120,11 @@ class KeyedAuthority:
         self.name = name
         self.description = _list_keys([str(trusted_key) for trusted_key in self._keys])
         self._listed_fingerprints = _list_keys([trusted_key.key.fingerprint for trusted_key in self._keys])
-        self.fingerprint = _hash_trust(self._keys, root, log_required=log_required)
+        # Names and order are left out, so that authorities with the same trust share their cached results.
+        unnamed_keys = unordered(replace(trusted_key, name="") for trusted_key in self._keys)
+        self.fingerprint = fingerprint_of(
+            self, name=None, description=None, _keys=unnamed_keys, _by_hint=None, _listed_fingerprints=None
+        )
 
     @property
     def trusted(self) -> tuple[TrustedKey, ...]:
@@ -288,17 +290,6 @@ def _for_all_signers(errors: Sequence[Refused]) -> Refused:
     if isinstance(first, UnreadableStatement):
         first.cosigned = tuple(error.fact for error in errors[1:] if isinstance(error, UnreadableStatement))
     return first
-
-
-def _hash_trust(keys: Sequence[NamedKey], root: TrustedRoot | None, *, log_required: bool) -> str:
-    """Return the authority's fingerprint. The order of the keys and their names in the policy do not change it."""
-    key_lines = []
-    for trusted_key in keys:
-        signature_schemes = "|".join(trusted_key.key.scheme_names)
-        window = trusted_key.window
-        key_lines.append(f"{trusted_key.key.spki_sha256} {signature_schemes} {window.start} {window.end}")
-    lines = [_CHECKS_VERSION, f"root={root.fingerprint if root else ''}", f"log={log_required}", *sorted(key_lines)]
-    return hashlib.sha256(repr(lines).encode()).hexdigest()
 
 
 def _signatures_and_hints(evidence: Evidence) -> tuple[tuple[bytes, str], ...]:

@@ -24,6 +24,7 @@ from functools import partial
 from typing import Any, Final
 
 from controller.base.errors import Code, Reason, Refused
+from controller.base.fingerprints import fingerprint_of
 from controller.base.model import media_types
 from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim, Envelope, Evidence, Holder
@@ -42,8 +43,6 @@ from controller.base.structs import replace
 from controller.verify.formats import buildkit, statement, statement_head
 from controller.verify.signed_content import SignedContent
 
-_CHECKS_VERSION: Final = "stored documents 1"
-"""A part of the fingerprint. It must change with the meaning of the checks."""
 _OPENVEX_TYPE_PREFIX: Final = "https://openvex.dev/ns"
 
 
@@ -65,7 +64,7 @@ class DocumentAuthority:
         self._limits = limits
         self.name = inner.name
         self.description = inner.description
-        self.fingerprint = hashlib.sha256(repr((_CHECKS_VERSION, inner.fingerprint, sorted(stored_as))).encode()).hexdigest()
+        self.fingerprint = fingerprint_of(self, name=None, description=None, _inner=inner.fingerprint)
 
     def verifier_of(self, evidence: Evidence) -> EvidenceVerifier:
         """Return the inner authority if `verify` would only pass the evidence on to it; otherwise this authority.

@@ -4,15 +4,14 @@ A key that could not be loaded may have signed the evidence. So `UnavailableAuth
 evidence: they raise `Undecided`, and the result is unknown. The policy stays in force. Only `DisabledAuthority`
 refuses, because its keys were disabled on purpose.
 
-Like all authorities, they have a `description` for messages, and a `fingerprint` by which results are cached. The
-number in the hashed text is a version: increasing it discards the cached results.
+Like all authorities, they have a `description` for messages, and a `fingerprint` by which results are cached.
 """
 
-import hashlib
 from collections.abc import Sequence
 from typing import Final
 
 from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, HasTrustedKeys, TrustedKey, Verified
@@ -35,7 +34,7 @@ class UnavailableAuthority:
         self._reason = reason
         self._code = code
         self.description = f"a signer trusted through {what}"
-        self.fingerprint = hashlib.sha256(f"unavailable 2\n{what}\n{reason}".encode()).hexdigest()
+        self.fingerprint = fingerprint_of(self, name=None)
 
     @property
     def root_rejected(self) -> bool:
@@ -72,7 +71,7 @@ class DisabledAuthority:
     def __init__(self, name: str, uris: Sequence[str]) -> None:
         self.name = name
         self.description = f"key {', '.join(uris)}, disabled"
-        self.fingerprint = hashlib.sha256(f"disabled 1\n{self.description}".encode()).hexdigest()
+        self.fingerprint = fingerprint_of(self, name=None)
 
     def verify(self, evidence: Evidence, subject: Digest, now: float) -> tuple[Verified, ...]:  # noqa: ARG002 - same signature
         """Refuse the evidence.
@@ -98,7 +97,9 @@ class IncompleteAuthority:
         self._loaded = known
         self._missing = missing
         self.description = f"{known.description} or {missing.description}"
-        self.fingerprint = hashlib.sha256(f"incomplete 1\n{known.fingerprint}\n{missing.fingerprint}".encode()).hexdigest()
+        self.fingerprint = fingerprint_of(
+            self, name=None, description=None, _loaded=known.fingerprint, _missing=missing.fingerprint
+        )
 
     @property
     def trusted(self) -> tuple[TrustedKey, ...]:

@@ -13,8 +13,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import astuple
 
 from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
+from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model.evidence import Evidence, Format, NotationEnvelope
 from controller.base.model.reference import Digest
 from controller.base.model.verified import (
@@ -35,9 +37,6 @@ from controller.verify.pki.chain import revocable_ids
 from controller.verify.pki.revocation import ChainStatus, Inquiry
 from controller.verify.pki.subject import RequiredSubject, signer_ids
 from controller.verify.roots import TrustedRoot
-
-_CHECKS_VERSION: Final = "x509 7"
-"""Part of every fingerprint. Increase it if the same evidence may get another result, so that no cached result is reused."""
 
 _FORMATS: Final = frozenset({Format.NOTATION, Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION, Format.BUNDLE})
 _UNAUTHENTICATED: Final = "x509:unauthenticated"
@@ -118,7 +117,7 @@ class X509Authority:
         self._log_required = log_required
         self.name = name
         self.description = _describe(self._trust)
-        self.fingerprint = _fingerprint(self._trust, log_required=log_required)
+        self.fingerprint = fingerprint_of(self, name=None, description=None, _trust=_trust_fingerprint(self._trust))
 
     @property
     def trusted(self) -> tuple[TrustedKey, ...]:
@@ -325,22 +324,8 @@ def _describe(trust: X509Trust) -> str:
     return " or ".join(identity.text for identity in identities[:_MAX_NAMES_IN_MESSAGE]) + more
 
 
-def _fingerprint(trust: X509Trust, *, log_required: bool) -> str:
-    """Return a fingerprint that is equal for authorities that trust the same. Order and names do not matter."""
-    stores, identities = trust.stores, trust.identities
-    trusted = [
-        _CHECKS_VERSION,
-        f"level={trust.level} revocation={trust.revocation} log={log_required} root={trust.root.fingerprint}",
-    ]
-    if stores.tsa:
-        trusted.append(f"verifyTimestamp={trust.verify_timestamp}")
-    trusted += sorted(f"ca {anchor.sha256}" for anchor in stores.ca)
-    trusted += sorted(f"authority {anchor.sha256}" for anchor in stores.signing_authority)
-    trusted += sorted(f"tsa {anchor.sha256}" for anchor in stores.tsa)
-    trusted += sorted(f"profile {profile}" for profile in trust.signing_profiles)
-    trusted += sorted(f"revoked {sha256}" for sha256 in trust.revoked)
-    if identities is None:
-        trusted.append("anybody")
-    else:
-        trusted += sorted(f"subject {sorted(subject.values.items())!r}" for subject in identities)
-    return hashlib.sha256(repr(trusted).encode()).hexdigest()
+def _trust_fingerprint(trust: X509Trust) -> str:
+    """Return a fingerprint that is equal for authorities that trust the same, in any order and spelling."""
+    subjects = trust.identities and unordered(fingerprint_of(subject, text=None) for subject in trust.identities)
+    stores = [unordered(store) for store in astuple(trust.stores)]
+    return fingerprint_of(trust, stores=stores, identities=subjects, signing_profiles=unordered(trust.signing_profiles))

@@ -150,6 +150,11 @@ class Certificate:
     key_identifier: bytes
 
     @property
+    def fingerprinted_as(self) -> bytes:
+        """The bytes from which all fields are parsed."""
+        return self.der
+
+    @property
     def sha256(self) -> str:
         """The SHA-256 (hex) of the DER encoding."""
         return hashlib.sha256(self.der).hexdigest()

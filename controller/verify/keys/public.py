@@ -140,6 +140,11 @@ class PublicKey:
     schemes: tuple[Scheme, ...]
 
     @property
+    def fingerprinted_as(self) -> object:
+        """The key and its schemes, as in `__eq__`."""
+        return self.spki, self.scheme_names
+
+    @property
     def cost(self) -> int:
         """The work of a verification, in the unit of `spend_work`. All schemes of a key cost the same."""
         return self.schemes[0].cost

@@ -63,6 +63,11 @@ class TrustedRoot(Struct, frozen=True):
     document: bytes = b""
 
     @property
+    def fingerprinted_as(self) -> str:
+        """The hash of the document from which it is parsed."""
+        return self.fingerprint
+
+    @property
     def title(self) -> str:
         """The name for messages."""
         return f"trusted root {self.name}" if self.name else "the policy's stores"

@@ -11,14 +11,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, ClassVar, Final
 
-from controller.base.errors import Code, Invalid, Reason
+from controller.base.errors import Code, Invalid, Reason, Trait
 from controller.base.settings import Limits
 from controller.cli.commands.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from controller.policy.compile.requirements import CompiledSbom
 from controller.policy.predicates.licenses.check import LicenseEvaluation, LicenseLists
 from controller.policy.predicates.licenses.identifiers import parse_list_entry
-from controller.policy.predicates.markers import ALLOW_EMPTY
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.sbom import entry_mistakes, generators, package_urls, spdx
 from controller.policy.predicates.sbom.check import SbomRule, components, read_sbom
@@ -57,7 +56,7 @@ class SbomQuery(PredicateQuery):
         hits: tuple[Hit, ...] = ()
         if problem is None:  # the rule passes: there is no hit
             problem = self._why_inconclusive(sbom)
-        elif problem.expected == ALLOW_EMPTY:  # the SBOM is empty, and the rule suggests `allowEmpty`
+        elif problem.trait is Trait.NO_COMPONENTS:
             problem = inconclusive_reason(problem.message)
         else:
             hits = tuple(dict.fromkeys(self._list_hits(sbom)))

@@ -4,12 +4,10 @@ Provenance does not state its own SLSA level: the level follows from the builder
 source.
 """
 
-import hashlib
 from typing import Any, Final
 
-from msgspec import Struct
-
 from controller.base.errors import Code, Reason
+from controller.base.fingerprints import Fingerprinted
 from controller.policy.predicates.patterns import UriPattern, any_matches, describe_patterns
 from controller.policy.predicates.provenance import buildkit, workflow_runs
 from controller.policy.predicates.provenance.build_types import source_of
@@ -38,7 +36,7 @@ _ATTESTATION_ADVICE: Final = (
 )
 
 
-class ProvenanceRule(Struct, frozen=True):
+class ProvenanceRule(Fingerprinted, frozen=True):
     """Requirements of a policy for provenance. An empty `repository` and `level` 1 require nothing."""
 
     builders: tuple[UriPattern, ...]
@@ -46,13 +44,6 @@ class ProvenanceRule(Struct, frozen=True):
     refs: tuple[UriPattern, ...] = ()
     build_types: tuple[UriPattern, ...] = ()
     level: int = 1
-
-    @property
-    def fingerprint(self) -> str:
-        """Identifies the rule, and changes whenever the rule changes."""
-        parts = [sorted(pattern.text for pattern in group) for group in (self.builders, self.refs, self.build_types)]
-        # Results are cached by fingerprint. The number in the text must change with the meaning of the rule.
-        return hashlib.sha256(repr(("provenance 6", parts, self.repository, self.level)).encode()).hexdigest()
 
     def problem(self, predicate: Any) -> Reason | None:
         """Return why the predicate violates the rule, or None.

@@ -5,20 +5,22 @@
 speed, a `ComponentFilter` skips the components that certainly meet all rules.
 """
 
-import hashlib
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import FieldInfo, fields
 
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Code, Reason, Refused, Trait
+from controller.base.fingerprints import Fingerprinted
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.fields import first_few, read_document, unwrapped
 from controller.policy.predicates.licenses.check import LicenseEvaluation, LicenseLists
 from controller.policy.predicates.licenses.stated import License
-from controller.policy.predicates.markers import ALLOW_EMPTY, EMPTY_SBOM_CONTENT, IN_JSON, ONLY_IMAGES, ONLY_RECOGNIZED
+from controller.policy.predicates.markers import ALLOW_EMPTY, EMPTY_SBOM_CONTENT, IN_JSON, ONLY_RECOGNIZED
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.sbom import cyclonedx, generators, package_urls, spdx, spdx3
 from controller.policy.predicates.sbom.component_table import ComponentFilter
@@ -28,14 +30,20 @@ from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPack
 
 _LABEL: Final = "the SBOM"
 _LISTS_ONLY_IMAGES: Final = Reason(
-    Code.WRONG_PREDICATE_TYPE, "it lists images, and not their software", "components that are software", ONLY_IMAGES
+    Code.WRONG_PREDICATE_TYPE,
+    "it lists images, and not their software",
+    "components that are software",
+    "only images",
+    trait=Trait.ONLY_IMAGES,
 )
 _SPDX_TAG_VALUE: Final = re.compile(r"^\ufeff?SPDXVersion:", re.MULTILINE)
 _WITHOUT_LICENCE: Final = ("",)
 """The licences to evaluate for a component that states none. An `allow` list refuses the empty licence."""
+_FIELDS_IN_FILTER: Final = frozenset({"denied", "licences", "requires_supplier", "max_components", "allow_empty"})
+"""The fields of `SbomRule` that `ComponentFilter` takes into account. If a policy sets another field, nothing is skipped."""
 
 
-class SbomRule(Struct, frozen=True):
+class SbomRule(Fingerprinted, frozen=True):
     """The rules of a policy for bills of materials.
 
     Attributes:
@@ -51,20 +59,6 @@ class SbomRule(Struct, frozen=True):
     requires_supplier: bool
     max_components: int
     allow_empty: bool = False
-
-    @property
-    def fingerprint(self) -> str:
-        """Identifies the rule, and changes whenever the rule changes."""
-        licence_lists = (sorted(self.licences.allow), sorted(self.licences.deny), self.licences.unrecognized)
-        parts = (
-            "sbom 14",  # results are cached by fingerprint: raise the number when the meaning of the rules changes
-            sorted(package.text for package in self.denied),
-            licence_lists,
-            self.requires_supplier,
-            self.max_components,
-            self.allow_empty,
-        )
-        return hashlib.sha256(repr(parts).encode()).hexdigest()
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Evaluate the rules. The result also has the digests that the SBOM states for its image.
@@ -83,7 +77,7 @@ class SbomRule(Struct, frozen=True):
         # An image may have several SBOMs. A passing SBOM can outweigh a failing one, but an empty SBOM must not. So the
         # result must mark an empty SBOM, in `content`. To detect it, first evaluate without `allow_empty`.
         problem = self._first_violation(sbom, evaluation, allow_empty=False)
-        is_empty = problem is not None and problem.expected == ALLOW_EMPTY  # the text of the reason "no components"
+        is_empty = problem is not None and problem.trait is Trait.NO_COMPONENTS
         content: tuple[str, ...] = ()
         if is_empty and self.allow_empty:
             content = EMPTY_SBOM_CONTENT
@@ -104,6 +98,9 @@ class SbomRule(Struct, frozen=True):
 
     def component_filter(self, evaluation: LicenseEvaluation | None = None) -> ComponentFilter:
         """Return a filter that skips the components that certainly meet these rules."""
+        further_fields = _fields_outside_filter(type(self))
+        if any(getattr(self, field.name) != field.default for field in further_fields):
+            return ComponentFilter.skipping_nothing()
         licence_problem = (evaluation or LicenseEvaluation(self.licences)).problem
 
         def accepts_licences(licences: Sequence[License]) -> bool:
@@ -132,21 +129,37 @@ class SbomRule(Struct, frozen=True):
         packages = [component for component in candidates if component.is_package]
         has_skipped_package = component_filter.has_skipped_package
 
-        problem = _incompleteness(sbom, packages, has_skipped_package=has_skipped_package, allow_empty=allow_empty)
-        if problem:
-            return problem
+        defect = _incompleteness(sbom, packages, has_skipped_package=has_skipped_package, allow_empty=allow_empty)
+        if defect and (defect.trait is Trait.NO_COMPONENTS or defect.code is Code.WRONG_PREDICATE_TYPE):
+            return defect
 
         # Components for the operating system or a layer need neither licence nor supplier. But if the document lists only
         # such components, they are checked: otherwise the document would pass without any licence.
         packages_needing_licence = [package for package in packages if not package.is_system_or_layer]
         if not packages_needing_licence and not has_skipped_package:
             packages_needing_licence = packages
+        violation = self._component_problem(sbom, candidates, packages_needing_licence, evaluation)
+        if violation is None:
+            return defect or self._unreadable_purl_problem(candidates)
+        if violation.code is not Code.PACKAGE_DENIED:
+            defect = defect or self._unreadable_purl_problem(candidates)
+        if defect:  # it is reported first, but must not conceal the violation
+            violation = replace(defect, found=f"{defect.found}; also {violation.message}: {violation.found}")
+        return replace(violation, trait=Trait.VIOLATION)
+
+    def _component_problem(
+        self,
+        sbom: Mapping[str, Any],
+        candidates: Sequence[Component],
+        packages: Sequence[Component],
+        evaluation: LicenseEvaluation,
+    ) -> Reason | None:
+        """Apply every rule for components. `packages` are the `candidates` that need a licence and a supplier."""
         return (
             self._denied_package_problem(candidates, sbom)
-            or self._unreadable_purl_problem(candidates)
-            or self._licence_problem(packages_needing_licence, evaluation)
+            or self._licence_problem(packages, evaluation)
             or self._non_package_licence_problem(candidates, sbom)
-            or self._supplier_problem(packages_needing_licence)
+            or self._supplier_problem(packages)
         )
 
     def _denied_package_problem(self, candidates: Iterable[Component], sbom: Mapping[str, Any]) -> Reason | None:
@@ -215,6 +228,11 @@ class SbomRule(Struct, frozen=True):
         )
 
 
+@cache
+def _fields_outside_filter(rule_class: type[Struct]) -> tuple[FieldInfo, ...]:
+    return tuple(field for field in fields(rule_class) if field.name not in _FIELDS_IN_FILTER)
+
+
 def read_sbom(predicate: Any) -> Mapping[str, Any]:
     """Return the document in a predicate.
 
@@ -280,7 +298,9 @@ def _incompleteness(
             expected, found = "components that are software", f"only {other_content}"
             return Reason(Code.WRONG_PREDICATE_TYPE, "it does not list the software in the image", expected, found)
         if not allow_empty:
-            return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} has no components", expected=ALLOW_EMPTY)
+            return Reason(
+                Code.SBOM_INCOMPLETE, f"{_LABEL} has no components", expected=ALLOW_EMPTY, trait=Trait.NO_COMPONENTS
+            )
 
     unnamed = [str(package) for package in packages if not package.name]
     if unnamed:

@@ -6,14 +6,12 @@
 signers.
 """
 
-import hashlib
 import math
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from msgspec import Struct
-
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Code, Reason, Refused, Trait
+from controller.base.fingerprints import Fingerprinted
 from controller.base.structs import replace
 from controller.policy.api import predicate_types
 from controller.policy.predicates.fields import first_few
@@ -33,7 +31,7 @@ _READERS: Final[Mapping[str, Callable[[Any], Scan]]] = {
 }
 
 
-class ScanRule(Struct, frozen=True):
+class ScanRule(Fingerprinted, frozen=True):
     """The rule that decides which findings of a scan are blocking.
 
     Args:
@@ -51,20 +49,6 @@ class ScanRule(Struct, frozen=True):
     requires_time: bool
     max_findings: int
     max_blocking_findings: int
-
-    @property
-    def fingerprint(self) -> str:
-        """Identifies the rule, and changes whenever the rule changes."""
-        parameters = (
-            self.fail_on.name,
-            self.only_fixable,
-            sorted(self.ignored.items()),
-            self.requires_time,
-            self.max_findings,
-            self.max_blocking_findings,
-        )
-        # Results are cached by fingerprint. The number in the text must change with the meaning of the rule.
-        return hashlib.sha256(repr(("scan 6", parameters)).encode()).hexdigest()
 
     @property
     def expected(self) -> str:
@@ -139,7 +123,7 @@ def _worst_first(finding: ScanFinding) -> tuple[bool, int, str, str]:
     return finding.severity is ScanSeverity.UNKNOWN, -finding.severity, finding.id, finding.package
 
 
-class VexRule(Struct, frozen=True):
+class VexRule(Fingerprinted, frozen=True):
     """Reader of OpenVEX documents with at most `max_statements` statements.
 
     A statement that suppresses a finding has no effect if its time is more than `clock_skew` seconds in the future.
@@ -147,12 +131,6 @@ class VexRule(Struct, frozen=True):
 
     max_statements: int
     clock_skew: float
-
-    @property
-    def fingerprint(self) -> str:
-        """Identifies the rule, and changes whenever the rule changes."""
-        # Results are cached by fingerprint. The 3 is a version, which must change with the meaning of the rule.
-        return f"openvex 3 {self.max_statements} {self.clock_skew}"
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Read a predicate. The content is a tuple of `openvex.VexStatement`.
@@ -173,6 +151,5 @@ class VexRule(Struct, frozen=True):
 
 def vulnerable_reason(blocking: list[ScanFinding] | tuple[ScanFinding, ...], expected: str) -> Reason:
     """Return the reason against a scan with these blocking findings, which are sorted with the worst first."""
-    return Reason(
-        Code.VULNERABLE, "it has vulnerabilities that count", expected, first_few([str(finding) for finding in blocking])
-    )
+    found = first_few([str(finding) for finding in blocking])
+    return Reason(Code.VULNERABLE, "it has vulnerabilities that count", expected, found, trait=Trait.VIOLATION)

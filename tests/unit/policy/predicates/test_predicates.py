@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from controller.base.errors import Code, Invalid, Reason, Refused
+from controller.base.errors import Code, Invalid, Reason, Refused, Trait
 from controller.gate.decision.report import Verdict
 from controller.policy.predicates.licenses.check import LicenseLists
 from controller.policy.predicates.licenses.identifiers import parse_list_entry
@@ -256,7 +256,11 @@ def test_newest_needs_a_proven_time_of_each() -> None:
 def test_the_reason_names_the_denied_package() -> None:
     found = rule("pkg:npm/express@<5").problem(bill(CYCLONEDX))
     assert found == Reason(
-        Code.PACKAGE_DENIED, "a denied package is in the image", "none of pkg:npm/express@<5", "pkg:npm/express@4.21.2"
+        Code.PACKAGE_DENIED,
+        "a denied package is in the image",
+        "none of pkg:npm/express@<5",
+        "pkg:npm/express@4.21.2",
+        trait=Trait.VIOLATION,
     )
 
 
