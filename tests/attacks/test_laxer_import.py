@@ -4,6 +4,7 @@ import base64
 import copy
 import json
 import ssl
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -185,8 +186,6 @@ def test_different_originals_have_different_names(world: Signers, one: Any, othe
 @pytest.mark.parametrize(
     ("one", "other"),
     [
-        (kyverno(rule("", name="b-c"), name="a"), kyverno(rule("", name="c"), name="a-b")),
-        (kyverno(rule("", "")), kyverno(rule("", name="signed-2"))),
         (kyverno(rule("")), image_policy("shop-signed")),
         (first_of("kyverno-cel") | {"metadata": {"name": "shop"}}, image_policy("shop")),
         (_notary("a.example/shop/web"), _notary("a.example/billing/web")),
@@ -199,6 +198,38 @@ def test_a_name_that_two_originals_would_share_goes_to_neither(world: Signers, o
     assert names(world, other, one) == together
 
 
+def _originals(kind: str, name: str) -> Iterator[Any]:
+    """Yield originals with this name, each of which becomes several policies."""
+    unpinned = {"mutateDigest": False}
+    if kind == "ClusterPolicy":
+        overrides = [{"action": "Enforce", "namespaces": ["a"]}]
+        for policy_name, rule_name in ((name, "b"), ("a", name)):
+            checks = rule("", "", name=rule_name)
+            checks["verifyImages"][0] |= unpinned
+            yield kyverno(checks, name=policy_name, validationFailureActionOverrides=overrides)
+    elif kind == "ImageValidatingPolicy":
+        document = first_of("kyverno-cel") | {"metadata": {"name": name}}
+        signed = "verifyImageSignatures(x, [attestors.alice]) > 0"
+        expression = f"images.containers.all(x, (image(x).tag() == 'a' || {signed}) && (image(x).tag() == 'b' || {signed}))"
+        document["spec"] |= {"validationConfigurations": unpinned, "validations": [{"expression": expression}]}
+        yield document
+    else:
+        pods = {"resource": "pods", "version": "v1"}
+        yield image_policy(name, match=[pods | {"selector": {"matchLabels": {"tier": tier}}} for tier in "ab"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["ClusterPolicy", "ImageValidatingPolicy", "ClusterImagePolicy"])
+def test_separate_imports_of_originals_with_different_names_share_no_name(world: Signers, kind: str) -> None:
+    endings = ("", "-b", "-2", "-digest", "-enforced", "-required")
+    originals = [each for start in ("b", LONG) for ending in endings for each in _originals(kind, start + ending)]
+    originals += _originals(kind, "a-b")
+    names_by_original = [names(world, original) for original in originals]
+    all_names = [name for each in names_by_original for name in each]
+    assert min(map(len, names_by_original)) > 1
+    assert len(set(all_names)) == len(all_names)
+
+
 def test_a_plain_name_stays(world: Signers) -> None:
     assert names(world, kyverno(rule("", "")), image_policy("billing")) == ["billing", "shop-signed", "shop-signed-2"]
 
@@ -206,3 +237,8 @@ def test_a_plain_name_stays(world: Signers) -> None:
 def test_no_policy_takes_the_name_of_the_policy_for_unmatched_images(world: Signers) -> None:
     own, unmatched = resources(imported(world, image_policy("policy-controller-unmatched")))
     assert own["metadata"]["name"] != unmatched["metadata"]["name"] == "policy-controller-unmatched"
+    config = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "config-policy-controller"}}
+    (alone,) = resources(
+        imported(world, image_policy("policy-controller-unmatched"), config | {"data": {"no-match-policy": "allow"}})
+    )
+    assert alone["metadata"]["name"] == own["metadata"]["name"]

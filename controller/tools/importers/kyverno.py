@@ -21,6 +21,7 @@ from typing import Final
 
 from controller.base.structs import replace
 from controller.tools.importers import (
+    attestation_types,
     kyverno_actions,
     kyverno_attestations,
     kyverno_attestors,
@@ -68,7 +69,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                 run.stricter(spec["applyRules"], "all rules apply", "separate their images with match.excludeImages")
             for rule in spec["rules"]:
                 if rule["verifyImages"].value:
-                    _translate_rule(run, document, rule, f"{name}-{rule['name'].text()}")
+                    _translate_rule(run, document, rule, (name, rule["name"].text()))
                 else:
                     run.note(rule.mark_read(), "this rule has no verifyImages", "keep it in Kyverno")
             report_webhook_options(run, spec, is_enforced=any(draft.mode == "Enforce" for draft in run.drafts[first:]))
@@ -123,8 +124,7 @@ def add_drafts(run: Translation, base: Draft, options: Node, narrower: Sequence[
 
 def _digest_draft(base: Draft) -> Draft:
     """Return a draft that refuses the images of `base` that are named without a digest."""
-    without_checks = replace(base, name=f"{base.name}-digest", authorities={}, requirements={}, repositories=[], blockers=[])
-    draft = kyverno_match.narrowed(without_checks, [f"!{scopes.HAS_DIGEST}"])
+    draft = kyverno_match.narrowed(base.addition("digest"), [f"!{scopes.HAS_DIGEST}"])
     draft.reject("Name this image by its digest.")
     return draft
 
@@ -153,8 +153,8 @@ def _scope(run: Translation, glob: Node, naming: scopes.Naming) -> scopes.Import
     return scopes.glob_scope(run, glob, scopes.across_segments(glob.required().text()), naming)
 
 
-def _translate_rule(run: Translation, document: Node, rule: Node, name: str) -> None:
-    """Add the drafts for all items of a rule's `verifyImages`."""
+def _translate_rule(run: Translation, document: Node, rule: Node, names: tuple[str, str]) -> None:
+    """Add the drafts for all items of a rule's `verifyImages`. `names` are those of the policy and the rule."""
     spec = document["spec"]
     # These fields need no translation. A variable from `context` is handled where a key or a condition uses it.
     for field in ("skipBackgroundRequests", "reportProperties", "context"):
@@ -167,10 +167,11 @@ def _translate_rule(run: Translation, document: Node, rule: Node, name: str) -> 
             rule["imageExtractors"].mark_read(), "Sigward does not see these images", kyverno_match.IMAGE_PATHS_ADVICE
         )
     alternatives = kyverno_match.alternatives(run, rule)
-    origin = (document["kind"].text(), object_name(document), rule["name"].text())
+    origin = (document["kind"].text(), *names)
     for check in rule["verifyImages"]:
         globs = [check["image"], *check["imageReferences"]] if check["image"] else check["imageReferences"].required()
-        draft = Draft(check, name, scopes.possible_images(image_scopes(run, globs, _NAMING)), origin=origin)
+        images = scopes.possible_images(image_scopes(run, globs, _NAMING))
+        draft = Draft(check, "-".join(names), images, origin=origin, joined_names=names)
         draft.images += scopes.possible_images(_docker_hub_scopes(run, globs))
         draft.excluded = scopes.certain_images(_scope(run, glob, _NAMING) for glob in check["skipImageReferences"])
         if document["kind"].text() == "Policy":
@@ -260,7 +261,8 @@ def _deprecated_signers(run: Translation, draft: Draft, check: Node, context: No
     Kyverno reads `key` as `publicKeys` (api/kyverno/v1/image_verification_types.go, `Convert`).
     """
     if key := check["key"]:
-        public_keys = kyverno_keys.from_context(run, key, context) or signers.public_keys(run, key, key.text())
+        read_keys = signers.first_key if check["attestations"].value else signers.public_keys  # see `quorums`
+        public_keys = kyverno_keys.from_context(run, key, context) or read_keys(run, key, key.text())
         authorities = [signers.key_authority(run, key, [public_key], sigstore.PUBLIC) for public_key in public_keys]
     elif check["issuer"] or check["subject"]:
         authorities = [signers.keyless_authority(run, check, [kyverno_attestors.identity(run, check)], sigstore.PUBLIC)]
@@ -286,14 +288,19 @@ def _require_attestation(
     if check["type"].text() == "Notary":
         fields = kyverno_attestations.referrer(run, attested_type)
     else:
-        fields = kyverno_attestations.in_toto(run, attested_type, has_short_names=False)
+        fields = attestation_types.in_toto(run, attested_type, has_short_names=False)
     # The rule's context and the named attestations define variables. A condition that reads one cannot be translated.
     variables = {entry["name"].text() for entry in (*context, *check["attestations"])}
     if validations := _validations(run, draft, node["conditions"], variables):
         fields |= {"select": "All", "validations": validations}  # Kyverno checks every statement of the type
     quorums = list(deprecated_signers)
     for attestors in node["attestors"]:
-        quorums += kyverno_attestors.quorums(run, draft, check, attestors, context)
+        quorums += kyverno_attestors.quorums(run, draft, check, attestors, context, for_attestation=True)
+    has_identity = any("keyless" in draft.authorities[name] for quorum in quorums for name in quorum.names)
+    if has_identity and check["type"].text("Cosign") == "Cosign":
+        # Kyverno compares the identity of every keyless attestation of the type (`FetchAttestations`).
+        problem = "an image with a trusted attestation passes, even if another identity has attested the same type"
+        run.report_missing_check(node, "all-signatures", problem, "revoke images with revoked.digests")
     kyverno_attestations.require_quorums(run, draft, node, node["name"].text("attested"), quorums, fields)
 
 

@@ -1,7 +1,7 @@
 """Translates Kyverno's demand for an attestation into Sigward's requirement `attestation`.
 
 It serves both kinds of Kyverno's policies: `verifyImages` rules (`kyverno`) and ImageValidatingPolicy
-(`kyverno_requirements`). `in_toto` or `referrer` translates the type of the attestation into fields, such as
+(`kyverno_requirements`). `attestation_types.in_toto` or `referrer` translates the type into fields, such as
 `{"predicateType": "vuln"}`. `require_quorums` then adds requirements with these fields to the draft of the policy.
 
 `run` is the state of the import, and a `Node` is a field of the original policy. `run.laxer` tells the user that the
@@ -9,40 +9,11 @@ translation may admit images that Kyverno refuses. `run.stricter` tells the oppo
 """
 
 from collections.abc import Sequence
-from typing import Final
 
 from controller.base.model import media_types
-from controller.policy.api import predicate_types
 from controller.tools.importers.kyverno_attestors import Quorum
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Draft, Json, Translation, UntranslatableError, enough_signers
-
-_COSIGN_1_TYPES: Final = {"cosign.sigstore.dev/attestation/vuln/v1": "vuln", "cosign.sigstore.dev/attestation/v1": "custom"}
-"""Predicate types as cosign 1 wrote them, without `https://`, and their short names."""
-_VERSIONED_TYPES: Final = (predicate_types.SPDX, predicate_types.CYCLONEDX, predicate_types.OPENVEX)
-"""For these types, Sigward also accepts other URIs, such as those that end in a version."""
-
-
-def in_toto(run: Translation, node: Node, *, has_short_names: bool) -> Json:
-    """Return the fields of an `attestation` for the predicate type in `node`, and report if Sigward accepts more types.
-
-    Sigward expands cosign's short names, so `vuln` accepts `https://cosign.sigstore.dev/attestation/vuln/v1`. An
-    ImageValidatingPolicy does the same (`has_short_names`), but `verifyImages` compares the text as it is written
-    (https://github.com/kyverno/kyverno/blob/main/pkg/image/verifiers/cpol/cosign/cosign.go, `matchType`).
-    """
-    original_type = node.required().text()
-    # Example: the original `cosign.sigstore.dev/attestation/vuln/v1` is translated to `vuln`, for which Sigward accepts the
-    # URI with `https://`.
-    translated_type = _COSIGN_1_TYPES.get(original_type, original_type)
-    accepted_uri = predicate_types.ALIASES.get(translated_type, translated_type)
-    advice = f"to prevent this, add the validation statement.predicateType == '{original_type}'"
-    # Kyverno expands only a short name that the original itself has, and not one that `_COSIGN_1_TYPES` has put in.
-    kyverno_expands_it_too = has_short_names and translated_type == original_type
-    if accepted_uri != original_type and not kyverno_expands_it_too:
-        run.laxer(node, f"an attestation of the type {accepted_uri} counts, too", advice)
-    elif original_type in _VERSIONED_TYPES:
-        run.laxer(node, "other names of this type count, too, such as those with a version", advice)
-    return {"predicateType": translated_type}
 
 
 def referrer(run: Translation, node: Node) -> Json:

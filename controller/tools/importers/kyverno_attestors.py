@@ -36,10 +36,15 @@ class Quorum(Struct, frozen=True):
     annotations: dict[str, str]
 
 
-def quorums(run: Translation, draft: Draft, check: Node, attestors: Node, context: Node) -> list[Quorum]:
+def quorums(
+    run: Translation, draft: Draft, check: Node, attestors: Node, context: Node, *, for_attestation: bool = False
+) -> list[Quorum]:
     """Translate a set of attestors of the item `check` of `verifyImages`. All results must be met.
 
-    Without `count`, all entries must sign. Every key in `publicKeys` is an entry. `context` has the rule's variables.
+    Without `count`, all entries must sign. `context` has the rule's variables.
+
+    For a signature, Kyverno makes an entry of every key in `publicKeys` (`ExpandStaticKeys`). For an attestation it does
+    not, and reads only the first key.
     """
     count, entries = attestors["count"].count(), attestors["entries"].required()  # an absent `count` is read as 0
     members: list[list[Quorum]] = []
@@ -49,10 +54,13 @@ def quorums(run: Translation, draft: Draft, check: Node, attestors: Node, contex
         drafts_to_block = [] if count else [draft]
         with run.attempt(entry, *drafts_to_block):
             if entry["attestor"]:
-                members.append(quorums(run, draft, check, entry["attestor"], context))
+                members.append(quorums(run, draft, check, entry["attestor"], context, for_attestation=for_attestation))
                 continue
-            annotations = constants(check["annotations"]) | constants(entry["annotations"])
-            for name, authority in _authorities(run, draft, entry, context, is_notary=check["type"].text() == "Notary"):
+            # The annotations of an entry replace those of the item (`buildCosignVerifier`).
+            annotations = constants(entry["annotations"]) or constants(check["annotations"])
+            check["annotations"].mark_read()
+            is_notary = check["type"].text() == "Notary"
+            for name, authority in _authorities(run, draft, entry, context, is_notary=is_notary, one_key=for_attestation):
                 # `trust` adds the authority to the policy, and returns the name that it has there.
                 members.append([Quorum([draft.trust(name, authority)], count=1, annotations=annotations)])
     return combine_members(run, entries, members, count)
@@ -110,10 +118,12 @@ def claims(node: Node) -> Json:
     return {"claims": values} if values else {}
 
 
-def _authorities(run: Translation, draft: Draft, entry: Node, context: Node, *, is_notary: bool) -> list[tuple[str, Json]]:
+def _authorities(
+    run: Translation, draft: Draft, entry: Node, context: Node, *, is_notary: bool, one_key: bool
+) -> list[tuple[str, Json]]:
     """Translate an entry with `keys`, `keyless` or `certificates`. Return a name and an authority per signer.
 
-    The entry's signature repository is added to the draft.
+    The entry's signature repository is added to the draft. With `one_key`, only the first of several keys counts.
     """
     draft.repositories.append(entry["repository"].text())
     node = (entry["keys"] or entry["keyless"] or entry["certificates"]).required()
@@ -135,14 +145,17 @@ def _authorities(run: Translation, draft: Draft, entry: Node, context: Node, *, 
     )
     if entry["keys"]:
         log_root = instance.log_root(run, draft, node)
-        return [("key", signers.key_authority(run, node, [key], log_root)) for key in _keys(run, draft, node, context)]
+        keys = _keys(run, draft, node, context, one_key=one_key)
+        return [("key", signers.key_authority(run, node, [key], log_root)) for key in keys]
     if entry["keyless"]:
         return [("keyless", instance.keyless_authority(run, draft, node, [identity(run, node)]))]
     log_root = instance.log_root(run, draft, node)
-    return [("certificates", kyverno_keys.cosign_certificates(run, node["cert"], node["certChain"], log_root))]
+    return [
+        ("certificates", kyverno_keys.cosign_certificates(run, node["cert"], node["certChain"], log_root, sct=instance.sct))
+    ]
 
 
-def _keys(run: Translation, draft: Draft, node: Node, context: Node) -> list[Json]:
+def _keys(run: Translation, draft: Draft, node: Node, context: Node, *, one_key: bool) -> list[Json]:
     """Translate an entry's `keys`. `publicKeys` wins over `secret`, and `secret` over `kms`."""
     if not node["publicKeys"] and node["secret"]:
         secret = node["secret"]
@@ -153,4 +166,5 @@ def _keys(run: Translation, draft: Draft, node: Node, context: Node) -> list[Jso
         return config_map_keys
     if kms_keys := kyverno_keys.kms_key(run, draft, source, source.text()):
         return kms_keys
-    return signers.public_keys(run, source, source.text())
+    read_keys = signers.first_key if one_key else signers.public_keys
+    return read_keys(run, source, source.text())

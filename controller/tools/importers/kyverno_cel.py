@@ -21,7 +21,15 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from controller.base.structs import replace
-from controller.tools.importers import kyverno, kyverno_checks, kyverno_match, kyverno_values, scopes, selectors
+from controller.tools.importers import (
+    kyverno,
+    kyverno_checks,
+    kyverno_match,
+    kyverno_required,
+    kyverno_values,
+    scopes,
+    selectors,
+)
 from controller.tools.importers.kyverno_requirements import Requirements
 from controller.tools.importers.kyverno_syntax import CelError, operands, parse
 from controller.tools.importers.source import Node, object_name
@@ -43,6 +51,8 @@ _ADVICE: Final = "write it as an item of require (docs/reference/policy.md), or 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:
     """Translate the policies."""
+    first_draft = len(run.drafts)
+    refusals: list[Draft] = []
     for document in documents:
         with run.blocking_unread_fields([document]):
             spec, base = document["spec"], _base_draft(document)
@@ -62,7 +72,8 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                     _add_validation(run, validation, requirements, definitions)
             requirements.finish()
             _report_coverage(run, spec, requirements)
-            _add_drafts(run, spec, requirements)
+            refusals += _add_drafts(run, spec, requirements)
+    kyverno_required.spare_verified_images(run, refusals, run.drafts[first_draft:])
 
 
 def _base_draft(document: Node) -> Draft:
@@ -197,18 +208,19 @@ def _report_coverage(run: Translation, spec: Node, requirements: Requirements) -
         run.stricter(spec["validations"], problem, "check the images of these containers")
 
 
-def _add_drafts(run: Translation, spec: Node, requirements: Requirements) -> None:
-    """Apply `validationConfigurations`, and add the drafts to the import."""
+def _add_drafts(run: Translation, spec: Node, requirements: Requirements) -> list[Draft]:
+    """Apply `validationConfigurations`, and add the drafts to the import. Return the draft for `required`, if any."""
     options = spec["validationConfigurations"]
     # `base` is for all matching images. Each draft in `guarded` is for the images that meet an extra condition.
     base, *guarded = requirements.drafts.values()
     checks_something = any(draft.requirements or draft.blockers for draft in (base, *guarded))
     # `required` makes Kyverno refuse a matching image that no policy has verified. That is irrelevant if this policy
     # verifies every image, or if `base` is blocked and so refuses every image.
+    refusals = []
     if options["required"].flag(default=True) and not requirements.verifies_every_image and not base.blockers:
         if checks_something:
-            problem = "with `required`, Kyverno may refuse a matching image that no policy verifies, and Sigward does not"
-            run.laxer(spec["validations"], problem, "add a policy for the other images")
+            refusals.append(kyverno_required.refusal(base))
         else:  # `required` is the policy's only effect, and a Sigward policy cannot express it
             kyverno.block_unverified(run, base, spec["validations"])
-    kyverno.add_drafts(run, base, options, guarded)
+    kyverno.add_drafts(run, base, options, [*guarded, *refusals])
+    return refusals

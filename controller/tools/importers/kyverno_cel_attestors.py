@@ -64,14 +64,9 @@ def _cosign_authority(run: Translation, draft: Draft, node: Node, values: "_Valu
     if not node["key"]:
         certificate = node["certificate"].required()
         return kyverno_keys.cosign_certificates(
-            run, values.constant(certificate["cert"]), values.constant(certificate["certChain"]), log_root
+            run, values.constant(certificate["cert"]), values.constant(certificate["certChain"]), log_root, sct=instance.sct
         )
     return signers.key_authority(run, node["key"], _keys(run, draft, node["key"], values), log_root)
-
-
-def is_github(attestor: Node) -> bool:
-    """Whether an attestor is a workflow of GitHub Actions. Its issuer is token.actions.githubusercontent.com."""
-    return "githubusercontent" in str(attestor["cosign"]["keyless"].value)
 
 
 class _ValueReader:

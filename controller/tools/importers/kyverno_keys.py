@@ -57,11 +57,15 @@ def from_context(run: Translation, node: Node, context: Node) -> list[Json]:
     return [reference(run, node, "ConfigMap", namespace=namespace, name=name, key=plain_key or quoted_key)]
 
 
-def cosign_certificates(run: Translation, certificate: Node, chain: Node, log_root: str) -> Json:
+def cosign_certificates(run: Translation, certificate: Node, chain: Node, log_root: str, *, sct: bool) -> Json:
     """Return an authority that trusts the key of `certificate`, or the CAs in `chain` if there is no certificate.
 
-    With `log_root`, a signature also needs an entry in a transparency log of this trusted root.
+    With `log_root`, a signature also needs an entry in a transparency log of this trusted root. `sct` tells whether the
+    original demands that a certificate under `chain` is in a certificate transparency log.
     """
+    if chain and sct:
+        problem = "Kyverno demands an SCT for a certificate under this chain, and Sigward accepts one without"
+        run.laxer(chain, problem, "if the CA is a Fulcio, write a keyless authority with a TrustRoot that has its CT log")
     if certificate:
         first = signers.certificates(run, certificate, certificate.text().encode())[0]
         try:

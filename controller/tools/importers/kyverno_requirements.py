@@ -23,7 +23,13 @@ from msgspec import Struct
 
 from controller.base.structs import replace
 from controller.policy.cel import variables
-from controller.tools.importers import kyverno_attestations, kyverno_attestors, kyverno_cel_attestors, kyverno_values
+from controller.tools.importers import (
+    attestation_types,
+    kyverno_attestations,
+    kyverno_attestors,
+    kyverno_cel_attestors,
+    kyverno_values,
+)
 from controller.tools.importers.kyverno_attestors import Quorum
 from controller.tools.importers.kyverno_checks import ATTESTATIONS, METADATA, NEVER, PAYLOADS, SIGNATURES, ImageCheck, calls
 from controller.tools.importers.kyverno_syntax import CelError, Term, operands, rewrite, sigward_cel, walk
@@ -199,8 +205,8 @@ class Requirements:
         else:
             for quorum in quorums:
                 draft.require_signature(node, quorum.names, quorum.count, annotations=quorum.annotations)
-            # A GitHub workflow often attaches only provenance. Kyverno counts that as a signature, and Sigward does not.
-            if any(kyverno_cel_attestors.is_github(self._find_by_name("attestors", name)) for name in count.attestors):
+            # A pipeline often attaches only provenance. Kyverno counts that as a signature, and Sigward does not.
+            if any(self._find_by_name("attestors", name)["cosign"] for name in count.attestors):
                 kyverno_attestations.report_bundles(self._run, node)
         self._demands.append(demand)
 
@@ -268,7 +274,7 @@ class Requirements:
         attestation = self._attestation(name)
         if attestation["referrer"]:
             return kyverno_attestations.referrer(self._run, attestation["referrer"]["type"])
-        return kyverno_attestations.in_toto(self._run, attestation["intoto"]["type"], has_short_names=True)
+        return attestation_types.in_toto(self._run, attestation["intoto"]["type"], has_short_names=True)
 
     def _attestation(self, name: str) -> Node:
         return self._find_by_name("attestations", name)

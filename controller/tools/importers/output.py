@@ -84,11 +84,11 @@ def finish(run: Translation) -> list[Imported]:
 
 
 def _names(drafts: Sequence[Draft]) -> Iterator[str]:
-    """Yield the names of the policies. Policies from the same original are numbered: `web`, `web-2`.
+    """Yield the names of the policies. Policies from the same original are numbered.
 
     `kubectl apply` replaces a policy that has the same name, and its images would lose their requirements. So a name gets
-    a hash of its original if it was cut or changed, or if a different original has it, too. Unlike a number, the hash
-    does not depend on the order of the originals.
+    a hash of its original if it was cut or changed, if it is ambiguous, or if a different original of this import has it,
+    too. Unlike a number, the hash does not depend on the order of the originals.
     """
     policies_per_original: Counter[tuple[str, ...]] = Counter()
     numbered: list[tuple[Draft, int, str]] = []
@@ -104,11 +104,23 @@ def _names(drafts: Sequence[Draft]) -> Iterator[str]:
         valid_name = unique_name(draft.name, taken=())  # in lower case, without special characters, and not too long
         is_unique = name_counts[draft.namespace, name] == 1
         # `is_for_unmatched` marks the policy that refuses the images that no original matches. It keeps its fixed name.
-        if valid_name == draft.name and (is_unique or draft.is_for_unmatched):
+        if valid_name == draft.name and (draft.is_for_unmatched or (is_unique and not _is_ambiguous(draft, number))):
             yield name
         else:
             suffix = hashlib.sha256(json.dumps([draft.name, draft.origin, number]).encode()).hexdigest()[:_SUFFIX_LENGTH]
             yield f"{valid_name[:_STEM_LENGTH].rstrip('-')}-{suffix}"
+
+
+def _is_ambiguous(draft: Draft, number: int) -> bool:
+    """Whether an original of the same kind with another name could lead to this name, in another import."""
+    if draft.name.endswith("-unmatched"):
+        return True
+    # `a-b-c` may be the rule `b-c` of the policy `a`, or the rule `c` of `a-b`. If neither name has a hyphen, the first two
+    # words are the original, and any further word or number was added.
+    if draft.joined_names:
+        return any("-" in name for name in draft.joined_names)
+    # `web-2` and `web-digest` may be the names of originals, which keep them.
+    return number > 1 or draft.is_addition
 
 
 def _split_images(sets: Sequence[ImageSet]) -> Iterator[ImageSet]:

@@ -19,7 +19,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from controller.base.structs import replace
-from controller.tools.importers import cue, scopes, selectors, signers, sigstore
+from controller.tools.importers import attestation_types, cue, scopes, selectors, signers, sigstore
 from controller.tools.importers.source import Node, object_name
 from controller.tools.importers.translation import (
     REGISTRY_ACCESS_ADVICE,
@@ -161,7 +161,7 @@ def _add_authorities(run: Translation, draft: Draft, authorities: Node, roots: M
 def _attestation(run: Translation, draft: Draft, item: Node) -> Json:
     """Return the fields of an `attestation` for an item of `attestations`, with its CUE policy as CEL."""
     item["name"].mark_read()
-    attestation: Json = {"predicateType": item["predicateType"].required().text()}
+    attestation = attestation_types.in_toto(run, item["predicateType"], has_short_names=True)
     if item["policy"]:
         with run.attempt(item["policy"], draft):
             expressions = cue.to_cel(item["policy"])

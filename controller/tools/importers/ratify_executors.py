@@ -232,9 +232,17 @@ def _authority(run: Translation, draft: Draft, verifier: Node, trust_policy: Nod
     log, sct = not trust_policy["ignoreTLog"].flag(), not trust_policy["ignoreCTLog"].flag()
     # Ratify has no field for Rekor's address. `absent()` stands for that field, and selects the public Sigstore instance.
     instance = sigstore.Instance(trust_policy.absent(), log=log, sct=sct)
+    ignore_time = trust_policy["ignoreObserverTimestamps"]
+    needs_time = not ignore_time.flag()  # Ratify reads this only for keys
     if not trust_policy["keys"].value:
         identity = signers.identity(run, trust_policy, ("certificateOIDCIssuer", "certificateIdentity"), "Regex")
         return instance.keyless_authority(run, draft, trust_policy, [identity])
+    if needs_time and not log:  # a required log entry proves the time; without it, only a timestamp does
+        if ignore_time:
+            run.block_missing_check([draft], ignore_time, "signing-time")
+        else:
+            problem = "without ignoreObserverTimestamps, Ratify may demand a timestamp, and Sigward does not"
+            run.report_missing_check(trust_policy["ignoreTLog"], "signing-time", problem, "set notAfter for a retired key")
     providers = trust_policy["keys"]
     keys: list[Json] = []
     if pem := providers["inline"]["keys"]:

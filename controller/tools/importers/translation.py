@@ -24,6 +24,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.tools.importers.source import Node
 
 Json = dict[str, Any]
@@ -106,6 +107,8 @@ class Draft:
         blockers: The untranslated checks. If there are any, the policy refuses every image that it matches.
         origin: Further texts that identify the original, such as its kind: `("ClusterImagePolicy",)`. Two originals may
             have the same `name`.
+        joined_names: The names that `name` joins with a hyphen, such as those of a policy and its rule; otherwise empty.
+        is_addition: Whether `name` ends in a word that the import has added (`addition`).
         is_for_unmatched: Whether this policy refuses the images that no rule of the original matches.
         keep_tag_reason: The reason for `unsafeKeepTag`, which leaves the tags in Pods unpinned; empty to omit that field.
     """
@@ -124,8 +127,16 @@ class Draft:
     message: str = ""
     blockers: list[Note] = field(default_factory=list)
     origin: tuple[str, ...] = ()
+    joined_names: tuple[str, ...] = ()
+    is_addition: bool = False
     is_for_unmatched: bool = False
     keep_tag_reason: str = ""
+
+    def addition(self, word: str) -> "Draft":
+        """Return a further draft of the same original, named `NAME-word`, with the same match and without checks."""
+        origin = self.origin if self.joined_names else (*self.origin, word)  # another original may be called `NAME-word`
+        named = replace(self, name=f"{self.name}-{word}", origin=origin, is_addition=True)
+        return replace(named, authorities={}, requirements={}, repositories=[], blockers=[])
 
     def trust(self, name: str, authority: Json) -> str:
         """Add an authority and return its name. An equal authority that exists already keeps its name."""

@@ -91,3 +91,38 @@
 - name: off at admission
   spec: {evaluation: {admission: {enabled: false}}}
   verdicts: {shop/web: Allow Audit}
+- name: required, beside an exempt image
+  spec: &exempt
+    validations: [{expression: "images.containers.all(x, x.contains('/sandbox-') || verifyImageSignatures(x, [attestors.alice]) > 0)"}]
+  notes: ["validations: stricter: with `required`"]
+  verdicts: {shop/sandbox-1: Deny, shop/sandbox-1 alice: Deny, shop/web alice: Allow, shop/web: Deny, lab/sandbox-1: Allow}
+- name: required, and another policy verifies some exempt images
+  spec: *exempt
+  documents:
+  - &by-bob
+    apiVersion: policies.kyverno.io/v1
+    kind: ImageValidatingPolicy
+    metadata: {name: sandboxes}
+    spec: &by-bob-spec
+      matchConstraints: {resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods]}]}
+      matchImageReferences: [{glob: $host/shop/sandbox-1*}]
+      attestors: [{name: bob, cosign: {key: {data: $bob}, ctlog: {insecureIgnoreTlog: true}}}]
+      validations: [{expression: "images.containers.all(x, verifyImageSignatures(x, [attestors.bob]) > 0)"}]
+  verdicts: {shop/sandbox-1 bob: Allow, shop/sandbox-1: Deny, shop/sandbox-2 bob: Deny}
+- name: required, and the other policy only audits
+  spec: *exempt
+  documents: [{<<: *by-bob, spec: {<<: *by-bob-spec, validationActions: [Audit]}}]
+  verdicts: {shop/sandbox-1: Deny, shop/sandbox-1 bob: Allow Deny}
+- name: required, and the other policy is for one namespace
+  spec: *exempt
+  documents: [{<<: *by-bob, spec: {<<: *by-bob-spec, matchConditions: [{name: lab, expression: "object.metadata.namespace == 'lab'"}]}}]
+  verdicts: {shop/sandbox-1: Deny, shop/sandbox-1 bob in=lab: Allow Deny}
+- name: required, with only a rule about the name
+  spec: &no-latest
+    validations: [{expression: "images.containers.all(x, image(x).tag() != 'latest')"}]
+  status: 1
+  verdicts: {shop/web: Deny}
+- name: required, and another policy verifies every image
+  spec: *no-latest
+  documents: [{<<: *by-bob, spec: {<<: *by-bob-spec, matchImageReferences: [{glob: $host/shop/*}]}}]
+  verdicts: {shop/web bob: Allow, shop/web: Deny, "shop/web:latest bob": Deny}

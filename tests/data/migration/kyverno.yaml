@@ -150,3 +150,18 @@
         - {key: "{{ request.operation || 'BACKGROUND' }}", operator: NotEquals, value: DELETE}
         - {key: "{{ request.namespace }}", operator: AnyNotIn, value: [test-*]}
   verdicts: {shop/web: Deny, shop/web in=test-1: Allow}
+- name: several keys for an attestation
+  spec:
+    rules:
+    - <<: *rule
+      verifyImages:
+      - {imageReferences: ["*/any/*"], attestations: [{type: $review, attestors: [{count: 1, entries: [*two]}]}]}
+      - {imageReferences: ["*/all/*"], attestations: [{type: $review, attestors: [{entries: [*two]}]}]}
+  notes: ["only the first key counts"]
+  verdicts: {"any/web bob:approved": Allow, "any/web carol:approved": Deny, "all/web bob:approved": Allow}
+- name: annotations of an entry replace those of the item
+  spec:
+    rules:
+    - <<: *rule
+      verifyImages: [{<<: *check, annotations: {tested: "yes"}, attestors: [{entries: [{<<: *alice, annotations: {env: prod}}]}]}]
+  verdicts: {"shop/web alice:prod": Allow, shop/web alice: Deny}

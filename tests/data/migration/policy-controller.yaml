@@ -122,3 +122,7 @@
   - {apiVersion: policy.sigstore.dev/v1alpha1, kind: TrustRoot, metadata: {name: github}, spec: {remote: {mirror: "https://tuf-repo.github.com/", root: e30=}}}
   notes: [the built-in root github, "laxer: signatures in the other format"]
   verdicts: {shop/web alice: Allow, "shop/web workflow:release": Deny}
+- name: predicate type of cosign 1
+  spec: {authorities: [{key: {data: $alice}, attestations: [{name: approval, predicateType: cosign.sigstore.dev/attestation/v1}]}]}
+  notes: ["predicateType: laxer"]
+  verdicts: {shop/web alice:custom: Allow, shop/web alice:approved: Deny}

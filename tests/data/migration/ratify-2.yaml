@@ -37,3 +37,25 @@
   spec: {policyEnforcer: {type: threshold-policy, parameters: {policy: {rules: [{verifierName: pki, rules: *both}]}}}}
   status: 1
   verdicts: {"shop/web notation:Acme": Deny}
+- name: a key without log and timestamp, as the chart writes it
+  spec:
+    verifiers:
+    - name: keys
+      type: cosign
+      parameters:
+        trustPolicies:
+        - &chart {certificateIdentity: "", certificateOIDCIssuer: "", ignoreTLog: true, ignoreObserverTimestamps: true, keys: {inline: {keys: $alice}}}
+    policyEnforcer: &by-keys {type: threshold-policy, parameters: {policy: {rules: [{verifierName: keys}]}}}
+  verdicts: {shop/web alice: Allow, shop/web bob: Deny}
+- name: a key with a log entry that proves the time
+  spec:
+    verifiers: [{name: keys, type: cosign, parameters: {trustPolicies: [{<<: *chart, ignoreTLog: false, ignoreObserverTimestamps: false}]}}]
+    policyEnforcer: *by-keys
+  verdicts: {shop/web alice: Deny}
+- name: a key with a timestamp and without a log
+  spec:
+    verifiers: [{name: keys, type: cosign, parameters: {trustPolicies: [{<<: *chart, ignoreObserverTimestamps: false}]}}]
+    policyEnforcer: *by-keys
+  status: 1
+  notes: ["--without signing-time"]
+  verdicts: {shop/web alice: Deny}

@@ -28,6 +28,8 @@ _ATTESTED = "verifyAttestationSignatures(x, attestations.review, [attestors.alic
 _PREDICATE = "extractPayload(x, attestations.review).predicate"
 _ALL_SIGNED = f"images.containers.all(x, {_SIGNED})"
 _NO_LOG = {"rekor": {"ignoreTlog": True}}
+_NOT_REQUIRED = {"required": False}
+_WORKFLOW = {"issuer": "$issuer", "subject": "$subject"}
 _BY_ALICE = [{"entries": [{"keys": {"publicKeys": "$alice", **_NO_LOG}}]}]
 
 
@@ -257,7 +259,7 @@ async def test_a_trusted_root(migration: Migration, *, is_inline: bool) -> None:
 
 
 async def test_a_rule_about_the_configuration(migration: Migration) -> None:
-    await migration.load(_each("image.GetMetadata(x).config.config.User != 'root'"))
+    await migration.load(_each("image.GetMetadata(x).config.config.User != 'root'", validationConfigurations=_NOT_REQUIRED))
     for user in ("app", "root", ""):  # in Kyverno, an absent user is an error
         _, name = migration.image(config={"User": user})
         assert await migration.admits(name) == (user == "app")
@@ -293,7 +295,20 @@ async def test_fields_for_the_kms_and_pinning(migration: Migration) -> None:
     [
         (_classic(attestors=_BY_ALICE, type="SigstoreBundle"), "attestors: stricter: Kyverno takes any bundle"),
         (_policy("kyverno", webhookConfiguration={"failurePolicy": "Ignore"}), "failurePolicy: stricter"),
-        (_each(f"x.contains('/debug') || {_SIGNED}"), "validations: laxer: with `required`"),
+        (_each(f"x.contains('/debug') || {_SIGNED}"), "validations: stricter: with `required`"),
+        (_each(_SIGNED), "stricter: Kyverno takes any bundle"),
+        (
+            _classic(attestors=[{"entries": [{"certificates": {"certChain": "$ca", **_NO_LOG}}]}]),
+            "certChain: laxer: Kyverno demands an SCT",
+        ),
+        (
+            _each(_SIGNED, attestors=[{"name": "alice", "cosign": {"certificate": {"certChain": {"value": "$ca"}}}}]),
+            "laxer: Kyverno demands an SCT",
+        ),
+        (
+            _classic(attestations=[{"type": REVIEW, "attestors": [{"entries": [{"keyless": _WORKFLOW}]}]}]),
+            "attestations[0]: laxer: an image with a trusted attestation passes",
+        ),
         (_each(f"{_ATTESTED} && extractPayload(x, attestations.review).team == 'a'"), "laxer: Kyverno's payload"),
         (_each(_SIGNED, matchConditions=[{"expression": "object.metadata.labels.a == 'b'"}]), "laxer: if a field is absent"),
         (
@@ -331,7 +346,9 @@ async def test_fields_that_change_no_verdict_have_no_note(migration: Migration) 
     ],
 )
 async def test_no_spelling_escapes_a_filter(migration: Migration, test: str, chosen: str, other: str) -> None:
-    ran = await migration.load(_each(f"!{test} || {_SIGNED}", matchImageReferences=None))
+    ran = await migration.load(
+        _each(f"!{test} || {_SIGNED}", matchImageReferences=None, validationConfigurations=_NOT_REQUIRED)
+    )
     snapshot = compile_policies(read_text(ran.out.encode(), "out.yaml", Limits()), 1, Limits())
     for name in (chosen, other):
         selector = PolicySelector(Workload(namespace=""), snapshot, Limits(), None)

@@ -33,6 +33,7 @@ REVIEW = "https://example.com/review/v1"
 _ATTESTATIONS = {
     "approved": (REVIEW, {"result": {"state": "approved"}, "team": "shop", "score": 9}),
     "declined": (REVIEW, {"result": {"state": "declined"}, "team": "lab", "score": 2, "at": "2020-01-01T00:00:00Z"}),
+    "custom": ("cosign.sigstore.dev/attestation/v1", {}),
     "tested": ("https://example.com/test/v1", {}),
 }
 
