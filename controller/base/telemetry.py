@@ -249,6 +249,11 @@ class Telemetry:
         self.failing_workloads = Gauge(
             "sigward_failing_workloads", "Workloads that would be denied if every mode were Enforce.", registry=registry
         )
+        self.renamed_workloads = Gauge(
+            "sigward_renamed_workloads",
+            "Workloads whose Pods name images that no policy matches, although one matches their template.",
+            registry=registry,
+        )
         self.blocked_workloads = Gauge(
             "sigward_blocked_workloads", "Workloads that cannot start because their Pods are denied.", registry=registry
         )
@@ -281,7 +286,12 @@ class Telemetry:
         for gauge in (self.not_after, self.key_expiry, self.running_images, self.webhook_gaps, self.webhook_repairs):
             gauge.clear()
         self.second_opinions.clear()
-        for gauge_without_labels in (self.exceptions_open, self.failing_workloads, self.blocked_workloads):
+        for gauge_without_labels in (
+            self.exceptions_open,
+            self.failing_workloads,
+            self.renamed_workloads,
+            self.blocked_workloads,
+        ):
             gauge_without_labels.set(0)
         # The leader gave these two gauges a function. `set` would have no effect on them, so the function is replaced.
         self.policy_age.set_function(lambda: 0.0)

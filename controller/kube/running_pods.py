@@ -33,6 +33,7 @@ NOT_FINISHED: Final = {"fieldSelector": ",".join(f"status.phase!={phase}" for ph
 _MAX_PAGES: Final = 100_000
 """The maximum number of pages of a list. It ends a list whose pages never end."""
 _STATUSES: Final = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
+_REVISION_LABELS: Final = {"StatefulSet": "controller-revision-hash", "DaemonSet": "pod-template-generation"}
 _LOG: Final = logging.getLogger("sigward.reverification")
 
 PodKey = tuple[str, str]
@@ -59,6 +60,8 @@ class Pod(Struct, frozen=True):
         images: Parallel to `subjects`: the image in spec and status; None for an image volume without a status.
             Empty for a template.
         is_mirror: Whether it has the annotation of a mirror Pod. Users can forge that, so it must never relax a check.
+        revision: The revision of the template of a StatefulSet or DaemonSet, or that from which its Pod was made. It is
+            empty for other kinds: a Deployment has a ReplicaSet for each revision.
     """
 
     namespace: str
@@ -71,6 +74,7 @@ class Pod(Struct, frozen=True):
     is_template: bool = False
     images: tuple[RunningImage | None, ...] = ()
     is_mirror: bool = False
+    revision: str = ""
 
     @property
     def key(self) -> PodKey:
@@ -188,7 +192,17 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
     pod_itself = Regarding("v1", "Pod", name, namespace, _text(metadata, "uid"))
     owner = controller_of(metadata, otherwise=pod_itself, table=table)
     generation = metadata["generation"] if isinstance(metadata.get("generation"), int) else None
-    return Pod(namespace, name, owner, tuple(running_subjects), generation, images=tuple(images), is_mirror=is_mirror)
+    revision = _text(metadata.get("labels") or {}, _REVISION_LABELS.get(owner.kind, ""))
+    return Pod(
+        namespace,
+        name,
+        owner,
+        tuple(running_subjects),
+        generation,
+        images=tuple(images),
+        is_mirror=is_mirror,
+        revision=revision,
+    )
 
 
 def _image_ids(status: Any) -> dict[str, str]:

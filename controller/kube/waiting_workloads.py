@@ -37,6 +37,8 @@ _JOB_ENDED: Final = frozenset({"Complete", "Failed", "FailureTarget", "SuccessCr
 # two values differ on purpose, so that it ignores no change of a template.
 _TEMPLATE_GENERATION: Final = 0
 _REPORTED_GENERATION: Final = None
+_UNKNOWN_REVISION: Final = "?"
+"""Differs from every label, because no Pod is made from a template that its controller has not seen."""
 _WEBHOOK: Final = 'webhook "validate.sigward.dev"'
 _LOG: Final = logging.getLogger("sigward.reverification")
 
@@ -218,7 +220,8 @@ def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTab
     owner = Regarding(resource.api_version, resource.kind, metadata["name"], namespace, metadata.get("uid", ""))
     if resource.kind in {"ReplicaSet", "Job"}:  # users know the Deployment or the CronJob that owns it
         owner = controller_of(metadata, owner, table)
-    template = Pod(namespace, name, owner, subjects, generation=_TEMPLATE_GENERATION, is_template=True)
+    revision = _revision(resource.kind, value)
+    template = Pod(namespace, name, owner, subjects, generation=_TEMPLATE_GENERATION, is_template=True, revision=revision)
     lacks_pods = is_waiting(resource.kind, value)
     if lacks_pods or not subjects:
         return replace(template, waiting=lacks_pods, refusal=_refusal_in_status(value))
@@ -226,6 +229,19 @@ def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTab
     # admission, the CEL variable `object` would be the Pod, and not the workload.
     pod_workload = replace(subjects[0].workload, object=_next_pod(resource, value))
     return replace(template, subjects=tuple(replace(subject, workload=pod_workload) for subject in subjects))
+
+
+def _revision(kind: str, value: Mapping[str, Any]) -> str:
+    """Return `Pod.revision` of a workload's template: the value that its controller writes into a label of new Pods."""
+    match kind:
+        case "StatefulSet":
+            status = value.get("status") or {}
+            is_current = status.get("observedGeneration") == value["metadata"].get("generation")
+            return str(status.get("updateRevision") or "") if is_current else _UNKNOWN_REVISION
+        case "DaemonSet":
+            return str((value["metadata"].get("annotations") or {}).get("deprecated.daemonset.template.generation") or "")
+        case _:
+            return ""
 
 
 def _refusal_in_status(value: Mapping[str, Any]) -> str:

@@ -203,7 +203,7 @@ class Leader:
             telemetry=self._telemetry,
             warn=self._warn_of_status,
             clock=self._clock,
-            lint=LintConditions(limits, self._settings.warn_before),
+            lint=LintConditions(limits, self._settings.warn_before, self._settings.copies_with_one_name),
         )
 
     async def run(self) -> None:

@@ -10,7 +10,7 @@ from controller.base.concurrency.background import run_with_restarts
 from controller.base.concurrency.cache import SharedLookups
 from controller.base.errors import Code, Invalid, SigwardError, Undecided
 from controller.base.model.source import Source
-from controller.base.settings import Limits
+from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.gate.admission.pods import ImageTable
@@ -48,9 +48,8 @@ class ReplicaCluster:
     Args:
         client: Sends the requests.
         options: Sigward's own namespace, and the name of the Secret with its serving certificate.
-        limits: Limits.
+        settings: The limits, `events`, and the settings that lint reads.
         telemetry: Metrics.
-        writes_events: Whether to write Events.
         table: Knows the kinds that create Pods.
         compile_policies: Compiles documents to a snapshot. It is called in a thread.
         on_snapshot: Called with every new snapshot.
@@ -66,10 +65,9 @@ class ReplicaCluster:
         self,
         client: ClusterClient,
         options: ClusterOptions,
-        limits: Limits,
+        settings: Settings,
         telemetry: Telemetry,
         *,
-        writes_events: bool,
         table: ImageTable,
         compile_policies: Compile,
         on_snapshot: Callable[[Snapshot], None],
@@ -78,10 +76,10 @@ class ReplicaCluster:
         source_with: Callable[[Credentials], Source],
     ) -> None:
         self._client = client
-        self._limits = limits
+        self._limits = limits = settings.limits
         self._table = table
         self.policies = PolicyWatch(client, limits, telemetry, compile_policies, on_snapshot)
-        self.lint = LintWarnings(client, self.policies, limits)
+        self.lint = LintWarnings(client, self.policies, settings)
         self._namespace_lookups: SharedLookups[str, Namespace] = SharedLookups(
             limits.lookups_in_flight, limits.object_timeout
         )
@@ -89,7 +87,7 @@ class ReplicaCluster:
         self._pull_secrets = PullSecretSources(client, controller_credentials, default_source, source_with, limits)
         self._recorder: EventRecorder | None = None
         self._recorder_task: asyncio.Task[None] | None = None
-        if writes_events:
+        if settings.events:
             writer = Writer(client, telemetry, manager="sigward")
             owners = Owners(client, table)
             self._recorder = EventRecorder(writer, "sigward", host_name(), limits, telemetry, owner_of=owners.of)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from controller.base import on_demand
 from controller.base.errors import Code, Reason, SigwardError
-from controller.base.settings import Limits
+from controller.base.settings import Settings
 from controller.kube.client import ClusterClient
 from controller.kube.object_limits import CLUSTER, ReferencedObject
 from controller.kube.policies import PolicyWatch
@@ -56,10 +56,11 @@ class LintWarnings:
     only in their status.
     """
 
-    def __init__(self, client: ClusterClient, policies: PolicyWatch, limits: Limits) -> None:
+    def __init__(self, client: ClusterClient, policies: PolicyWatch, settings: Settings) -> None:
         self._client = client
         self._policies = policies
-        self._limits = limits
+        self._limits = settings.limits
+        self._remap = settings.copies_with_one_name
         self._cluster_worker = _LintWorker()
         self._tenant_worker = _LintWorker()
         self._busy_namespaces: set[str] = set()  # the namespaces that have an object in progress
@@ -114,7 +115,7 @@ class LintWarnings:
 
         def check() -> "cluster.LintResult":
             documents = [*stored, *(_with_stored_texts(fetched, stored) for fetched in referenced)]
-            linter = cluster.ClusterLint(documents, snapshot, self._limits, lint.EXPIRES_SOON)
+            linter = cluster.ClusterLint(documents, snapshot, self._limits, lint.EXPIRES_SOON, self._remap)
             return linter.check(_with_creation_timestamp(document, now), now)
 
         return await asyncio.get_running_loop().run_in_executor(worker.thread, check)

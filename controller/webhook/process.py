@@ -324,9 +324,8 @@ class Replica:
         return ReplicaCluster(
             await ClusterClient.connect(limits, options.kubeconfig, self._settings.proxy, options.context),
             options,
-            limits,
+            self._settings,
             self.telemetry,
-            writes_events=self._settings.events,
             table=self._table,
             compile_policies=self._engine.compile,
             on_snapshot=self._use_policies,

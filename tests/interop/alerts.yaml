@@ -303,6 +303,14 @@ tests:
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardUnusualChange", alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{}', value: 1}]}
 
+  - name: a webhook rewrites images, until the settings declare the copies
+    interval: 30s
+    input_series:
+      - {series: 'sigward_renamed_workloads{instance="o"}', values: '2x60 0x60'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardImagesRenamed", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+      - {expr: 'count(ALERTS{alertname="SigwardImagesRenamed"})', eval_time: 40m, exp_samples: []}
+
   - name: running images would be refused, without notifications
     interval: 30s
     input_series:

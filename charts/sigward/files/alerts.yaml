@@ -204,6 +204,15 @@ groups:
           description: >-
             Under Enforce they cannot start again. kubectl sigward status --failing lists them. A key was revoked, a policy changed, or the image
             started while the webhook was not active.
+      - alert: SigwardImagesRenamed
+        expr: max(sigward_renamed_workloads) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: No policy checks the Pods of {{ $value }} workloads, although one matches their templates.
+          description: >-
+            A webhook probably rewrites images to a mirror, so unsigned and revoked images can start. kubectl sigward status prints the
+            values for the settings remap and matchOriginalNames.
       - alert: SigwardUnusualChange
         expr: >-
           sum by (reason) (increase(sigward_changes_total[70m]) > 0 or

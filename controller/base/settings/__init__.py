@@ -4,7 +4,7 @@ Start with `Settings`. Its limits are in `limits.py` and the files that it impor
 `controller/base/settings/operator.py`. An unknown key is an error, so that a misspelt limit does not keep its default.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated, Any, Self
@@ -310,6 +310,11 @@ class Settings(SettingsPart):
             return None
         origin = self.origin(reference)
         return None if origin == reference else origin
+
+    @property
+    def copies_with_one_name(self) -> Mapping[str, str]:
+        """The entries of `remap` whose copies get none of the policies of their origins."""
+        return {} if self.match_original_names else self.remap
 
     def matched_repositories(self, reference: Reference) -> Sequence[Repository]:
         """Return the repositories of the names that policies match: the image's own, and that of its `second_name`."""

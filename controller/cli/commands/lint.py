@@ -51,7 +51,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         metavar="FILE|DIR",
         help="policies, exceptions and trusted roots, also in the folders below DIR (- for standard input)",
     )
-    options.add_config(parser, "; only its limits are used")
+    options.add_config(parser, "; only its limits, remap and matchOriginalNames are used")
     parser.add_argument("--strict", action="store_true", help="treat warnings as errors")
     parser.add_argument("--ignore", action="append", default=[], metavar="NAME", help="ignore this rule; may be repeated")
     parser.add_argument(
@@ -114,14 +114,15 @@ def _lint_folders(arguments: argparse.Namespace) -> list[LintFinding]:
     Folders may be for different clusters, so they are checked separately. But a policy may refer to a trusted root or key
     in a different folder: `SharedObjects` supplies these documents.
     """
-    limits = load(arguments.config).limits
+    settings = load(arguments.config)
+    limits, remap = settings.limits, settings.copies_with_one_name
     documents_by_folder = policy_folders.read_sets(arguments.policy, limits)
     shared_objects = policy_folders.SharedObjects(documents_by_folder)
     findings = []
     for documents in documents_by_folder:
         files_of_folder = {_file_of(document.origin) for document in documents}
         from_other_folders = shared_objects.missing_from(documents)
-        all_findings = lint.lint([*documents, *from_other_folders], limits, time.time(), arguments.within)
+        all_findings = lint.lint([*documents, *from_other_folders], limits, time.time(), arguments.within, remap)
         # A finding in a document of a different folder is reported when that folder is checked.
         findings += [finding for finding in all_findings if _file_of(finding.origin) in files_of_folder]
     return [finding for finding in findings if finding.rule not in arguments.ignore]

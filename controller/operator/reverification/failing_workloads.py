@@ -29,11 +29,13 @@ class WorkloadList(msgspec.Struct, frozen=True):
         complete: Whether all workloads were evaluated with the policies in force.
         counts: The number of workloads by namespace, including workloads that do not fit into `images`.
         images: The failing images.
+        notices: Sentences about Pods that no policy matches, although one matches their template.
     """
 
     complete: bool
     counts: dict[str, WorkloadCounts]
     images: list[FailingImage]
+    notices: tuple[str, ...] = ()
 
 
 def config_map_name(lease: str) -> str:
@@ -60,7 +62,7 @@ def count(images: Iterable[FailingImage]) -> WorkloadCounts:
     )
 
 
-def encode(images: Sequence[FailingImage], limit: int, *, complete: bool) -> dict[str, str]:
+def encode(images: Sequence[FailingImage], limit: int, *, complete: bool, notices: Sequence[str] = ()) -> dict[str, str]:
     """Return the `binaryData` with at most `limit` images. Namespaces take turns, so that none can fill the list."""
     by_namespace: dict[str, list[FailingImage]] = defaultdict(list)
     for image in sorted(images, key=lambda entry: (entry.namespace, severity(entry), entry.workload, entry.image)):
@@ -71,7 +73,7 @@ def encode(images: Sequence[FailingImage], limit: int, *, complete: bool) -> dic
         interleaved += [image for image in turn if image is not None]
     listed_images = interleaved[:limit]
     while True:  # halve the list until it fits
-        raw = msgspec.json.encode(WorkloadList(complete, counts, listed_images))
+        raw = msgspec.json.encode(WorkloadList(complete, counts, listed_images, tuple(notices)))
         stored = gzip.compress(raw, mtime=0)
         fits = len(stored) <= _STORED_BYTES and len(raw) <= _DECODED_BYTES
         if fits or not listed_images:

@@ -24,6 +24,7 @@ from controller.kube.running_pods import Pod, PodKey
 from controller.operator.reverification.failing_workloads import severity
 from controller.operator.reverification.image_results import WorkloadImageResult, failing_images, summarize_report
 from controller.operator.reverification.policy_reports import ReportResult
+from controller.operator.reverification.renamed_images import RenamedImages, notices
 from controller.operator.status.calculate import Counts, RunningCounts
 from controller.policy.compile.compiled import PolicyId, Snapshot
 from controller.report.status_models import FailingImage
@@ -63,6 +64,7 @@ class Tally:
         self._pods: dict[PodKey, _CountedPod] = {}  # Pods and templates
         self._pod_results: dict[WorkloadImage, WorkloadImageResult] = {}  # the worst result among the Pods
         self._pod_counts: Counter[WorkloadImage] = Counter()  # how many Pods share each entry of `_pod_results`
+        self._renamed = RenamedImages()
         self.is_complete = True
 
     def note_left_out(self) -> None:
@@ -77,6 +79,7 @@ class Tally:
         """
         self.remove(pod.key)
         workload = workload or pod.owner
+        self._renamed.add(pod, reports, workload)
         image_results = {(pod.owner, report.container_image.image): summarize_report(workload, report) for report in reports}
         if failures := tuple(failing_images(pod, reports, workload, owner)):
             self._failures[pod.key] = workload, failures
@@ -100,6 +103,7 @@ class Tally:
     def remove(self, key: PodKey) -> None:
         """Remove a Pod, and the results of images that no remaining Pod of its workload runs."""
         self._failures.pop(key, None)
+        self._renamed.remove(key)
         self._templates.pop(key, None)
         self._templates_without_pods.discard(key)
         self._awaiting_status.discard(key)
@@ -135,6 +139,7 @@ class Tally:
         for (_, image), image_result in self._pod_results.items():
             for exception in image_result.exceptions:
                 images_by_exception[exception].add(image)
+        renamed = list(self._renamed)
         return RunningCounts(
             policies=self._count_by_policy(),
             exceptions={name: len(images) for name, images in images_by_exception.items()},
@@ -143,6 +148,8 @@ class Tally:
             fingerprint=self._fingerprint,
             evaluated=self._evaluated,
             is_complete=self.is_complete,
+            renamed_workloads=len({image.workload for image in renamed}),
+            notices=notices(renamed),
         )
 
     def _count_by_policy(self) -> dict[PolicyId, Counts]:

@@ -383,6 +383,7 @@ class Reverification:
         workloads = failing_workloads.count(self.running.failures.values())
         self._telemetry.failing_workloads.set(workloads.failing)
         self._telemetry.blocked_workloads.set(workloads.cannot_start)
+        self._telemetry.renamed_workloads.set(self.running.renamed_workloads)
         self._new_failures.update(self._tally.failing(), self._tally.undecided())
         self._results_changed()
         if self._reports is not None:

@@ -105,7 +105,9 @@ class WorkloadPublisher:
         current, images = self._policies.current, list(running.failures.values())
         # The list is complete if no Pod was left out, and the policies have not changed since the round began.
         complete = running.is_complete and current is not None and current.fingerprint == running.fingerprint
-        data = await asyncio.to_thread(failing_workloads.encode, images, self._limits.listed_images, complete=complete)
+        data = await asyncio.to_thread(
+            failing_workloads.encode, images, self._limits.listed_images, complete=complete, notices=running.notices
+        )
         if data != self._written:
             metadata = {"name": self._config_map_name, "namespace": self._namespace}
             config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": data}

@@ -70,6 +70,8 @@ class RunningCounts(Struct, frozen=True):
         fingerprint: The fingerprint of the snapshot (all policies in force) with which the last round began.
         evaluated: The policies of that snapshot.
         is_complete: False if the round skipped Pods or workloads.
+        renamed_workloads: The number of workloads whose Pods no policy matches, although one matches the template.
+        notices: Sentences about these workloads, with the settings that cure them.
     """
 
     policies: Mapping[PolicyId, Counts] = _EMPTY
@@ -79,6 +81,8 @@ class RunningCounts(Struct, frozen=True):
     fingerprint: str = ""
     evaluated: Mapping[PolicyId, CompiledPolicy] = _EMPTY
     is_complete: bool = True
+    renamed_workloads: int = 0
+    notices: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -36,12 +36,14 @@ class _CachedCondition(Struct, frozen=True):
 class LintConditions:
     """Lints an object again if its findings may have changed.
 
-    `warn_before` is how many seconds before its expiry a key or an exception is reported as expiring soon.
+    `warn_before` is how many seconds before its expiry a key or an exception is reported as expiring soon. `remap` is
+    `Settings.copies_with_one_name`.
     """
 
-    def __init__(self, limits: Limits, warn_before: float) -> None:
+    def __init__(self, limits: Limits, warn_before: float, remap: Mapping[str, str]) -> None:
         self._limits = limits
         self._warn_before = warn_before
+        self._remap = remap
         self._cache: dict[PolicyId, _CachedCondition] = {}
 
     async def of(self, documents: Sequence[Document], snapshot: Snapshot, now: float) -> Mapping[PolicyId, Condition]:
@@ -54,7 +56,7 @@ class LintConditions:
 
     def _lint(self, documents: Sequence[Document], snapshot: Snapshot, now: float) -> dict[PolicyId, _CachedCondition]:
         """Return the new cache. It keeps the conditions with unchanged inputs."""
-        lint = ClusterLint(documents, snapshot, self._limits, self._warn_before)
+        lint = ClusterLint(documents, snapshot, self._limits, self._warn_before, self._remap)
         valid_policies = {policy.id: policy for policy in snapshot.policies if policy.invalid_reason is None}
         namespace_hashes = _hash_by_namespace(documents)
         cluster_scoped_hash = namespace_hashes.get("")

@@ -7,7 +7,7 @@ A *finding* says that a lint rule, such as `wide-subject`, applies to a field of
 documents as a whole; `cluster` lints a single object for the webhook and the operator.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import Invalid
@@ -20,7 +20,7 @@ from controller.policy.api.resources import TrustPolicyResource
 from controller.policy.compile import Roots, check_root, compile_policy
 from controller.policy.compile.exceptions import compile_exception
 from controller.policy.compile.references import ObjectRef, references_of
-from controller.policy.lint import authorities, conflicts, image_conditions, matching, requirements, trust_roots
+from controller.policy.lint import authorities, conflicts, copies, image_conditions, matching, requirements, trust_roots
 from controller.policy.lint.finding import RULES, LintedPolicy, LintFinding, LintRule, LintSeverity, finding
 from controller.policy.lint.neighbours import Neighbours
 
@@ -35,7 +35,13 @@ INVALID: Final = "invalid"
 _SEVERITY_ORDER: Final = (LintSeverity.ERROR, LintSeverity.WARNING, LintSeverity.INFO)
 
 
-def lint(documents: Sequence[Document], limits: Limits, now: float, soon: float = EXPIRES_SOON) -> tuple[LintFinding, ...]:
+def lint(
+    documents: Sequence[Document],
+    limits: Limits,
+    now: float,
+    soon: float = EXPIRES_SOON,
+    remap: Mapping[str, str] = copies.NO_COPIES,
+) -> tuple[LintFinding, ...]:
     """Return all findings, starting with the most severe.
 
     Args:
@@ -43,8 +49,9 @@ def lint(documents: Sequence[Document], limits: Limits, now: float, soon: float 
         limits: The limits of the cluster, such as `exception_lifetime`.
         now: The present time (POSIX seconds).
         soon: Report keys and certificates that expire within this time (seconds).
+        remap: `Settings.copies_with_one_name`.
     """
-    distinct_findings = dict.fromkeys(_check_documents(documents, limits, now, soon))
+    distinct_findings = dict.fromkeys(_check_documents(documents, limits, now, soon, remap))
     return tuple(sorted(distinct_findings, key=_sort_key))
 
 
@@ -52,7 +59,9 @@ def _sort_key(lint_finding: LintFinding) -> tuple[int, str, str]:
     return _SEVERITY_ORDER.index(lint_finding.severity), lint_finding.origin, lint_finding.field
 
 
-def _check_documents(documents: Sequence[Document], limits: Limits, now: float, soon: float) -> Iterator[LintFinding]:
+def _check_documents(
+    documents: Sequence[Document], limits: Limits, now: float, soon: float, remap: Mapping[str, str]
+) -> Iterator[LintFinding]:
     """Yield the findings of all rules. An invalid policy gets only `invalid`, and is not compared with valid policies."""
     roots = Roots.read(documents, limits)
     policies: list[LintedPolicy] = []
@@ -75,6 +84,7 @@ def _check_documents(documents: Sequence[Document], limits: Limits, now: float, 
             yield from authorities.unavailable_keys(policy)
         related_policies = [policies[index] for index in neighbours.find_indexes(policy)]
         yield from matching.check(policy, related_policies)
+        yield from copies.check(policy, policies, remap)
         yield from authorities.check(policy, now, soon)
         yield from requirements.check(policy, now)
         yield from image_conditions.check(policy, limits)

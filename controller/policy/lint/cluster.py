@@ -7,7 +7,7 @@ The webhook and the operator create a `ClusterLint` and call `check`. Tenants wr
 check may take only a limited number of steps (`work.py`). The command `sigward lint` has no such limit.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -21,7 +21,16 @@ from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapsho
 from controller.policy.compile.exceptions import compile_exception
 from controller.policy.compile.policy import compile_new_policy, policy_id
 from controller.policy.compile.roots import Roots, read_root, root_problems
-from controller.policy.lint import authorities, conflicts, image_conditions, matching, requirements, trust_roots, work
+from controller.policy.lint import (
+    authorities,
+    conflicts,
+    copies,
+    image_conditions,
+    matching,
+    requirements,
+    trust_roots,
+    work,
+)
 from controller.policy.lint.finding import LintedPolicy, LintFinding, LintSeverity, finding
 
 _CLUSTER_SCOPE: Final = ""
@@ -45,12 +54,21 @@ class ClusterLint:
         snapshot: The policies in force.
         limits: `lint_steps`, and the limits of policies.
         soon: Report keys and certificates that expire within this time (seconds).
+        remap: `Settings.copies_with_one_name`.
     """
 
-    def __init__(self, documents: Sequence[Document], snapshot: Snapshot, limits: Limits, soon: float) -> None:
+    def __init__(
+        self,
+        documents: Sequence[Document],
+        snapshot: Snapshot,
+        limits: Limits,
+        soon: float,
+        remap: Mapping[str, str] = copies.NO_COPIES,
+    ) -> None:
         self._documents = documents
         self._limits = limits
         self._soon = soon
+        self._remap = remap
         self._compiled_policies = {policy.id: policy for policy in snapshot.policies}
         # The valid policies by namespace: as documents, and parsed. `_policies_in` parses them on demand.
         self._valid_documents: dict[str, dict[PolicyId, Document]] = {}
@@ -129,6 +147,7 @@ class ClusterLint:
         yield from requirements.check(policy, now)
         yield from authorities.check(policy, now, self._soon)
         yield from image_conditions.check(policy, self._limits)
+        yield from copies.check(policy, [policy, *other_policies], self._remap)
         yield from conflicts.check_policy(policy, other_policies)
 
     def _unavailable_roots(self, policy: LintedPolicy) -> Iterator[LintFinding]:

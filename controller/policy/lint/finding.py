@@ -254,6 +254,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "verifyTimestamp has no effect without stores.tsa, so signatures need no timestamp",
             "add the root certificate of the timestamp authority as stores.tsa, or remove verifyTimestamp",
         ),
+        "copy-without-policy": LintRule(
+            _WARNING,
+            "the setting remap declares this copy of the policy's images, but no policy matches the copy",
+            "set matchOriginalNames: true in the settings, or add the copy to match.images",
+        ),
         "keeps-tag": LintRule(
             _WARNING,
             "nodes pull these images by tag, so whoever may push can run an unverified image by moving the tag",

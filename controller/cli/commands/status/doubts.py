@@ -38,7 +38,11 @@ def unknown_reasons(overview: "Overview") -> list[str]:
 
 
 def warnings(overview: "Overview") -> list[str]:
-    """Return warnings about a setup that is risky, but may be intended: all ready replicas on the same node."""
+    """Return warnings about a setup that is risky, but may be intended."""
+    return [*_shared_node_warnings(overview), *(overview.workloads.notices if overview.workloads else ())]
+
+
+def _shared_node_warnings(overview: "Overview") -> list[str]:
     nodes = [pod.node for pod in overview.replicas if pod.ready]
     share_a_node = len(nodes) > 1 and len(set(nodes)) == 1
     if share_a_node and nodes[0]:  # the name is empty if the node is not known
