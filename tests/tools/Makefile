@@ -10,14 +10,17 @@ BUILD := $(abspath $(CURDIR)/../../.build)
 OUT   := $(BUILD)/tools
 
 GO_TOOLS := registry referrers-registry crdcheck kubeschemas notation policy-tester
+# The servers of a private Sigstore, and BuildKit. Each group shares a module, so that common dependencies are compiled once.
+SIGSTORE := fulcio rekor-server timestamp-server tesseract
+BUILDKIT := buildkitd buildctl
 # Only `make compare` needs it, so `all` leaves it out.
 ON_REQUEST := policy-controller
 
 .DEFAULT_GOAL := all
 .NOTPARALLEL:
-.PHONY: all clean conda sigstore-js $(GO_TOOLS) $(ON_REQUEST)
+.PHONY: all clean conda sigstore-js $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) $(ON_REQUEST)
 
-all: conda $(GO_TOOLS) sigstore-js
+all: conda $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) sigstore-js
 
 # An environment holds one version of a package, so the older versions have their own.
 main_PACKAGES  := kubernetes-server=1.34.3 kubernetes-node=1.34.3 kubernetes-client=1.34.3 kubernetes-helm=4.2.0 cosign=3.0.4 \
@@ -41,19 +44,39 @@ $(BUILD)/conda/%.done: Makefile
 registry_PACKAGE      := github.com/distribution/distribution/v3/cmd/registry
 policy-tester_PACKAGE := github.com/sigstore/policy-controller/cmd/tester
 policy-controller_PACKAGE := github.com/sigstore/policy-controller/cmd/webhook
+fulcio_PACKAGE           := github.com/sigstore/fulcio
+rekor-server_PACKAGE     := github.com/sigstore/rekor-tiles/v2/cmd/rekor-server/posix
+timestamp-server_PACKAGE := github.com/sigstore/timestamp-authority/v2/cmd/timestamp-server
+tesseract_PACKAGE        := github.com/transparency-dev/tesseract/cmd/tesseract/posix
+buildkitd_PACKAGE        := github.com/moby/buildkit/cmd/buildkitd
+buildctl_PACKAGE         := github.com/moby/buildkit/cmd/buildctl
 
-$(GO_TOOLS) $(ON_REQUEST): %: $(OUT)/%
+$(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) $(ON_REQUEST): %: $(OUT)/%
 
-# Go is checked inside the recipe: tools that are up to date do not need it. One at a time, because each build fills the machine.
+# Builds a program in the module of the first prerequisite. One at a time, because each build fills the machine.
+# Go is checked inside the recipe: tools that are up to date do not need it.
+define go_build
+@command -v $(GO) >/dev/null 2>&1 || { \
+  echo "make tools: '$(GO)' is not on PATH, so $(@F) cannot be built. Install Go 1.26 or newer," >&2; \
+  echo "  or put ready binaries named $(GO_TOOLS) $(SIGSTORE) $(BUILDKIT) into $(OUT) or on PATH." >&2; \
+  exit 1; }
+@mkdir -p $(OUT)
+@echo "building $(@F)"
+@cd $(<D) && CGO_ENABLED=0 $(NICE) $(GO) build -mod=readonly -trimpath -buildvcs=false -ldflags='-s -w' -p $(JOBS) $(1) \
+  -o $@.new $(or $($(@F)_PACKAGE),./) && mv $@.new $@
+endef
+
+# These programs are large and do little work in the tests. Without optimisation, they compile faster.
+UNOPTIMISED := -gcflags='all=-N -l -dwarf=false'
+
 $(OUT)/%: %/go.mod %/go.sum
-	@command -v $(GO) >/dev/null 2>&1 || { \
-	  echo "make tools: '$(GO)' is not on PATH, so $* cannot be built. Install Go 1.26 or newer," >&2; \
-	  echo "  or put ready binaries named $(GO_TOOLS) into $(OUT) or on PATH." >&2; \
-	  exit 1; }
-	@mkdir -p $(OUT)
-	@echo "building $*"
-	@cd $* && CGO_ENABLED=0 $(NICE) $(GO) build -mod=readonly -trimpath -buildvcs=false -ldflags='-s -w' -p $(JOBS) \
-	  -o $@.new $(or $($*_PACKAGE),./) && mv $@.new $@
+	$(go_build)
+
+$(addprefix $(OUT)/,$(SIGSTORE)): sigstore/go.mod sigstore/go.sum
+	$(call go_build,$(UNOPTIMISED))
+
+$(addprefix $(OUT)/,$(BUILDKIT)): buildkit/go.mod buildkit/go.sum
+	$(call go_build,$(UNOPTIMISED))
 
 $(OUT)/referrers-registry: referrers-registry/main.go
 $(OUT)/crdcheck: crdcheck/main.go
