@@ -1,5 +1,6 @@
 """The manual has an index of all pages, working links, and the texts and values of this version."""
 
+import json
 import os
 import re
 from collections.abc import Iterator
@@ -12,6 +13,8 @@ from charts.readme import readme
 from controller.policy.api.files import POLICY_KINDS, read_text
 from controller.policy.compile import Roots, compile_policy
 from tests.support.builders.policies import LIMITS
+from tests.support.signers.keyless import trust_root_of
+from tests.support.signers.sigstore import PrivateSigstore
 
 ROOT = Path(__file__).parents[3].resolve()
 DOCS, CHART = ROOT / "docs", ROOT / "charts" / "sigward"
@@ -119,6 +122,8 @@ def test_every_yaml_example_parses_and_every_complete_policy_is_valid() -> None:
     complete = [block for block in blocks if block.startswith("apiVersion: sigward.dev/") and "…" not in block]
     complete = [block for block in complete if not re.search(r"^kind: (Signer|SigningRequest)$", block, re.MULTILINE)]
     documents = [document for block in complete for document in read_text(block.encode(), "example.yaml", LIMITS)]
+    # The commands of the guide to a private Sigstore create this root.
+    documents += read_text(json.dumps(trust_root_of(PrivateSigstore(), "corp")).encode(), "corp.yaml", LIMITS)
     roots = Roots.read(documents, LIMITS)
     assert {compile_policy(each, LIMITS, roots).invalid_reason for each in documents if each.kind in POLICY_KINDS} == {None}
 

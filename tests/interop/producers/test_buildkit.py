@@ -1,0 +1,79 @@
+"""BuildKit builds from Git, and cosign signs the index at a real Sigstore. Sigward reads the SBOM and provenance."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.interop.producers.buildkit import BUILDER, REPOSITORY, BuildKit
+from tests.interop.producers.sigstore import RealSigstore, service_account
+from tests.interop.producers.verdicts import reason_codes
+from tests.support.drivers.gates import policy
+
+pytestmark = pytest.mark.interop
+
+CI = service_account("ci", "builder")
+
+
+@pytest.fixture
+def policies(instance: RealSigstore, tmp_path: Path) -> Path:
+    """A folder with a policy that requires a build of main without the package event-stream."""
+    identity = {"issuer": {"exact": CI.issuer}, "subject": {"exact": CI.subject}}
+    source = {"repository": REPOSITORY, "refs": ["refs/heads/main"]}
+    document = policy(
+        authorities=[{"name": "ci", "keyless": {"trustRoot": "corp", "identities": [identity]}}],
+        require=[
+            {
+                "name": "sbom",
+                "onMissing": "Deny",
+                "sbom": {"storedAs": ["SignedIndex"], "packages": {"deny": ["pkg:npm/event-stream"]}},
+            },
+            {"name": "built", "provenance": {"storedAs": ["SignedIndex"], "builders": [BUILDER], "source": source}},
+        ],
+    )
+    (tmp_path / "policy.json").write_text(json.dumps(document))
+    shutil.copy(instance.trusted_root, tmp_path)
+    return tmp_path
+
+
+@pytest.mark.parametrize(("version", "mode", "artifact"), [("v0.2", "min", "false"), ("v1", "max", "true")])
+def test_a_build_of_main_passes_once_its_index_is_signed(
+    builder: BuildKit, instance: RealSigstore, policies: Path, version: str, mode: str, artifact: str
+) -> None:
+    """The build stage has the denied package, and its SBOM does not count."""
+    image = builder.build(f"shop/{mode}", provenance=f",version={version},mode={mode}", output=f",oci-artifact={artifact}")
+    assert reason_codes(builder.shell, image, "--policy", policies) == ["NoEvidence", "NoEvidence"]
+    instance.sign(image, CI)
+    assert reason_codes(builder.shell, image, "--policy", policies) == []
+
+
+def test_another_branch_with_a_denied_package_is_refused(builder: BuildKit, instance: RealSigstore, policies: Path) -> None:
+    image = builder.build("shop/unreviewed", ref="#refs/heads/unreviewed")
+    instance.sign(image, CI)
+    assert reason_codes(builder.shell, image, "--policy", policies) == ["PackageDenied", "WrongSource"]
+
+
+def test_a_replaced_stage_is_refused(builder: BuildKit, instance: RealSigstore, policies: Path) -> None:
+    image = builder.build("shop/replaced", f"--opt=context:tools={REPOSITORY}.git#refs/heads/unreviewed")
+    instance.sign(image, CI)
+    assert reason_codes(builder.shell, image, "--policy", policies) == ["WrongSource"]
+
+
+def test_a_source_policy_that_swaps_the_branch_is_refused(builder: BuildKit, instance: RealSigstore, policies: Path) -> None:
+    main, other = (f"{REPOSITORY}.git#refs/heads/{branch}" for branch in ("main", "harmless"))
+    rule = {"action": "CONVERT", "selector": {"identifier": main, "match_type": "EXACT"}, "updates": {"identifier": other}}
+    (builder.folder / "swap.json").write_text(json.dumps({"rules": [rule]}))
+    builder.commit("harmless", package="express")
+    image = builder.build("shop/swapped", f"--source-policy-file={builder.folder}/swap.json")
+    instance.sign(image, CI)
+    assert builder.greeting(image) == "harmless"
+    assert reason_codes(builder.shell, image, "--policy", policies) == ["WrongSource"]
+
+
+def test_a_commit_that_is_only_labelled_main_is_refused(builder: BuildKit, instance: RealSigstore, policies: Path) -> None:
+    ref = f"?ref=refs/heads/main&checksum={builder.commit('labelled', package='express')}&fetch-by-commit=true"
+    image = builder.build("shop/labelled", ref=ref, provenance=",mode=max")
+    instance.sign(image, CI)
+    assert builder.greeting(image) == "labelled"
+    assert reason_codes(builder.shell, image, "--policy", policies) == ["WrongSource"]
