@@ -18,7 +18,7 @@ OTHER_SUITES  := tests/attacks tests/compatibility tests/integration tests/repos
 QUICK_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 
 .DEFAULT_GOAL := help
-.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-package lint format types contracts dockerfile image image-archive image-test bench growth soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-package fuzz lint format types contracts dockerfile image image-archive image-test bench growth soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -78,6 +78,9 @@ conformance-data: dev ## Clone that data into .build/conformance (needs the inte
 test-package: dev ## Run the quick tests of one package, failed ones first (P=verify)
 	$(if $(wildcard controller/$(P)/__init__.py),,$(error name a package, as in `make test-package P=verify`))
 	SIGWARD_PATIENCE=$${SIGWARD_PATIENCE:-10} $(PYTEST) $(PARALLEL) -x --ff -m 'not slow' $(wildcard tests/unit/$(P) tests/integration/$(P))
+
+fuzz: dev ## Fuzz each parser for ten minutes (needs Linux on x86-64; options: ARGS=--help)
+	$(BIN)/python -m tests.fuzz $(ARGS)
 
 lint: dev format types contracts dockerfile ## Check style, types, import rules and the Dockerfile
 
@@ -142,7 +145,7 @@ soak: dev ## Run replicas under load and faults for 20 minutes (options: ARGS=--
 tools: ## Get the real programs for the other suites (needs micromamba, Go and Node)
 	$(MAKE) -C tests/tools
 
-interop: dev ## Run the tests with real signers and registries
+interop: dev ## Run the tests with real signers, registries, Sigstore servers and BuildKit
 	$(PYTEST) tests/interop
 
 e2e: dev ## Run the tests with a real API server
