@@ -5,10 +5,15 @@ has `registry.example/shop:1.0`, and `imageID` is `registry.example/shop@sha256:
 `registry.example/shop:1.0@sha256:…`.
 """
 
+from typing import Final
+
 from msgspec import Struct
 
 from controller.base.errors import Invalid
 from controller.base.model.reference import Digest, Reference
+
+ONLY_NEW_PODS: Final = "the image that new Pods would get; the running Pods have another one"
+"""The remark on an image of a template, if its tag has moved or a rollout is under way."""
 
 
 class RunningImage(Struct, frozen=True):
@@ -16,15 +21,17 @@ class RunningImage(Struct, frozen=True):
 
     Attributes:
         written: The image in the spec.
-        reported: The digest in `imageID`; None if there is none, or it says nothing about this image.
+        reported: The digest in `imageID`; None if there is none.
         is_reported: Whether the kubelet has reported any `imageID`. It does so when it creates the container.
         is_config: Whether `reported` is the digest of the image's configuration, and not of a manifest.
+        is_second_name: Whether `imageID` names another repository than the spec. The spec's repository may lack the digest.
     """
 
     written: str
     reported: Digest | None = None
     is_reported: bool = False
     is_config: bool = False
+    is_second_name: bool = False
 
     @property
     def is_pinned(self) -> bool:
@@ -34,6 +41,13 @@ class RunningImage(Struct, frozen=True):
     def with_digest(self, digest: Digest) -> str:
         """Return the name in the spec with this digest."""
         return f"{self.written.partition('@')[0]}@{digest}"
+
+    def needs_confirmation(self, *, is_mirror: bool) -> bool:
+        """Whether the node may run another image than the spec names today, so that only its report counts.
+
+        The tag of a created container was resolved earlier, and may have moved. The spec of a mirror Pod proves nothing.
+        """
+        return is_mirror or (self.is_reported and not self.is_pinned)
 
     def presumed_name(self, *, is_mirror: bool) -> str:
         """Return the image that runs, as far as that is known without its registry.
@@ -49,21 +63,18 @@ class RunningImage(Struct, frozen=True):
         return self.with_digest(self.reported)
 
 
-def read_image_id(written: str, image_id: str, *, is_mirror: bool) -> RunningImage:
+def read_image_id(written: str, image_id: str) -> RunningImage:
     """Read an `imageID`: `repository@digest` with or without a scheme, or the bare digest of a configuration.
 
     `written` is the image in the Pod's spec. A node may know an image under several repositories, and reports any of them.
-    So a reported digest is used only if it belongs to the repository of `written`. For a mirror Pod, any digest is used.
+    The digest names the running content in every repository, so it is always used.
     """
     name = image_id.rpartition("://")[2]
-    without_digest = RunningImage(written, is_reported=bool(image_id))
     try:
-        if "@" not in name:  # a bare `sha256:…` is the digest of a configuration, and names no repository
-            if not is_mirror:
-                return without_digest
+        if "@" not in name:
             return RunningImage(written, Digest.parse(name), is_reported=True, is_config=True)
         reported = Reference.parse(name)
-        is_usable = is_mirror or reported.repository == Reference.parse(written).repository
+        is_second_name = reported.repository != Reference.parse(written).repository
     except Invalid:
-        return without_digest
-    return RunningImage(written, reported.digest, is_reported=True) if is_usable else without_digest
+        return RunningImage(written, is_reported=bool(image_id))
+    return RunningImage(written, reported.digest, is_reported=True, is_second_name=is_second_name)

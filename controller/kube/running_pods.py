@@ -87,9 +87,9 @@ async def running_pods(
     table: ImageTable,
     limits: Limits,
     on_list_version: Callable[[str], None] = lambda _: None,
-    on_truncated: Callable[[], None] = lambda: None,
+    on_incomplete: Callable[[], None] = lambda: None,
 ) -> AsyncIterator[Pod]:
-    """Yield every Pod that has not finished, at most `scanned_pods`. A Pod whose images cannot be read is left out.
+    """Yield every Pod that has not finished, at most `scanned_pods`.
 
     The caller verifies images between the pages. That may take longer than the API server remembers a list (five minutes, by
     the compaction of etcd). Then the list continues with the present state, and a watch from the version of the first page
@@ -100,7 +100,7 @@ async def running_pods(
         table: Finds the images of a Pod.
         limits: Limits.
         on_list_version: Called once with the resourceVersion of the first page, from which a watch can start.
-        on_truncated: Called if there are more than `scanned_pods`.
+        on_incomplete: Called if there are more than `scanned_pods`, and for a Pod whose images cannot be read.
 
     Raises:
         Undecided: The API server did not respond, or the list has no end.
@@ -108,10 +108,12 @@ async def running_pods(
     count = 0
     async for item in list_objects(client, resources.PODS, NOT_FINISHED, limits, on_list_version):
         if count >= limits.scanned_pods:
-            on_truncated()
+            on_incomplete()
             return
         if pod := pod_of(item, table):
             yield pod
+        elif _has_containers(item):
+            on_incomplete()
         count += 1
 
 
@@ -182,7 +184,7 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
     for subject in subjects:
         image_id = image_ids.get(subject.container, "") if subject.volume is None else volume_image_ids.get(subject.volume)
         if image_id is not None:
-            image = read_image_id(subject.image, image_id, is_mirror=is_mirror)
+            image = read_image_id(subject.image, image_id)
             images.append(image)
             # The spec may name only a tag. `presumed_name` adds the digest that the kubelet reports, if there is one.
             running_subjects.append(replace(subject, image=image.presumed_name(is_mirror=is_mirror)))
@@ -203,6 +205,11 @@ def pod_of(value: Any, table: ImageTable) -> Pod | None:
         is_mirror=is_mirror,
         revision=revision,
     )
+
+
+def _has_containers(value: Any) -> bool:
+    spec = value.get("spec") if isinstance(value, dict) else None
+    return isinstance(spec, dict) and bool(spec.get("containers"))
 
 
 def _image_ids(status: Any) -> dict[str, str]:

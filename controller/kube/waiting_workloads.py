@@ -73,7 +73,7 @@ class PodsAndTemplates:
 
         Args:
             on_list_version: Called with the resourceVersion of the list of Pods, from which a watch can start.
-            on_incomplete: Called if a list is forbidden, or longer than `scanned_pods`.
+            on_incomplete: Called if a list is forbidden or longer than `scanned_pods`, or an object's images are unreadable.
             follow: Whether to watch the workloads from these lists on, and to call `changed` for them.
 
         Raises:
@@ -86,6 +86,8 @@ class PodsAndTemplates:
                 async for value in watch.list_active(on_incomplete, follow=follow):
                     if template := template_of(watch.resource, value, self._table):
                         yield template
+                    elif has_template(value):
+                        on_incomplete()
             except SigwardError as error:
                 if error.reason.code is not Code.UNAUTHORIZED:
                     raise
@@ -207,6 +209,12 @@ def is_active(kind: str, value: Mapping[str, Any]) -> bool:
             return bool(status.get("desiredNumberScheduled"))
         case _:
             return bool(spec.get("replicas", 1))
+
+
+def has_template(value: Mapping[str, Any]) -> bool:
+    """Whether a workload has a template. Without one it creates no Pods."""
+    spec = value.get("spec") or {}
+    return bool(spec.get("template") or spec.get("jobTemplate"))
 
 
 def template_of(resource: ApiResource, value: Mapping[str, Any], table: ImageTable) -> Pod | None:

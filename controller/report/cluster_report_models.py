@@ -4,6 +4,8 @@ from typing import Literal, TypedDict
 
 from msgspec import Struct
 
+from controller.report.output_models import LeftOut
+
 ReportState = Literal["Verified", "Warned", "Exempt", "NotCovered", "Undecided", "Refused"]
 
 
@@ -40,6 +42,8 @@ class ReportedImage(_ReportShape, frozen=True):
     state: ReportState
     problems: list[ImageProblem]
     passed: list[PassedRequirement]
+    # Whether only new Pods of the workload would get the image, while its running Pods have another one.
+    only_new_pods: bool
 
 
 class ReportedWorkload(_ReportShape, frozen=True):
@@ -53,6 +57,8 @@ class ReportedWorkload(_ReportShape, frozen=True):
     state: ReportState
     denied: bool
     images: list[ReportedImage]
+    # Whether the API server sends its Pods to the webhook. Null if that is unknown, or the policies come from files.
+    enforced: bool | None
 
 
 class WorkloadsByState(TypedDict):
@@ -149,7 +155,7 @@ class FrequentReason(_ReportShape, frozen=True):
 
 
 class ClusterReport(_ReportShape, frozen=True, tag_field="kind", tag="ClusterReport"):
-    """Written by `report`. `gaps` describes workloads that are missing, and `notes` other limits of the report."""
+    """Written by `report`. `gaps` has the messages of `leftOut` that make it incomplete, and `notes` the remaining ones."""
 
     version: Literal[1]
     # 3 if the report is incomplete: it has `gaps` or undecided workloads.
@@ -169,3 +175,4 @@ class ClusterReport(_ReportShape, frozen=True, tag_field="kind", tag="ClusterRep
     workloads: list[ReportedWorkload]
     gaps: list[str]
     notes: list[str]
+    left_out: list[LeftOut]

@@ -27,7 +27,10 @@ _VARIABLE_STEPS: Final[Mapping[str, Step]] = {
 # The keys are the words with which registry/transport.py begins `expected`.
 _REGISTRY_FLAGS: Final[Mapping[str, str]] = {
     "TLS": "if {host} has no TLS, add --insecure-registry {host}",
-    "a certificate": "set the CA that issued its certificate: caFile for {host} in the settings file (--config)",
+    "a certificate": (
+        "set the CA that issued its certificate: caFile for {host} in the settings file (--config). A settings file "
+        "replaces those of a cluster, and allows images that no policy matches unless it has unmatchedImages: Deny"
+    ),
     "a public address": "if {host} is an internal registry, add --private-registry {host}",
 }
 

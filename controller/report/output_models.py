@@ -164,6 +164,40 @@ class Cluster(Shape, frozen=True):
     namespaces: list[str]
 
 
+LeftOutKind = Literal[
+    "Enforcement",
+    "Workloads",
+    "Templates",
+    "CustomWorkload",
+    "Kind",
+    "Placeholder",
+    "Namespaces",
+    "Policies",
+    "Exceptions",
+    "InvalidException",
+    "Settings",
+    "Installation",
+    "Documents",
+]
+
+
+class LeftOut(Shape, frozen=True):
+    """Something that a command did not examine, or another reason why its summary may not hold for the cluster.
+
+    `incomplete` is true if the exit status cannot be 0 because of it. `next` is advice, and `file` has a file and its line
+    (`deploy.yaml:12`); both may be empty. docs/reference/left-out.md describes each `what`.
+    """
+
+    what: LeftOutKind
+    message: str
+    next: str
+    file: str
+    incomplete: bool
+
+    def __str__(self) -> str:
+        return f"{self.message}. Next: {self.next}" if self.next else self.message
+
+
 class Verification(Shape, frozen=True, tag_field="kind", tag="Verification"):
     """Written by `verify` and `explain`. `cluster` is null if flags name the policies or keys."""
 
@@ -173,6 +207,7 @@ class Verification(Shape, frozen=True, tag_field="kind", tag="Verification"):
     summary: Summary
     images: list[Image]
     cluster: Cluster | None
+    left_out: list[LeftOut]
 
 
 class RunningWorkload(Shape, frozen=True):
@@ -196,6 +231,7 @@ class Impact(Shape, frozen=True, tag_field="kind", tag="Impact"):
     workloads: list[RunningWorkload]
     gaps: list[str]
     cluster: Cluster
+    left_out: list[LeftOut]
 
 
 class Artifact(Shape, frozen=True):

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from controller.report.output_models import Cluster, Reason, Shape, Version
+from controller.report.output_models import Cluster, LeftOut, Reason, Shape, Version
 
 
 class SearchRow(Shape, frozen=True):
@@ -22,6 +22,8 @@ class SearchMatch(SearchRow, frozen=True):
     match: str
     verified: bool
     signers: list[str]
+    # Whether only new Pods of the workload would get the image, while its running Pods have another one.
+    only_new_pods: bool
 
 
 class SearchUnknown(SearchRow, frozen=True):
@@ -51,3 +53,4 @@ class SearchResult(Shape, frozen=True, tag_field="kind", tag="SearchResult"):
     gaps: list[str]
     notes: list[str]
     cluster: Cluster | None
+    left_out: list[LeftOut]

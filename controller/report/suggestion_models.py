@@ -8,6 +8,8 @@ from typing import Literal
 
 from msgspec import Struct
 
+from controller.report.output_models import LeftOut
+
 State = Literal["Signed", "Unsigned", "Unverified", "Unknown"]
 LevelState = Literal["Reached", "NotReached", "Unknown"]
 
@@ -133,3 +135,4 @@ class Suggestion(Struct, frozen=True, rename="camel", tag_field="kind", tag="Sug
     steps: list[Level]  # the same goals as in `levels`, counted without the `unread` images
     unexpected_signers: list[UnexpectedSigner]
     unread: list[UnreadImages]
+    left_out: list[LeftOut]

@@ -220,3 +220,9 @@
 - reason: The operator needs more than 160 MiB for 3,000 Pods.
   differences: |
     values: operator.resources: default: released {"requests": {"cpu": "50m", "memory": "160Mi"}}, present {"requests": {"cpu": "50m", "memory": "256Mi"}}
+- reason: Status 0 said that an image would be admitted, although an unread policy in a subfolder matched it.
+  test: tests/integration/cli/test_left_out.py::test_a_policy_in_a_subfolder
+- reason: Workloads were verified although their node ran another image, or their next Pod would be refused.
+  test: tests/integration/cli/test_commands_agree.py::test_the_commands_agree_with_the_generator_and_each_other
+- reason: A report with refusals was called complete, although the exceptions could not be read.
+  test: tests/integration/cli/test_left_out.py::TestCluster::test_unread_exceptions_make_a_refusal_incomplete

@@ -5,17 +5,17 @@ The Kubernetes client is an optional dependency (the extra `cluster`), so module
 
 import argparse
 import os
-from collections.abc import AsyncIterator, Collection, Iterator
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct, field
 
-from controller.base.errors import API_SERVER, INSTALL_CLUSTER, Code, Invalid, Reason, SigwardError, Undecided
+from controller.base.errors import API_SERVER, INSTALL_CLUSTER, Code, Invalid, SigwardError, Undecided
 from controller.base.settings import Limits, Settings
 from controller.base.settings.registries import ProxySettings
-from controller.cli.inputs import options, settings_file
+from controller.cli.inputs import left_out, options, settings_file
 from controller.cli.inputs.files import new_namespaces
 from controller.cli.inputs.trust_flags import IDENTITY, ISSUER, NO_SIGNER
 from controller.cli.inputs.trusted_roots import CommandRoots
@@ -25,8 +25,10 @@ from controller.policy.api.files import Document
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
+from controller.report.output_models import LeftOut
 
 if TYPE_CHECKING:
+    from controller.cli.cluster.enforcement import Enforcement
     from controller.kube.client import ClusterClient
 
 _FLAGS_WITHOUT_CLUSTER: Final = f"--policy DIR, --key FILE, {IDENTITY} … with {ISSUER} …"
@@ -81,13 +83,13 @@ class LiveCluster(Struct, frozen=True):
         client: The client.
         settings: The settings of the command line and of the installation.
         has_settings: Whether the settings of the installation could be read.
-        unread: A message per part of the policies that could not be read. `note_unread` adds them.
+        left_out: The parts of the settings and the policies that could not be read so far.
     """
 
     client: "ClusterClient"
     settings: Settings
     has_settings: bool
-    unread: list[str] = field(default_factory=list)
+    left_out: list[LeftOut] = field(default_factory=list)
 
     @property
     def namespace(self) -> str:
@@ -106,18 +108,24 @@ class LiveCluster(Struct, frozen=True):
 
         with _suggesting_flags():
             cluster_objects = await read_policies(self.client, namespaces, self.settings.limits)
-        for part, reason in cluster_objects.unreadable:
-            self.note_unread(part, reason)
+        self.note_left_out(cluster_objects.left_out)
         documents = [*cluster_objects.documents, *new_namespaces(added, cluster_objects.documents)]
         roots = CommandRoots(self.settings)
         with_kms_keys = roots.kms_keys.add_to(documents)  # fetches the public KMS keys that the policies name
         return compile_policies(with_kms_keys, _SNAPSHOT_NUMBER, self.settings.limits, roots.built_in, roots.mirrored)
 
-    def note_unread(self, part: str, reason: Reason) -> None:
-        """Print that a part of the policies could not be read, and add it to `unread`."""
-        text = f"the cluster may decide differently, because this could not be read: {part}: {reason}"
-        self.unread.append(text)
-        note(text)
+    async def enforcement(self, policies: Snapshot) -> "Enforcement":
+        """Return which Pods the API server sends to the webhook. `policies` has the labels of their namespaces."""
+        from controller.cli.cluster.enforcement import read_enforcement  # noqa: PLC0415 - an extra
+
+        labels = {name: namespace.labels for name, namespace in policies.namespaces.items()}
+        return await read_enforcement(self.client, labels, self.settings.limits)
+
+    def note_left_out(self, omissions: Iterable[LeftOut]) -> None:
+        """Print the parts that could not be read, and add them to `left_out`."""
+        for omission in omissions:
+            self.left_out.append(omission)
+            note(omission.message)
 
     def document(self, namespaces: Collection[str]) -> output_models.Cluster:
         """Return the cluster for `--output json`."""
@@ -154,24 +162,27 @@ async def open_configured(arguments: argparse.Namespace) -> AsyncIterator[LiveCl
         with waiting_notice(client.server):
             # The file of `--config` replaces the settings of the installation, so these are not read then.
             installed = None if arguments.config else await _installed_settings(client)
-        yield LiveCluster(client, options.settings(arguments, installed), has_settings=installed is not None)
+        if isinstance(installed, LeftOut):
+            yield LiveCluster(client, options.settings(arguments), has_settings=False, left_out=[installed])
+        else:
+            yield LiveCluster(client, options.settings(arguments, installed), has_settings=installed is not None)
 
 
-async def _installed_settings(client: "ClusterClient") -> Settings | None:
-    """Return the settings of the installation. If they cannot be read, print a note and return None."""
+async def _installed_settings(client: "ClusterClient") -> Settings | LeftOut:
+    """Return the settings of the installation. If they are not known, print a note and return why."""
     from controller.cli.cluster.policies import read_settings  # noqa: PLC0415 - an extra
 
     try:
         text = await read_settings(client, Limits())
         if text:
             return _for_this_machine(settings_file.read(text.encode(), "the installation's settings"))
-        reason = "no installation was found"
+        reason, may_exist = "no installation was found", False
     except SigwardError as error:
         if error.reason.code is Code.UNREACHABLE:  # default settings are no help if the cluster does not answer at all
             raise
-        reason = str(error.reason)
+        reason, may_exist = str(error.reason), True
     note(f"the settings of the installation are not known ({reason}); default settings apply. To use others, add --config")
-    return None
+    return left_out.settings(reason, may_exist=may_exist)
 
 
 def _for_this_machine(settings: Settings) -> Settings:

@@ -14,6 +14,7 @@ from msgspec import Struct
 from controller.base.errors import API_SERVER, Code, Invalid, Reason, Undecided
 from controller.base.settings import Limits
 from controller.cli.cluster.installation import find_installation
+from controller.cli.inputs import left_out
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.object_limits import ReferencedObject
@@ -25,6 +26,7 @@ from controller.kube.responses import FORBIDDEN, status_error, unexpected_respon
 from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 from controller.policy.api.files import SECRET, Document
 from controller.policy.compile.references import MaxBytesByKey, ObjectRef, find_references, keep_referenced_texts
+from controller.report.output_models import LeftOut, LeftOutKind
 
 _SETTINGS_KEY: Final = "config.yaml"
 _MAX_PAGES: Final = 10_000
@@ -41,12 +43,12 @@ class ClusterPolicies(Struct, frozen=True):
 
     Attributes:
         documents: The objects.
-        unreadable: Parts that could not be read, with their reasons. The result may then differ from the webhook's, but
-            an image that the webhook denies never passes.
+        left_out: The parts that could not be read. The result may then differ from the webhook's, but an image that the
+            webhook denies never passes.
     """
 
     documents: tuple[Document, ...]
-    unreadable: tuple[tuple[str, Reason], ...]
+    left_out: tuple[LeftOut, ...]
 
 
 async def read_policies(client: ClusterClient, namespaces: Collection[str], limits: Limits) -> ClusterPolicies:
@@ -57,7 +59,7 @@ async def read_policies(client: ClusterClient, namespaces: Collection[str], limi
         Undecided: The policies, or the trust roots that they name, could not be read.
     """
     documents: list[Document] = []
-    unreadable: list[tuple[str, Reason]] = []
+    unreadable: list[LeftOut] = []
     for resource in (resources.CLUSTER_TRUST_POLICIES, resources.TRUST_ROOTS):
         documents += await _list(client, resource, _ALL_NAMESPACES, limits)
     for namespace in sorted(namespaces):
@@ -65,12 +67,12 @@ async def read_policies(client: ClusterClient, namespaces: Collection[str], limi
         try:
             documents.append(await read_namespace(client, namespace))
         except Undecided as error:
-            unreadable.append((f"namespace {namespace}", error.reason))
+            unreadable.append(left_out.unreadable_namespace(namespace, error.reason))
     documents += await _referenced_objects(client, documents, limits)
     try:
         documents += await _list(client, resources.TRUST_EXCEPTIONS, _ALL_NAMESPACES, limits)
     except Undecided as error:  # an exception can only admit an image, so it is safe to continue without them
-        unreadable.append(("exceptions", error.reason))
+        unreadable.append(left_out.unreadable("Exceptions", "exceptions", error.reason))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
 
 
@@ -90,7 +92,7 @@ async def read_namespace(client: ClusterClient, name: str) -> Document:
 async def with_cluster_objects(client: ClusterClient, given: Sequence[Document], limits: Limits) -> ClusterPolicies:
     """Add the cluster's trust roots, exceptions and keys to policies from files. An object in the files has priority."""
     documents = list(given)
-    unreadable: list[tuple[str, Reason]] = []
+    unreadable: list[LeftOut] = []
     in_files = {(document.kind, document.namespace, document.name) for document in given}
 
     def add_unless_in_files(cluster_objects: Sequence[Document]) -> None:
@@ -102,7 +104,8 @@ async def with_cluster_objects(client: ClusterClient, given: Sequence[Document],
         except Invalid:  # Sigward is not installed yet
             continue
         except Undecided as error:
-            unreadable.append((resource.plural, error.reason))
+            what: LeftOutKind = "Exceptions" if resource is resources.TRUST_EXCEPTIONS else "Policies"
+            unreadable.append(left_out.unreadable(what, resource.plural, error.reason))
     add_unless_in_files(await _referenced_objects(client, documents, limits))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
 

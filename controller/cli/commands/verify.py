@@ -41,7 +41,7 @@ _EXAMPLES: Final = """\
 exit status: 0 every image would be admitted, perhaps with a warning
              1 at least one image would be denied
              2 wrong usage or input
-             3 no image would be denied, but at least one result is unknown (try again)
+             3 no image would be denied, but at least one result is unknown, or a policy in a subfolder matches
 """
 
 
@@ -60,6 +60,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
     options.add_output(parser, html=True, ci=True)
     options.add_junit(parser)
     ci_output.add_chart(parser)
+    evaluate.add_fail_on_skipped(parser)
     parser.add_argument(
         "--print-policy", action="store_true", help="print the flags as a ClusterTrustPolicy, and do not check the images"
     )
@@ -75,6 +76,8 @@ def run(arguments: argparse.Namespace) -> int:
         raise Invalid(Code.INVALID_USAGE, "running workloads have no files", field="--output", expected="text, json or html")
     if arguments.chart and not arguments.filename:
         raise Invalid(Code.INVALID_USAGE, "renders nothing", field="--chart", expected="the output of helm template in -f")
+    if getattr(arguments, "fail_on_skipped", None) and not arguments.filename:
+        raise Invalid(Code.INVALID_USAGE, "has nothing to skip", field="--fail-on-skipped", expected="manifests in -f")
     if arguments.running:
         return running.run(arguments, brief=True)
     if arguments.print_policy:
@@ -87,7 +90,7 @@ def run(arguments: argparse.Namespace) -> int:
         write(evaluation.page())
     elif arguments.output in options.CI_FORMATS:
         annotations = [
-            *ci_output.of_unread_policies(arguments.policy or ()),
+            *ci_output.of_left_out(evaluation.request.left_out),
             *ci_output.of_images(evaluation.groups, arguments.chart),
         ]
         ci_output.print_annotations(annotations, summary(evaluation.reports), arguments.output)

@@ -9,11 +9,11 @@ from typing import Final
 from controller.base.units import MIB
 from controller.cli.inputs.files import read_file
 from controller.cli.inputs.manifests import ManifestWorkload
-from controller.cli.inputs.unread_policies import find_unread
 from controller.cli.output.annotations import FORMATS, Annotation, of_report
 from controller.cli.output.messages import note
 from controller.cli.output.tree import write
 from controller.gate.decision.report import Report
+from controller.report.output_models import LeftOut
 
 _ORIGIN: Final = re.compile(r"(?P<file>.*):(?P<line>\d+)(?:, item \d+)*", re.DOTALL)
 """Matches `deploy.yaml:12`, and `deploy.yaml:12, item 3` for an object in a List."""
@@ -66,16 +66,12 @@ def of_images(
             yield from of_report(report, f"{workload.kind} {workload.namespace}/{workload.name}", file, line)
 
 
-def of_unread_policies(paths: Sequence[Path]) -> Iterator[Annotation]:
-    """Yield a warning for every policy file in a subfolder, which `--policy DIR` does not read.
-
-    A note in the log would not suffice, because the log of a passing job is rarely read.
-    """
-    for file in find_unread(paths):
-        message = (
-            f"the images were not checked with this file, because it is in a subfolder. Next: add --policy {file.parent}"
-        )
-        yield Annotation("warning", "unread-policy", message, *location(str(file)))
+def of_left_out(omissions: Iterable[LeftOut]) -> Iterator[Annotation]:
+    """Yield a finding for everything that was left out. The log of a passing job is rarely read."""
+    for omission in omissions:
+        rule = "unread-policy" if omission.what == "Policies" else "left-out"
+        file, line = location(omission.file) if omission.file else ("", 1)
+        yield Annotation("error" if omission.incomplete else "warning", rule, str(omission), file, line)
 
 
 def location(origin: str) -> tuple[str, int]:

@@ -12,7 +12,7 @@ import argparse
 import asyncio
 import contextlib
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -27,11 +27,13 @@ from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.evaluation import running, session
 from controller.cli.evaluation.requested_images import RequestedImages, read_images, workload_title
-from controller.cli.inputs import options, trust_flags
+from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
+from controller.cli.inputs import left_out, options, trust_flags
 from controller.cli.inputs.flag_policy import SIGNED
 from controller.cli.inputs.manifests import ManifestWorkload
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output import json, junit, many_images, progress
+from controller.cli.output.left_out import junit_cases, lines
 from controller.cli.output.messages import note
 from controller.cli.output.text import branch, group, summary
 from controller.cli.output.tree import TerminalStyle, draw
@@ -50,6 +52,11 @@ else:
 
 _MAX_LISTED_NAMESPACES: Final = 8
 _MAX_LISTED_REGISTRIES: Final = 3
+_FAILING_KINDS: Final[Mapping[str | None, tuple[output_models.LeftOutKind, ...]]] = {
+    "images": ("CustomWorkload",),
+    "all": ("CustomWorkload", "Kind", "Placeholder"),
+}
+"""The skipped objects that lead to exit status 3, by the value of `--fail-on-skipped`."""
 
 
 class EvaluationRequest(Struct, frozen=True):
@@ -62,6 +69,8 @@ class EvaluationRequest(Struct, frozen=True):
         cluster: The cluster of the policies; None if flags name them.
         denies_unmatched_by_default: Whether images that no cluster policy matches are denied only by default: there is no
             `--unmatched`, no `--config`, and no settings from a cluster.
+        subfolders: The policies that are not read because they are in subfolders of `--policy`.
+        left_out: Everything that is not examined.
     """
 
     images: RequestedImages
@@ -69,6 +78,8 @@ class EvaluationRequest(Struct, frozen=True):
     policies: Snapshot
     cluster: output_models.Cluster | None
     denies_unmatched_by_default: bool
+    subfolders: SubfolderPolicies
+    left_out: tuple[output_models.LeftOut, ...]
 
 
 class EvaluatedRequest(Struct, frozen=True):
@@ -89,7 +100,7 @@ class EvaluatedRequest(Struct, frozen=True):
     def document(self) -> output_models.Verification:
         """Return the result for `--output json`."""
         images = [json.image(report, _output_object(workload)) for workload, reports in self.groups for report in reports]
-        return json.verification(images, self.request.cluster)
+        return json.verification(images, self.request.cluster, self.request.left_out)
 
     def text(self, style: TerminalStyle, *, brief: bool) -> str:
         """Return the cluster of the policies, a tree per image or object, and a summary."""
@@ -99,6 +110,7 @@ class EvaluatedRequest(Struct, frozen=True):
                 parts.append(draw(group(workload_title(workload), reports, brief=brief), style))
             else:
                 parts += [draw(branch(report, brief=brief), style) for report in reports]
+        parts += self._left_out_paragraph()
         if len(self.reports) > 1:
             parts.append(summary(self.reports))
         return "\n\n".join(parts)
@@ -106,7 +118,7 @@ class EvaluatedRequest(Struct, frozen=True):
     def overview(self, style: TerminalStyle) -> str:
         """Return the cluster of the policies, a table of the images, the distinct problems, and a summary."""
         table_and_problems = many_images.overview(self._reports_with_workload_names(), style)
-        return "\n\n".join([*self._heading(), *table_and_problems, summary(self.reports)])
+        return "\n\n".join([*self._heading(), *table_and_problems, *self._left_out_paragraph(), summary(self.reports)])
 
     def _heading(self) -> list[str]:
         """Return the paragraph that names the cluster of the policies, or no paragraph if flags name them."""
@@ -114,9 +126,12 @@ class EvaluatedRequest(Struct, frozen=True):
             return []
         return [f"checked {live_cluster.describe(self.request.cluster)}"]
 
+    def _left_out_paragraph(self) -> list[str]:
+        return ["\n".join(lines(self.request.left_out))] if self.request.left_out else []
+
     def junit_cases(self) -> list[junit.JunitCase]:
-        """Return a test case per image and workload."""
-        cases = []
+        """Return a test case per image and workload, and per part that was left out."""
+        cases = junit_cases(self.request.left_out, group="left out")
         for workload, report in self._reports_with_workload_names():
             image, container = report.container_image.image, report.container_image.container
             case = junit.JunitCase(workload or "images", f"{image} ({container})" if container else image)
@@ -141,7 +156,8 @@ class EvaluatedRequest(Struct, frozen=True):
             html.ImageGroup(workload_title(workload) if workload else "", reports) for workload, reports in self.groups
         ]
         cluster = self.request.cluster
-        return html.page(groups, time.time(), live_cluster.describe(cluster) if cluster else "")
+        source = live_cluster.describe(cluster) if cluster else ""
+        return html.page(groups, time.time(), source, lines(self.request.left_out))
 
     def print_notes(self) -> None:
         """Print notes about skipped objects and unmatched images that the user may not expect."""
@@ -179,6 +195,15 @@ def add_images(parser: argparse.ArgumentParser) -> None:
     )
     running.add_running(parser)
     progress.add_parallel(parser, "workloads of --running")
+
+
+def add_fail_on_skipped(parser: argparse.ArgumentParser) -> None:
+    """Add `--fail-on-skipped`."""
+    parser.add_argument(
+        "--fail-on-skipped",
+        choices=tuple(_FAILING_KINDS),
+        help="exit with 3 if -f has objects of unknown kinds: those that seem to name images, or all, and placeholders",
+    )
 
 
 def evaluate(arguments: argparse.Namespace) -> EvaluatedRequest:
@@ -224,10 +249,7 @@ def _request_by_flags(arguments: argparse.Namespace) -> EvaluationRequest:
         policies = session.compile_files(arguments.policy, CommandRoots(settings), images.namespaces)
         session.print_skipped_policies(images.subjects, policies, settings)
         _print_unused_exceptions(images.subjects, policies, settings)
-    denies_unmatched_by_default = not arguments.config and not arguments.unmatched
-    return EvaluationRequest(
-        images, settings, policies, cluster=None, denies_unmatched_by_default=denies_unmatched_by_default
-    )
+    return _request(arguments, images, settings, policies)
 
 
 async def _request_by_cluster(arguments: argparse.Namespace) -> EvaluationRequest:
@@ -236,10 +258,36 @@ async def _request_by_cluster(arguments: argparse.Namespace) -> EvaluationReques
         namespaces = {subject.workload.namespace for subject in images.subjects} - {""}
         policies = await cluster.policies(namespaces, images.namespaces)
         _print_unused_exceptions(images.subjects, policies, cluster.settings)
-        denies_unmatched_by_default = not (arguments.config or arguments.unmatched or cluster.has_settings)
-        return EvaluationRequest(
-            images, cluster.settings, policies, cluster.document(namespaces), denies_unmatched_by_default
-        )
+        request = _request(arguments, images, cluster.settings, policies, has_installed=cluster.has_settings)
+        enforcement = await cluster.enforcement(policies)
+        omissions = left_out.in_order([*request.left_out, *cluster.left_out, *enforcement.left_out(images.subjects)])
+        return replace(request, cluster=cluster.document(namespaces), left_out=omissions)
+
+
+def _request(
+    arguments: argparse.Namespace,
+    images: RequestedImages,
+    settings: Settings,
+    policies: Snapshot,
+    *,
+    has_installed: bool = False,
+) -> EvaluationRequest:
+    """Return a request without a cluster. `has_installed` says that the settings are those of an installation."""
+    subfolders = SubfolderPolicies(arguments.policy or (), policies, settings)
+    omissions = subfolders.left_out(images.subjects)
+    if images.manifests:
+        effects = options.settings_file_effects(arguments, has_installed=has_installed)
+        failing_kinds = _FAILING_KINDS.get(getattr(arguments, "fail_on_skipped", None), ())
+        omissions += left_out.as_incomplete(left_out.of_manifests(images.manifests, effects), *failing_kinds)
+    return EvaluationRequest(
+        images,
+        settings,
+        policies,
+        cluster=None,
+        denies_unmatched_by_default=not (arguments.config or arguments.unmatched or has_installed),
+        subfolders=subfolders,
+        left_out=left_out.in_order(omissions),
+    )
 
 
 def _print_unused_exceptions(subjects: Sequence[Subject], policies: Snapshot, settings: Settings) -> None:
@@ -278,7 +326,8 @@ async def _evaluate_request(request: EvaluationRequest, arguments: argparse.Name
     # These registries may have a private IP address: those of the IMAGE arguments, and those that a policy names.
     named_registries = session.registries_of(arguments.image) | request.policies.named_registries
     async with session.open_session(request.settings, arguments.timeout, named_registries) as gate_session:
-        reports = iter(await gate_session.evaluate(request.images.subjects, request.policies))
+        evaluated = await gate_session.evaluate(request.images.subjects, request.policies)
+    reports = map(request.subfolders.added_to, evaluated, request.images.subjects)
     groups = []
     for workload, subjects in request.images.groups:  # there is a report for each subject, in the same order
         groups.append((workload, tuple(islice(reports, len(subjects)))))

@@ -5,31 +5,47 @@ Workloads come from `-f`, and policies from `--policy`. The cluster of the kubec
 
 import argparse
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings, Unmatched
+from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.evaluation import running, session
+from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
 from controller.cli.evaluation.workloads import Workloads, read_files
-from controller.cli.inputs import options
+from controller.cli.inputs import left_out, options
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
+from controller.report.output_models import LeftOut
+
+if TYPE_CHECKING:
+    from controller.cli.cluster.enforcement import Enforcement
 
 
 class Inventory(Struct, frozen=True):
     """Workloads, and everything that they are evaluated with.
 
-    `cluster` is None if files supply workloads and policies. `doubts` says why the cluster may decide differently.
+    Attributes:
+        workloads: The workloads.
+        policies: The policies.
+        settings: The settings.
+        left_out: Everything that was not read, of the workloads, the policies and the settings.
+        subfolders: The policies that are not read because they are in subfolders of `--policy`.
+        cluster: None if files supply workloads and policies.
+        enforcement: Where the policies are enforced; None if they come from files.
     """
 
     workloads: Workloads
     policies: Snapshot
     settings: Settings
+    left_out: tuple[LeftOut, ...]
+    subfolders: SubfolderPolicies
     cluster: output_models.Cluster | None = None
-    doubts: tuple[str, ...] = ()
+    enforcement: "Enforcement | None" = None
 
 
 def add_inventory(parser: argparse.ArgumentParser) -> None:
@@ -71,7 +87,7 @@ async def read_inventory(arguments: argparse.Namespace, *, with_excluded: bool =
         settings = _allow_unmatched_by_default(options.settings(arguments), arguments)
         workloads = read_files(arguments.filename, arguments.namespace, settings)
         policies = session.compile_files(arguments.policy, CommandRoots(settings), workloads.namespaces)
-        return Inventory(workloads, policies, settings)
+        return _inventory(arguments, workloads, policies, settings)
     if not live_cluster.is_configured(arguments):
         expected = "a kubeconfig (--kubeconfig, $KUBECONFIG, ~/.kube/config), or both -f MANIFESTS and --policy DIR"
         raise Invalid(Code.INVALID_USAGE, "there is no cluster to read", expected=expected)
@@ -83,12 +99,12 @@ async def read_inventory(arguments: argparse.Namespace, *, with_excluded: bool =
 async def _read_files_with_cluster_policies(arguments: argparse.Namespace) -> Inventory:
     """Combine the workloads in the files of `-f` with the policies of the cluster."""
     async with live_cluster.open_configured(arguments) as cluster:
-        workloads = read_files(arguments.filename, arguments.namespace or cluster.namespace, cluster.settings)
+        effects = options.settings_file_effects(arguments, has_installed=True) if cluster.has_settings else ""
+        workloads = read_files(arguments.filename, arguments.namespace or cluster.namespace, cluster.settings, effects)
         namespaces = {workload.namespace for workload in workloads.items} - {""}
         policies = await cluster.policies(namespaces, workloads.namespaces)
         settings = cluster.settings if cluster.has_settings else _allow_unmatched_by_default(cluster.settings, arguments)
-        doubts = _reasons_for_different_verdict(cluster, arguments)
-        return Inventory(workloads, policies, settings, cluster.document(namespaces), doubts)
+        return await _cluster_inventory(arguments, workloads, policies, settings, cluster)
 
 
 async def _read_running_workloads(arguments: argparse.Namespace, *, with_excluded: bool) -> Inventory:
@@ -105,18 +121,36 @@ async def _read_running_workloads(arguments: argparse.Namespace, *, with_exclude
         # may match it. Without the cluster's settings, we do not know whether it denies such images.
         if arguments.policy or not cluster.has_settings:
             settings = _allow_unmatched_by_default(settings, arguments)
-        doubts = _reasons_for_different_verdict(cluster, arguments)
-        return Inventory(workloads, policies, settings, cluster.document(namespaces), doubts)
+        return await _cluster_inventory(arguments, workloads, policies, settings, cluster)
 
 
-def _reasons_for_different_verdict(cluster: live_cluster.LiveCluster, arguments: argparse.Namespace) -> tuple[str, ...]:
-    """Return the reasons why the webhook of the cluster may decide differently than this command."""
-    doubts = list(cluster.unread)
+def _inventory(arguments: argparse.Namespace, workloads: Workloads, policies: Snapshot, settings: Settings) -> Inventory:
+    subfolders = SubfolderPolicies(arguments.policy or (), policies, settings)
+    subjects = [subject for workload in workloads.items for subject in workload.subjects]
+    omissions = (*workloads.left_out, *subfolders.left_out(subjects), *left_out.invalid_exceptions(policies))
+    return Inventory(workloads, policies, settings, left_out.in_order(omissions), subfolders)
+
+
+async def _cluster_inventory(
+    arguments: argparse.Namespace,
+    workloads: Workloads,
+    policies: Snapshot,
+    settings: Settings,
+    cluster: live_cluster.LiveCluster,
+) -> Inventory:
+    """Return the inventory with everything that is unknown about the cluster."""
+    inventory = _inventory(arguments, workloads, policies, settings)
+    namespaces = {workload.namespace for workload in workloads.items} - {""}
+    enforcement = None
     if arguments.policy:
-        doubts.append("the policies come from files, so the cluster may have other policies, or none")
-    if not (cluster.has_settings or arguments.config):
-        doubts.append("the settings of an installation could not be read, so the default settings apply")
-    return tuple(doubts)
+        enforcement_omissions = [left_out.POLICIES_FROM_FILES]
+    else:
+        enforcement = await cluster.enforcement(policies)
+        enforcement_omissions = enforcement.left_out(
+            subject for workload in workloads.items for subject in workload.subjects
+        )
+    omissions = left_out.in_order([*inventory.left_out, *cluster.left_out, *enforcement_omissions])
+    return replace(inventory, left_out=omissions, cluster=cluster.document(namespaces), enforcement=enforcement)
 
 
 def _allow_unmatched_by_default(settings: Settings, arguments: argparse.Namespace) -> Settings:

@@ -17,7 +17,7 @@ from controller.base.structs import replace
 from controller.cli.evaluation import session, workloads
 from controller.cli.inputs import image_lists, manifests
 from controller.cli.inputs.files import STANDARD_INPUT
-from controller.cli.inputs.manifests import ManifestWorkload
+from controller.cli.inputs.manifests import Manifests, ManifestWorkload
 from controller.cli.output.messages import note
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.subject import Subject
@@ -31,11 +31,13 @@ class RequestedImages(Struct, frozen=True):
         groups: Pairs of a workload and its images. The workload is None for images from arguments or from a list.
         namespaces: The Namespaces in the manifests.
         skipped: Number of objects by kind. Objects of these kinds may run images, but Sigward cannot find them.
+        manifests: The manifests, if there are any.
     """
 
     groups: tuple[tuple[ManifestWorkload | None, tuple[Subject, ...]], ...]
     namespaces: tuple[Document, ...] = ()
     skipped: Mapping[str, int] = field(default_factory=dict)
+    manifests: Manifests | None = None
 
     @property
     def subjects(self) -> tuple[Subject, ...]:
@@ -108,7 +110,7 @@ def _read_manifests(
         else:
             found = "objects in which no path of imagePaths matched"
         raise Invalid(Code.INVALID_MANIFEST, "no object names an image", expected="an image to check", found=found)
-    return RequestedImages(groups, parsed.namespaces, parsed.skipped)
+    return RequestedImages(groups, parsed.namespaces, parsed.skipped, parsed)
 
 
 def workload_title(workload: ManifestWorkload) -> str:

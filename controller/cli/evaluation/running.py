@@ -7,23 +7,24 @@ Imports marked "an extra" need optional dependencies, and so are inside the func
 import argparse
 import asyncio
 import time
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Hashable, Sequence
 from contextlib import asynccontextmanager
 from datetime import UTC, datetime
 from functools import partial
-from itertools import islice
+from itertools import compress, islice
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Code, Invalid
+from controller.base.errors import Code, Invalid, Reason
 from controller.base.settings import Settings, Unmatched
 from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.cluster.connection import LiveCluster
 from controller.cli.evaluation import session
+from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
 from controller.cli.evaluation.undated_exceptions import with_creation_time
 from controller.cli.evaluation.workloads import OwnedWorkload, Workloads
-from controller.cli.inputs import trust_flags
+from controller.cli.inputs import left_out, trust_flags
 from controller.cli.inputs.files import read_policies
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output import impact, junit
@@ -37,6 +38,12 @@ from controller.report import output_models
 
 if TYPE_CHECKING:
     from controller.gate.decision.report import Report
+
+_PARTLY_READ: Final = Reason(
+    Code.CLUSTER_ERROR,
+    "this image passes, but a Pod or the template of the workload could not be read, and may have another one",
+    advice="get the right to list this kind of workload, or raise the limit that is named as incomplete",
+)
 
 
 def add_running(parser: argparse.ArgumentParser) -> None:
@@ -105,10 +112,14 @@ def _reject_conflicting_flags(arguments: argparse.Namespace) -> None:
 async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
     async with open_running(arguments, [arguments.namespace] if arguments.namespace else []) as (cluster, workloads):
         settings, namespaces = cluster.settings, {workload.namespace for workload in workloads.items}
+        subjects = [subject for workload in workloads.items for subject in workload.subjects]
+        omissions = list(workloads.left_out)
         policies = await _compile_flag_policies(arguments, cluster, workloads)
+        uses_cluster_policies = policies is None
         if policies is None:
             policies = await cluster.policies(namespaces)
             uses_cluster_unmatched_setting = cluster.has_settings
+            omissions += (await cluster.enforcement(policies)).left_out(subjects)
         else:
             # Only the policies of the flags are evaluated. In the cluster, another policy may match an image that they do
             # not, so the cluster's setting `unmatchedImages` is not applied.
@@ -118,8 +129,13 @@ async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
         settings = settings.model_copy(update={"unmatched_images": Unmatched.ALLOW})
     for name, reason in policies.invalid_exceptions:
         note(f"exception {name} is invalid and has no effect: {reason}")
-    evaluated = await evaluate_workloads(workloads.items, policies, settings, arguments)
-    return impact.ClusterImpact(cluster.document(namespaces), evaluated, workloads.gaps)
+    subfolders = SubfolderPolicies(arguments.policy or (), policies, settings)
+    omissions += [*cluster.left_out, *subfolders.left_out(subjects), *left_out.invalid_exceptions(policies)]
+    evaluated = await evaluate_workloads(workloads.items, policies, subfolders, settings, arguments)
+    # Settings that could not be read may deny the images that no policy matches.
+    if uses_cluster_policies and not arguments.unmatched and any(workload.has_unmatched_image for workload in evaluated):
+        omissions = left_out.as_incomplete(omissions, "Settings")
+    return impact.ClusterImpact(cluster.document(namespaces), evaluated, left_out.in_order(omissions))
 
 
 async def _compile_flag_policies(
@@ -135,7 +151,11 @@ async def _compile_flag_policies(
 
 
 async def evaluate_workloads(
-    workloads: Sequence[OwnedWorkload], policies: Snapshot, settings: Settings, arguments: argparse.Namespace
+    workloads: Sequence[OwnedWorkload],
+    policies: Snapshot,
+    subfolders: SubfolderPolicies,
+    settings: Settings,
+    arguments: argparse.Namespace,
 ) -> list[impact.EvaluatedWorkload]:
     """Return the reports by workload, within `--timeout` and `--parallel`."""
     digests = DigestResolver(settings, time.time, _ignore_cache_metric)
@@ -143,10 +163,12 @@ async def evaluate_workloads(
 
         async def evaluate(workload: OwnedWorkload) -> impact.EvaluatedWorkload:
             reports = await _evaluate_pods(workload, policies, gate_session, digests)
+            reports = [subfolders.added_to(*pair) for pair in zip(reports, workload.subjects, strict=True)]
             workload_object = output_models.Object(
                 file="", kind=workload.kind, namespace=workload.namespace, name=workload.name
             )
-            return impact.EvaluatedWorkload(workload_object, workload.owner, _distinct_reports(reports))
+            present, upcoming = _present_and_upcoming(workload, reports)
+            return impact.EvaluatedWorkload(workload_object, workload.owner, (*present, *upcoming), upcoming)
 
         try:
             return await map_parallel(evaluate, workloads, arguments.parallel, "workloads")
@@ -165,7 +187,7 @@ async def _evaluate_pods(
     if not workload.pods:  # it is from a file
         return list(await gate_session.evaluate(workload.subjects, policies))
 
-    from controller.operator.reverification.running_digests import RunningDigests  # noqa: PLC0415 - an extra
+    from controller.operator.reverification.running_digests import RunningDigests, unconfirmed  # noqa: PLC0415 - an extra
 
     reports = iter(await gate_session.evaluate(workload.subjects, policies))
     deadline = asyncio.get_running_loop().time() + gate_session.time_limit
@@ -176,7 +198,29 @@ async def _evaluate_pods(
     for pod in workload.pods:  # the subjects of a workload are those of its Pods, in this order
         pod_reports = list(islice(reports, len(pod.subjects)))
         corrected += await running.corrected(pod, pod_reports)
-    return corrected
+    return [unconfirmed(report, _PARTLY_READ) for report in corrected] if workload.is_partial else corrected
+
+
+def _present_and_upcoming(
+    workload: OwnedWorkload, reports: Sequence["Report"]
+) -> tuple[tuple["Report", ...], tuple["Report", ...]]:
+    """Return the distinct reports of the Pods, and those of the templates that do not repeat them.
+
+    If no Pod runs, the templates take the place of the Pods. `reports` is parallel to `workload.subjects`.
+    """
+    is_template = [pod.is_template for pod in workload.pods for _ in pod.subjects]
+    if all(is_template):
+        return _distinct_reports(reports), ()
+    of_pods = _distinct_reports([report for report, flag in zip(reports, is_template, strict=True) if not flag])
+    known_results = {_result_key(report) for report in of_pods}
+    of_templates = [report for report in compress(reports, is_template) if _result_key(report) not in known_results]
+    return of_pods, _distinct_reports(of_templates)
+
+
+def _result_key(report: "Report") -> Hashable:
+    """Return a key that is equal for the same image with the same result, whether or not its name has the digest."""
+    results = tuple((result.policy, result.outcome, result.enforced) for result in report.policies)
+    return report.container_image.image.partition("@")[0], report.digest, report.verdict, results
 
 
 def _distinct_reports(reports: Sequence["Report"]) -> tuple["Report", ...]:
@@ -205,8 +249,7 @@ async def compile_for_cluster(paths: Sequence[Path], cluster: LiveCluster, workl
     # An exception in a file has no creation time yet. Treat it as if it were created at this moment.
     given = list(with_creation_time(read_policies(paths, limits), datetime.now(UTC)))
     combined = await with_cluster_objects(cluster.client, given, limits)
-    for part, reason in combined.unreadable:
-        cluster.note_unread(part, reason)
+    cluster.note_left_out(combined.left_out)
     # Policy files may contain Namespaces as examples for tests. Replace them with the cluster's, whose labels decide.
     documents = [document for document in combined.documents if document.kind != "Namespace"]
     documents += workloads.namespaces

@@ -1,26 +1,66 @@
 """Read the workloads of a cluster once. Sigward need not be installed there. This module needs the extra `cluster`.
 
-Pods are grouped by the workload that owns them, such as a Deployment. A "waiting" workload has Pods still to create, so its
-Pod template is read too, and treated as a Pod. The `subjects` of a Pod are its images. A "gap" is a message about a part of
-the cluster that could not be read.
+Pods are grouped by the workload that owns them, such as a Deployment. As in the operator, a workload has the images that its
+Pods run, and those of its template, which its next Pod would get (ADR 0043). A template is treated as a Pod.
 """
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Sequence
 from typing import Any, Final
 
+from msgspec import Struct, field
+
 from controller.base.errors import Code, Invalid, Undecided
 from controller.cli.cluster.connection import LiveCluster
 from controller.cli.cluster.policies import read_namespace
 from controller.cli.evaluation.workloads import OwnedWorkload, Workloads, labels_of, owner_of
+from controller.cli.inputs import left_out
 from controller.cli.output.messages import note
 from controller.gate.admission.pods import ImageTable
 from controller.kube import resources, running_pods, waiting_workloads
-from controller.kube.owners import Owners
+from controller.kube.events import Regarding
+from controller.kube.owners import Owners, controller_of
 from controller.kube.running_pods import Pod
 from controller.policy.api.files import Document
+from controller.report.output_models import LeftOut
 
 _ALL_NAMESPACES: Final = ""
+
+
+class _Listing(Struct):
+    """The Pods and templates of a cluster, and what is missing among them.
+
+    Attributes:
+        pods: Pods and the templates of active workloads.
+        left_out: Descriptions of everything that is left out.
+        unread_kinds: The kinds of workloads that may not be listed.
+        unread_owners: The owners of the further Pods and templates that were not read.
+    """
+
+    pods: list[Pod] = field(default_factory=list)
+    left_out: list[LeftOut] = field(default_factory=list)
+    unread_kinds: set[str] = field(default_factory=set)
+    unread_owners: set[Regarding] = field(default_factory=set)
+
+    def add(self, resource: resources.ApiResource, document: Document, table: ImageTable) -> None:
+        """Read a Pod, or the template of a workload."""
+        if resource is resources.PODS:
+            pod = running_pods.pod_of(document.value, table)
+        else:
+            pod = waiting_workloads.template_of(resource, document.value, table)
+        if pod:
+            self.pods.append(pod)
+        else:
+            title = f"{resource.kind} {document.namespace}/{document.name}"
+            self.skip(resource, document, table, f"the images of {title} could not be read")
+
+    def skip(self, resource: resources.ApiResource, document: Document, table: ImageTable, message: str) -> None:
+        """Record an object that is not read."""
+        itself = Regarding(resource.api_version, resource.kind, document.name, document.namespace, "")
+        self.unread_owners |= {itself, controller_of(document.value["metadata"], itself, table)}
+        omission = left_out.workloads(message)
+        if omission not in self.left_out[-1:]:
+            self.left_out.append(omission)
 
 
 async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded: Sequence[str]) -> Workloads:
@@ -35,14 +75,15 @@ async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded
             raise Invalid(Code.INVALID_USAGE, "is invalid", field="--namespace", expected="a single name", found=name)
     settings = cluster.settings
     table = ImageTable(settings.image_paths, settings.limits)
-    pods, gaps = await _read_pods(cluster, table, namespaces, excluded)
+    listing = await _read_pods(cluster, table, namespaces, excluded)
+    pods, omissions = listing.pods, listing.left_out
     owners = Owners(cluster.client, table)
     pods_by_owner: dict[tuple[str, str, str], list[Pod]] = defaultdict(list)  # by namespace, kind and name
     for pod in pods:
         if pod.subjects:
             owner = await owners.of(pod.owner)  # follows the owners upwards, such as from a ReplicaSet to its Deployment
             pods_by_owner[pod.namespace, owner.kind, owner.name].append(pod)
-    if not pods_by_owner and not gaps:
+    if not pods_by_owner and not any(omission.incomplete for omission in omissions):
         scope = f"namespace {', '.join(namespaces)}" if namespaces else f"the cluster at {cluster.client.server}"
         raise Invalid(Code.INVALID_USAGE, f"no workload runs in {scope}", expected="at least one")
 
@@ -51,62 +92,71 @@ async def read_running(cluster: LiveCluster, namespaces: Sequence[str], excluded
         try:
             namespace_objects.append(await read_namespace(cluster.client, name))
         except Undecided as error:  # go on: only a policy that needs the labels gives an unknown result
-            note(f"the labels of namespace {name} are unknown: {error.reason}")
+            omissions.append(left_out.unreadable_namespace(name, error.reason))
+            note(omissions[-1].message)
     labels = labels_of(namespace_objects)
+    unread_owners = [await owners.of(owner) for owner in listing.unread_owners]
+    partly_read = {(owner.namespace, owner.kind, owner.name) for owner in unread_owners}
     items = []
     for namespace, kind, name in sorted(pods_by_owner):
         workload_pods = tuple(pods_by_owner[namespace, kind, name])
         subjects = tuple(subject for pod in workload_pods for subject in pod.subjects)
         team = owner_of(subjects[0], labels, settings)  # the responsible team, from a label of the Pod or the namespace
-        items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods))
-    return Workloads(items, namespace_objects, gaps)
+        kinds = {kind, *(pod.owner.kind for pod in workload_pods)}
+        is_partial = (namespace, kind, name) in partly_read or not kinds.isdisjoint(listing.unread_kinds)
+        items.append(OwnedWorkload(namespace, kind, name, team, subjects, workload_pods, is_partial))
+    return Workloads(items, namespace_objects, omissions)
 
 
 async def _read_pods(
     cluster: LiveCluster, table: ImageTable, namespaces: Sequence[str], excluded: Sequence[str]
-) -> tuple[list[Pod], list[str]]:
-    """Return Pods and the templates of waiting workloads, and a description of everything that is left out."""
-    pods: list[Pod] = []
-    gaps: list[str] = []
-    pod_limit = cluster.settings.limits.scanned_pods
+) -> _Listing:
+    listing = _Listing()
+    skipped_namespaces: set[str] = set()
+    limit = cluster.settings.limits.scanned_pods  # as in the operator, it applies to each kind
     for resource in (resources.PODS, *waiting_workloads.RESOURCES):
         is_pod = resource is resources.PODS
+        count = 0
         try:
-            async for api_object in _list_objects(cluster, resource, namespaces, excluded):
-                # A workload that has all its Pods is already covered by them. Only a waiting one adds its template.
-                if not is_pod and not waiting_workloads.is_waiting(resource.kind, api_object):
+            async for api_object in _list_objects(cluster, resource, namespaces):
+                document = Document(api_object)
+                if not is_pod and not _creates_pods(resource, api_object):
                     continue
-                if len(pods) >= pod_limit:
-                    return pods, [*gaps, f"only {pod_limit} Pods were read (limits.scannedPods)"]
-                if is_pod:
-                    pod = running_pods.pod_of(api_object, table)
-                else:
-                    pod = waiting_workloads.template_of(resource, api_object, table)
-                if pod:
-                    pods.append(pod)
-                else:
-                    document = Document(api_object)
-                    gaps.append(f"the images of {resource.kind} {document.namespace}/{document.name} could not be read")
+                if not namespaces and document.namespace in excluded:
+                    skipped_namespaces.add(document.namespace)
+                    continue
+                if count >= limit:
+                    listing.skip(resource, document, table, f"only {limit} {resource.kind}s were read (limits.scannedPods)")
+                    continue
+                count += 1
+                listing.add(resource, document, table)
         except Undecided as error:
-            # A user may be allowed to list Pods but not, say, CronJobs. That is only a gap. Every other error is fatal.
+            # A user may be allowed to list Pods but not, say, CronJobs. Every other error is fatal.
             if is_pod or error.reason.code is not Code.UNAUTHORIZED:
                 raise
-            gaps.append(f"{resource.kind}s without Pods are left out: {error.reason}")
-    return pods, gaps
+            listing.unread_kinds.add(resource.kind)
+            listing.left_out.append(left_out.workloads(f"the templates of {resource.kind}s are left out: {error.reason}"))
+    if skipped_namespaces:
+        listing.left_out.append(left_out.excluded_namespaces(skipped_namespaces))
+    if table.entries:
+        listing.left_out.append(left_out.custom_kinds_in_cluster({entry.kind for entry in table.entries}))
+    return listing
+
+
+def _creates_pods(resource: resources.ApiResource, api_object: Any) -> bool:
+    return waiting_workloads.has_template(api_object) and waiting_workloads.is_active(resource.kind, api_object)
 
 
 async def _list_objects(
-    cluster: LiveCluster, resource: resources.ApiResource, namespaces: Sequence[str], excluded: Sequence[str]
+    cluster: LiveCluster, resource: resources.ApiResource, namespaces: Sequence[str]
 ) -> AsyncIterator[Any]:
-    """Yield the objects of `namespaces`, or of all namespaces but the `excluded`. Finished Pods are left out."""
-    settings = cluster.settings
+    """Yield the objects of `namespaces`, or of all namespaces. Finished Pods are left out."""
+    limits = cluster.settings.limits
     selector = running_pods.NOT_FINISHED if resource is resources.PODS else {}
     for namespace in dict.fromkeys(namespaces or [_ALL_NAMESPACES]):
-        objects = running_pods.list_objects(cluster.client, resource, selector, settings.limits, _ignore_version, namespace)
+        objects = running_pods.list_objects(cluster.client, resource, selector, limits, _ignore_version, namespace)
         async for api_object in objects:
-            is_excluded = namespace == _ALL_NAMESPACES and Document(api_object).namespace in excluded
-            if not is_excluded:
-                yield api_object
+            yield api_object
 
 
 def _ignore_version(_resource_version: str) -> None:

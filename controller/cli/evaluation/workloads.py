@@ -10,13 +10,14 @@ from msgspec import Struct
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings
 from controller.cli.evaluation import session
-from controller.cli.inputs import image_lists, manifests
+from controller.cli.inputs import image_lists, left_out, manifests
 from controller.cli.inputs.files import STANDARD_INPUT, file_errors, read_file
 from controller.cli.inputs.manifest_files import MAX_MANIFEST_BYTES
 from controller.cli.output.messages import note
 from controller.gate.admission.pods import ImageTable
 from controller.gate.admission.subject import Subject
 from controller.policy.api.files import Document
+from controller.report.output_models import LeftOut
 
 if TYPE_CHECKING:
     from controller.kube.running_pods import Pod
@@ -25,7 +26,8 @@ if TYPE_CHECKING:
 class OwnedWorkload(Struct, frozen=True):
     """An object with the images of all its Pods. `owner` is its team. An image list has no kind and no namespace.
 
-    A workload of a cluster also has the `pods` that its `subjects` come from.
+    A workload of a cluster also has the `pods` that its `subjects` come from. `is_partial` says that a Pod or a
+    template of it could not be read, so that it may have further images.
     """
 
     namespace: str
@@ -34,6 +36,7 @@ class OwnedWorkload(Struct, frozen=True):
     owner: str
     subjects: tuple[Subject, ...]
     pods: "tuple[Pod, ...]" = ()
+    is_partial: bool = False
 
     @property
     def title(self) -> str:
@@ -44,14 +47,12 @@ class OwnedWorkload(Struct, frozen=True):
 class Workloads(Struct, frozen=True):
     """Workloads and their Namespaces.
 
-    `gaps` describes objects of a cluster that could not be read. `skipped` describes objects in files with unknown
-    images.
+    `left_out` describes the objects whose images are unknown.
     """
 
     items: Sequence[OwnedWorkload]
     namespaces: Sequence[Document] = ()
-    gaps: Sequence[str] = ()
-    skipped: Sequence[str] = ()
+    left_out: Sequence[LeftOut] = ()
 
 
 def labels_of(namespaces: Iterable[Document]) -> dict[str, Mapping[str, str]]:
@@ -74,8 +75,23 @@ def owner_of(subject: Subject, namespaces: Mapping[str, Mapping[str, str]], sett
     return ""
 
 
-def read_files(paths: Sequence[Path], namespace: str, settings: Settings) -> Workloads:
+def unconfirmed_images(items: Iterable[OwnedWorkload]) -> list[LeftOut]:
+    """Describe the running images for which the node has reported no manifest, so that only their tag is known."""
+    names = {
+        image.written
+        for workload in items
+        for pod in workload.pods
+        for image in pod.images
+        if image and image.needs_confirmation(is_mirror=pod.is_mirror) and (image.reported is None or image.is_config)
+    }
+    message = f"the present images of these names were read, but the nodes may run others: {left_out.listed(names)}"
+    return [left_out.entry("Workloads", message)] if names else []
+
+
+def read_files(paths: Sequence[Path], namespace: str, settings: Settings, settings_file_effects: str = "") -> Workloads:
     """Read manifests and image lists, which are told apart by their content. Folders hold manifests.
+
+    `settings_file_effects` follows the advice to add a setting.
 
     Raises:
         Invalid: A file cannot be used, or no file names an image.
@@ -87,7 +103,7 @@ def read_files(paths: Sequence[Path], namespace: str, settings: Settings) -> Wor
             lists[path] = image_list
     items = [image_list for image_list in lists.values() if image_list.subjects]
     namespaces: Sequence[Document] = ()
-    skipped: list[str] = []
+    skipped: list[LeftOut] = []
     if manifest_paths := [path for path in paths if path not in lists]:
         table = ImageTable(settings.image_paths, settings.limits)
         parsed = manifests.read(manifest_paths, namespace, table, settings.limits, contents=contents)
@@ -96,14 +112,14 @@ def read_files(paths: Sequence[Path], namespace: str, settings: Settings) -> Wor
             if workload.subjects:
                 owner = owner_of(workload.subjects[0], labels, settings)
                 items.append(OwnedWorkload(workload.namespace, workload.kind, workload.name, owner, workload.subjects))
-        namespaces, skipped = parsed.namespaces, _describe_skipped(parsed)
+        namespaces, skipped = parsed.namespaces, left_out.of_manifests(parsed, settings_file_effects)
         for text in parsed.notes:
             note(text)
         if parsed.skipped:
             note(f"skipped kinds that may run images; add them to imagePaths in the settings: {', '.join(parsed.skipped)}")
     if not items:
         raise Invalid(Code.INVALID_MANIFEST, "no file names an image", expected="manifests, or an image on each line")
-    return Workloads(items, namespaces, skipped=skipped)
+    return Workloads(items, namespaces, skipped)
 
 
 def read_content(path: Path, for_one_image: str = "echo IMAGE | sigward suggest -") -> bytes:
@@ -132,14 +148,3 @@ def _parse_image_list(path: Path, raw: bytes) -> OwnedWorkload | None:
     if images is None:
         return None
     return OwnedWorkload(namespace="", kind="", name=name, owner="", subjects=session.subjects_of(images, namespace=""))
-
-
-def _describe_skipped(parsed: manifests.Manifests) -> list[str]:
-    """Describe the objects with unchecked images: unknown kinds, and placeholders that a program fills in later."""
-    texts = []
-    for kind, count in sorted(parsed.skipped.items()):
-        texts.append(f"skipped {count} {kind}: the kind may run images, but imagePaths in the settings does not name it")
-    for workload in parsed.workloads:
-        title = f"{workload.kind} {workload.namespace}/{workload.name}"
-        texts += [f"skipped the placeholder in {pointer} of {title}" for pointer in workload.placeholders]
-    return texts

@@ -1,12 +1,15 @@
-"""Explain why an entry of `imagePaths` did not apply to an object. A typo in an entry must not hide images silently.
+"""Suggest entries of `imagePaths`, and explain why an entry did not apply. A typo must not hide images silently.
 
 The setting `imagePaths` tells where the objects of a custom resource name their images. An entry has a group, a kind and a
 path. If it says `kind: Rollouts` instead of `Rollout`, the objects are skipped, and these functions name the mistake.
 """
 
 import difflib
+import json
 import re
+from collections import deque
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any, Final
 
 from controller.base.settings import ImagePath
@@ -15,6 +18,47 @@ from controller.gate.admission.review import GroupKind
 
 _MIN_SIMILARITY: Final = 0.85
 """The lowest `difflib` ratio at which a name counts as a typo. It keeps the kinds `Pipeline` and `PipelineRun` apart."""
+_IMAGE_MEMBER: Final = re.compile(r"image(Name|Ref)?$|[a-z]Image(Name|Ref)?$")
+_MAX_PROBABLE_ENTRIES: Final = 4
+_MAX_VISITED_VALUES: Final = 10_000
+
+
+def probable_entries(kind: GroupKind, document: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return entries of `imagePaths` (YAML) for the members of an object that look like Pod templates or images."""
+    group, name = kind
+    content = {member: value for member, value in document.items() if member not in {"metadata", "status"}}
+    places = dict.fromkeys(_probable_places(content))
+    return tuple(
+        f"{{group: {_scalar(group)}, kind: {_scalar(name)}, {field}: {_scalar(pointer)}}}"
+        for field, pointer in islice(places, _MAX_PROBABLE_ENTRIES)
+    )
+
+
+def _probable_places(content: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the field of an entry (`template` or `image`) with its pointer, for the upper levels first."""
+    queue: deque[tuple[str, Any]] = deque([("", content)])
+    for _ in range(_MAX_VISITED_VALUES):
+        if not queue:
+            return
+        pointer, value = queue.popleft()
+        if isinstance(value, list):
+            queue.extend((f"{pointer}/*", item) for item in value)
+        elif isinstance(value, dict):
+            spec = value.get("spec")
+            if pointer and isinstance(spec, dict) and isinstance(spec.get("containers"), list):
+                yield "template", pointer
+                continue
+            for member, child in value.items():
+                child_pointer = f"{pointer}/{str(member).replace('~', '~0').replace('/', '~1')}"  # RFC 6901, section 3
+                if isinstance(child, str) and _IMAGE_MEMBER.search(str(member)):
+                    yield "image", child_pointer
+                elif isinstance(child, dict | list):
+                    queue.append((child_pointer, child))
+
+
+def _scalar(text: str) -> str:
+    """Return a text as a value in a YAML flow mapping."""
+    return text if re.fullmatch(r"[A-Za-z/][\w./*-]{5,}", text, re.ASCII) else json.dumps(text)
 
 
 def hint_for_unknown_kind(kind: GroupKind, entries: Sequence[ImagePath], present_kinds: Collection[GroupKind]) -> str:

@@ -1,6 +1,6 @@
 """Find the images in Kubernetes manifests, such as the output of `helm template` and `kustomize build`."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -10,6 +10,7 @@ from msgspec import Struct
 
 from controller.base.errors import Code, Invalid, Refused
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.cli.inputs import image_path_hints
 from controller.cli.inputs.manifest_files import read_objects
 from controller.gate.admission.pods import ImageTable, is_placeholder
@@ -40,6 +41,7 @@ _GROUPS_WITHOUT_PODS: Final = frozenset(
         "policy",
         "rbac.authorization.k8s.io",
         "scheduling.k8s.io",
+        "sigward.dev",
         "storage.k8s.io",
     }
 )
@@ -66,6 +68,24 @@ class ManifestWorkload:
     template: str = ""
 
 
+class SkippedObject(Struct, frozen=True):
+    """An object that may run images, which were not found or not all found.
+
+    Attributes:
+        kind: Kind and group, such as `Rollout.argoproj.io`.
+        name: Namespace and name.
+        file: Its file and line.
+        entries: Entries for `imagePaths` (YAML) for the members that look like Pod templates or images.
+        mistake: A probable mistake in an entry of `imagePaths` that is meant for the object.
+    """
+
+    kind: str
+    name: str
+    file: str
+    entries: tuple[str, ...] = ()
+    mistake: str = ""
+
+
 class Manifests(Struct, frozen=True):
     """Objects from manifests.
 
@@ -75,12 +95,14 @@ class Manifests(Struct, frozen=True):
         skipped: Number of objects by kind, for kinds that might run images, but whose image fields are unknown.
         notes: Messages about probable mistakes in the setting `imagePaths`, which names the image fields of custom
             resources. A kind with such a message is not in `skipped`.
+        skipped_objects: The objects behind `skipped` and `notes`.
     """
 
     workloads: tuple[ManifestWorkload, ...]
     namespaces: tuple[Document, ...]
     skipped: Mapping[str, int]
     notes: tuple[str, ...] = ()
+    skipped_objects: tuple[SkippedObject, ...] = ()
 
 
 def read(
@@ -105,6 +127,8 @@ def read(
     unknown_kinds: Counter[GroupKind] = Counter()
     present_kinds: set[GroupKind] = set()
     notes: list[str] = []
+    unknown_objects: dict[GroupKind, list[SkippedObject]] = defaultdict(list)
+    skipped_objects: list[SkippedObject] = []
     for document, template in read_objects(paths, limits, contents or {}):
         group_kind = _group_and_kind(document)
         _, kind = group_kind
@@ -112,12 +136,16 @@ def read(
             namespaces.append(document)
             continue
         object_namespace = document.namespace or namespace or _DEFAULT_NAMESPACE
+        as_skipped = SkippedObject(_qualified_name(group_kind), f"{object_namespace}/{document.name}", document.origin)
         try:
             fields = table.image_fields(group_kind, document.value, object_namespace)
         except Refused as error:  # `UnknownKind`: the table has no image fields for this kind
             if error.reason.code is not Code.UNKNOWN_KIND:
                 raise
             unknown_kinds[group_kind] += 1
+            if _may_run_images(group_kind):
+                entries = image_path_hints.probable_entries(group_kind, document.value)
+                unknown_objects[group_kind].append(replace(as_skipped, entries=entries))
             continue
         except Invalid as error:
             origin = f"{document.line_of(error.field)}: {kind} {document.name}".rstrip()
@@ -125,6 +153,7 @@ def read(
         present_kinds.add(group_kind)
         if hint := image_path_hints.hint_for_paths(group_kind, document.value, table.entries, has_images=bool(fields)):
             notes.append(f"{kind} {object_namespace}/{document.name} ({document.origin}): {hint}")
+            skipped_objects.append(replace(as_skipped, mistake=hint))
         subjects = tuple(subject for subject in fields if not is_placeholder(group_kind, subject))
         placeholders = tuple(subject.pointer for subject in fields if is_placeholder(group_kind, subject))
         origins = {subject.pointer: document.line_of(subject.pointer) for subject in subjects}
@@ -135,13 +164,16 @@ def read(
         )
     skipped, typo_notes = _classify_unknown_kinds(unknown_kinds, table, present_kinds)
     notes += typo_notes
+    for unknown, objects in unknown_objects.items():
+        mistake = image_path_hints.hint_for_unknown_kind(unknown, table.entries, present_kinds)
+        skipped_objects += [replace(skipped_object, mistake=mistake) for skipped_object in objects]
     if not workloads:
         kind_counts = [
             f"{unknown_kinds[unknown]} {_qualified_name(unknown)}" for unknown in sorted(unknown_kinds, key=_qualified_name)
         ]
         found = "; ".join([", ".join(kind_counts) or "nothing", *notes])
         raise Invalid(Code.INVALID_MANIFEST, "no object names an image", expected="at least one workload", found=found)
-    return Manifests(tuple(workloads), tuple(namespaces), skipped, tuple(notes))
+    return Manifests(tuple(workloads), tuple(namespaces), skipped, tuple(notes), tuple(skipped_objects))
 
 
 def _group_and_kind(document: Document) -> GroupKind:

@@ -70,13 +70,14 @@ _VERDICT_BADGES: Final = {
 _FAILURE_WORDS: Final = {Outcome.MISSING: "missing", Outcome.FAILED: "failed"}
 
 
-def page(groups: Sequence[ImageGroup], now: float, source: str = "") -> str:
+def page(groups: Sequence[ImageGroup], now: float, source: str = "", banners: Sequence[str] = ()) -> str:
     """Return a page that explains the verdict on every image.
 
     Args:
         groups: The reports.
         now: The time of the evaluation (POSIX seconds).
         source: The source of the policies, if it is a cluster.
+        banners: Remarks above the images.
     """
     cards = [_card(group.title, report) for group in groups for report in group.reports]
     return templating.page(
@@ -84,6 +85,7 @@ def page(groups: Sequence[ImageGroup], now: float, source: str = "") -> str:
         title=summary([card.report for card in cards]),
         evaluated=f"{format_time(now)} {source}",
         cards=cards,
+        banners=banners,
         policy_badge=_policy_badge,
         requirement_badge=_requirement_badge,
         distinct_checks=_distinct_checks,

@@ -11,12 +11,13 @@ from msgspec import Struct
 
 from controller.base.errors import Code
 from controller.base.structs import replace
-from controller.cli.output import html, json
-from controller.cli.output.junit import STATUS_OF_RESULT, UNDECIDED, JunitCase
+from controller.cli.output import html, json, left_out
+from controller.cli.output.junit import STATUS_OF_RESULT, JunitCase
 from controller.cli.output.tables import Table
 from controller.cli.output.text import group
 from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.gate.decision.report import Report, Verdict
+from controller.kube.running_images import ONLY_NEW_PODS
 from controller.report import output_models
 from controller.report.enforcement import describe, enforced_refusal
 from controller.report.findings import short_digests
@@ -44,11 +45,15 @@ def _failure_text(report: Report) -> str:
 
 
 class EvaluatedWorkload(Struct, frozen=True):
-    """A workload with its team and the distinct reports of its Pods."""
+    """A workload with its team and the distinct reports of its Pods and templates.
+
+    `upcoming` are the `reports` about images that only new Pods would get, while the running Pods have others.
+    """
 
     object: output_models.Object
     owner: str
     reports: tuple[Report, ...]
+    upcoming: tuple[Report, ...] = ()
 
     @property
     def title(self) -> str:
@@ -68,17 +73,24 @@ class EvaluatedWorkload(Struct, frozen=True):
     @property
     def reasons(self) -> list[tuple[str, str]]:
         """The images that do not pass, as pairs of image and reason."""
-        return list(
-            dict.fromkeys((short_digests(report.container_image.image), _failure_text(report)) for report in self.failing)
-        )
+        reasons = []
+        for report in self.failing:
+            remark = f" ({ONLY_NEW_PODS})" if report in self.upcoming else ""
+            reasons.append((short_digests(report.container_image.image), _failure_text(report) + remark))
+        return list(dict.fromkeys(reasons))
+
+    @property
+    def has_unmatched_image(self) -> bool:
+        """Whether it has an image that no cluster policy matches."""
+        return any(report.reason and report.reason.code is Code.UNMATCHED for report in self.reports)
 
 
 class ClusterImpact(Struct, frozen=True):
-    """The evaluated workloads of a cluster. `gaps` describes the parts that could not be read."""
+    """The evaluated workloads of a cluster."""
 
     cluster: output_models.Cluster
     workloads: Sequence[EvaluatedWorkload]
-    gaps: Sequence[str]
+    left_out: Sequence[output_models.LeftOut]
 
     def document(self) -> output_models.Impact:
         """Return the result for `--output json`."""
@@ -91,7 +103,8 @@ class ClusterImpact(Struct, frozen=True):
                 warned += 1
         results = [workload.result for workload in workloads]
         # If a part of the cluster could not be read, the overall result is at best Undecided.
-        overall = json.worst([*results, "Undecided"] if self.gaps else results)
+        gaps = left_out.gaps(self.left_out)
+        overall = json.worst([*results, "Undecided"] if gaps else results)
         return output_models.Impact(
             version=json.FORMAT_VERSION,
             result=overall,
@@ -99,8 +112,9 @@ class ClusterImpact(Struct, frozen=True):
             summary=json.summary(results, warned),
             unmatched=self._count_unmatched(),
             workloads=workloads,
-            gaps=list(self.gaps),
+            gaps=gaps,
             cluster=self.cluster,
+            left_out=list(self.left_out),
         )
 
     def text(self, style: TerminalStyle, *, brief: bool) -> str:
@@ -114,8 +128,8 @@ class ClusterImpact(Struct, frozen=True):
         return "\n\n".join(parts)
 
     def junit_cases(self) -> list[JunitCase]:
-        """Return a test case per workload, and an error per part of the cluster that could not be read."""
-        cases = [JunitCase(group="cluster", name=gap, status=UNDECIDED, message=gap) for gap in self.gaps]
+        """Return a test case per workload, and per part that was left out."""
+        cases = left_out.junit_cases(self.left_out, group="cluster")
         for workload in self.workloads:
             details = [f"{image}: {why}" for image, why in workload.reasons]
             message = details[0] if details else ""
@@ -148,14 +162,10 @@ class ClusterImpact(Struct, frozen=True):
 
     def _count_unmatched(self) -> int:
         """Count the workloads with an image that no policy matches."""
-        count = 0
-        for workload in self.workloads:
-            if any(report.reason and report.reason.code is Code.UNMATCHED for report in workload.reports):
-                count += 1
-        return count
+        return sum(workload.has_unmatched_image for workload in self.workloads)
 
     def _remarks(self) -> Iterator[str]:
-        yield from (f"Incomplete: {gap}" for gap in self.gaps)
+        yield from left_out.lines(self.left_out)
         if count := self._count_unmatched():
             workloads_have = "workload has" if count == 1 else "workloads have"
             yield f"{count} {workloads_have} an image that no cluster policy matches"

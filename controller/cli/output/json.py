@@ -66,14 +66,16 @@ def exit_code(result: output_models.Result) -> output_models.ExitCode:
 
 
 def verification(
-    images: Sequence[output_models.Image], cluster: output_models.Cluster | None = None
+    images: Sequence[output_models.Image],
+    cluster: output_models.Cluster | None = None,
+    left_out: Sequence[output_models.LeftOut] = (),
 ) -> output_models.Verification:
     """Return the document of `verify` and `explain`. `cluster` is set if its policies were used."""
     results = [image.result for image in images]
-    overall = worst(results)
+    overall = worst([*results, "Undecided"] if any(omission.incomplete for omission in left_out) else results)
     warned = sum(image.verdict == "Warn" for image in images)
     return output_models.Verification(
-        FORMAT_VERSION, overall, exit_code(overall), summary(results, warned), list(images), cluster
+        FORMAT_VERSION, overall, exit_code(overall), summary(results, warned), list(images), cluster, list(left_out)
     )
 
 

@@ -13,6 +13,7 @@ from controller.report.sanitize import clean
 PASSED: Final = "Passed"
 FAILED: Final = "Failed"
 UNDECIDED: Final = "Undecided"
+SKIPPED: Final = "Skipped"
 STATUS_OF_RESULT: Final = {"Pass": PASSED, "Refused": FAILED, "Undecided": UNDECIDED}
 
 
@@ -30,6 +31,8 @@ class JunitCase(Struct, frozen=True):
         head = f"    <testcase classname={quote(self.group)} name={quote(self.name)}"
         if self.status == PASSED:
             return f"{head}/>\n"
+        if self.status == SKIPPED:
+            return f"{head}>\n      <skipped message={quote(self.message)}/>\n    </testcase>\n"
         tag = "failure" if self.status == FAILED else "error"
         body = escape("\n".join(map(clean, self.details)))
         problem = f'<{tag} type="{self.status}" message={quote(self.message)}>{body}</{tag}>'
@@ -40,6 +43,8 @@ def suite(name: str, cases: Sequence[JunitCase]) -> str:
     """Return the element `testsuite`."""
     statuses = [case.status for case in cases]
     counts = f'tests="{len(cases)}" failures="{statuses.count(FAILED)}" errors="{statuses.count(UNDECIDED)}"'
+    if SKIPPED in statuses:
+        counts += f' skipped="{statuses.count(SKIPPED)}"'
     return f"  <testsuite name={quote(name)} {counts}>\n" + "".join(case.xml() for case in cases) + "  </testsuite>\n"
 
 

@@ -7,7 +7,7 @@ lays out its result, a `Suggestion`, as tables. Tables without rows are left out
 from collections.abc import Sequence
 from typing import Final
 
-from controller.cli.output import html
+from controller.cli.output import html, left_out
 from controller.cli.output.tables import Table
 from controller.report.findings import short_digests
 from controller.report.suggestion_models import Maturity, Share, Suggestion
@@ -19,7 +19,7 @@ _REACHED_WORDS: Final = {"Reached": "yes", "NotReached": "no", "Unknown": "unkno
 def text(document: Suggestion) -> str:
     """Return the report without the policies. The summary is last, where a terminal shows it."""
     tables = [table.text() for table in (*_state_tables(document), *_problem_tables(document)) if table.rows]
-    summary = _summary(document)
+    summary = "\n".join([*left_out.lines(document.left_out), _summary(document)])
     if document.policies:
         summary += "\nnext: review the signers, then run `sigward verify --running --policy FILE`"
     return "\n\n".join([*tables, summary])
@@ -28,7 +28,8 @@ def text(document: Suggestion) -> str:
 def page(document: Suggestion, now: float) -> str:
     """Return the report with the policies. `now` is in POSIX seconds."""
     tables = [table for table in (*_problem_tables(document), *_state_tables(document)) if table.rows]
-    return html.tables_page(_summary(document), tables, now, policies=document.yaml if document.policies else "")
+    policies = document.yaml if document.policies else ""
+    return html.tables_page(_summary(document), tables, now, remarks=left_out.lines(document.left_out), policies=policies)
 
 
 def _summary(document: Suggestion) -> str:
@@ -101,8 +102,6 @@ def _problem_tables(document: Suggestion) -> list[Table]:
     open_choices = [(entry.repository, entry.why, ", ".join(entry.signers)) for entry in document.open_repositories]
     advice = "These repositories get no policy. Name the signers that you trust with --signer ID or --key FILE."
     unread = [(short_digests(_first_names(failure.images)), failure.next, failure.problem) for failure in document.unread]
-    # A gap is a part of the cluster whose workloads could not be listed. It has no next step.
-    unread += [("workloads", "", gap) for gap in document.gaps]
     return [
         Table("WARNING: unexpected signers", ("Images", "Signer", "Publisher", "Source"), unexpected, alarm, tone="bad"),
         Table("Your choice is needed", ("Repository", "Why", "Signers"), open_choices, advice, tone="warn"),

@@ -20,6 +20,7 @@ from msgspec import Struct
 from controller.base.structs import replace
 from controller.gate.decision.report import Outcome, Report, Verdict
 from controller.kube.events import Regarding
+from controller.kube.running_images import ONLY_NEW_PODS
 from controller.kube.running_pods import Pod, PodKey
 from controller.operator.reverification.failing_workloads import severity
 from controller.operator.reverification.image_results import WorkloadImageResult, failing_images, summarize_report
@@ -36,7 +37,7 @@ In the keys of stored results, the workload is the Pod's direct controller (`Pod
 top-level workload, such as its Deployment, is in `WorkloadImageResult.workload`.
 """
 
-_ONLY_TEMPLATE_FAILS: Final = " (the image that new Pods would get; the running Pods have another one)"
+_ONLY_TEMPLATE_FAILS: Final = f" ({ONLY_NEW_PODS})"
 _ONLY_PODS_FAIL: Final = " (the image that runs; new Pods would get another one, which is admitted)"
 _BEST_FIRST: Final = (Outcome.PASS, Outcome.UNDECIDED, Outcome.MISSING, Outcome.FAILED)
 

@@ -21,11 +21,19 @@ from controller.gate.pipeline.lookups import Caller
 from controller.gate.pipeline.resolved import Resolved
 from controller.kube.running_images import RunningImage
 from controller.kube.running_pods import Pod
+from controller.policy.compile.effect import Effect
 
 Evaluate = Callable[[Sequence[Subject]], Awaitable[Sequence[Report]]]
 
+_STATIC_POD_NOT_CONFIRMED: Final = Reason(
+    Code.AMBIGUOUS,
+    "the image of this static Pod passes, but its node has not reported that it runs this digest",
+    advice="name the image by its digest in the manifest on the node",
+)
 _NOT_CONFIRMED: Final = Reason(
-    Code.AMBIGUOUS, "the image of this static Pod passes, but its node has not reported that it runs this digest"
+    Code.AMBIGUOUS,
+    "the present image of the tag passes, but the node has not reported that it runs this digest",
+    advice="name the image by its digest, or let Sigward pin new Pods, and restart the workload",
 )
 
 
@@ -57,15 +65,17 @@ class RunningDigests:
                 continue
             repository = report.reference.repository
             if subject.image != image.written:  # the report is about the digest that the kubelet reported
-                corrected_reports[index] = await self._correct_to_spec_image(subject, image, repository, report)
-            elif pod.is_mirror:  # a static Pod: its node runs a local file, which the spec need not match
-                corrected_reports[index] = await self._require_node_confirmation(image, repository, report)
+                corrected_reports[index] = await self._correct_to_spec_image(pod, subject, image, repository, report)
+            elif image.needs_confirmation(is_mirror=pod.is_mirror):  # the spec need not match the running image
+                reason = _STATIC_POD_NOT_CONFIRMED if pod.is_mirror else _NOT_CONFIRMED
+                is_confirmed = await self._is_confirmed(image, repository, report)
+                corrected_reports[index] = report if is_confirmed else unconfirmed(report, reason)
             else:  # the report is about the image in the spec
                 corrected_reports[index] = await self._correct_to_reported_digest(subject, image, repository, report)
         return tuple(corrected_reports)
 
     async def _correct_to_spec_image(
-        self, subject: Subject, image: RunningImage, repository: Repository, report: Report
+        self, pod: Pod, subject: Subject, image: RunningImage, repository: Repository, report: Report
     ) -> Report:
         """Replace a report about the kubelet's digest with a report about the spec's image, if both are the same image.
 
@@ -83,6 +93,10 @@ class RunningDigests:
         # The kubelet's digest may be an index, too. Every configuration that can run under it must be in the spec's image.
         if running_configs and running_configs <= spec_configs:
             return await self._evaluate_digest(subject, image, spec_report.digest)
+        # The node has the digest from another repository, and this one does not have it. A copy can have another digest, so
+        # it is unknown whether the images are the same.
+        if image.is_second_name and not running_configs and spec_report.passed and not pod.is_mirror:
+            return unconfirmed(spec_report, _NOT_CONFIRMED)
         return report
 
     async def _correct_to_reported_digest(
@@ -100,23 +114,16 @@ class RunningDigests:
             return await self._evaluate_digest(subject, image, image.reported)
         return report
 
-    async def _require_node_confirmation(self, image: RunningImage, repository: Repository, report: Report) -> Report:
-        """Turn the passes of a static Pod into undecided results, unless its node runs the digest that was verified.
+    async def _is_confirmed(self, image: RunningImage, repository: Repository, report: Report) -> bool:
+        """Whether the node has reported the digest of the report.
 
-        The node confirms this by reporting that digest. Some runtimes report the digest of the image's configuration instead
-        (`is_config`), which must then be a configuration of the verified image.
+        Some runtimes report the digest of the image's configuration instead (`is_config`), which must then be a
+        configuration of the verified image.
         """
-        if report.digest is not None and image.reported is not None:
-            accepted_digests = await self._read_configs(repository, report.digest) if image.is_config else {report.digest}
-            if image.reported in accepted_digests:
-                return report
-        policies = []
-        for result in report.policies:
-            if result.outcome is Outcome.PASS:
-                policies.append(replace(result, outcome=Outcome.UNDECIDED, requirements=(), reason=_NOT_CONFIRMED))
-            else:
-                policies.append(result)
-        return replace(report, policies=tuple(policies))
+        if report.digest is None or image.reported is None:
+            return False
+        accepted_digests = await self._read_configs(repository, report.digest) if image.is_config else {report.digest}
+        return image.reported in accepted_digests
 
     async def _evaluate_digest(self, subject: Subject, image: RunningImage, digest: Digest) -> Report:
         (report,) = await self._evaluate([replace(subject, image=image.with_digest(digest))])
@@ -135,3 +142,15 @@ class RunningDigests:
         configs = [manifest.config for manifest in manifests if isinstance(manifest, Resolved) and manifest.config]
         all_are_known = len(configs) == len(manifests)
         return frozenset(configs if all_are_known else ())
+
+
+def unconfirmed(report: Report, reason: Reason) -> Report:
+    """Return a report in which every policy that admits the image, except by an exception, is undecided."""
+    policies = []
+    for result in report.policies:
+        admits = result.enforced is not Effect.DENY and not result.exceptions and result.outcome is not Outcome.UNDECIDED
+        if admits:
+            policies.append(replace(result, outcome=Outcome.UNDECIDED, requirements=(), reason=reason))
+        else:
+            policies.append(result)
+    return replace(report, policies=tuple(policies))

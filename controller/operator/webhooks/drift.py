@@ -257,15 +257,15 @@ def as_wide(live: Any, expected: Any) -> bool:
     It does if every requirement of `live` follows from a requirement of `expected`. For example, `team NotIn (a)` follows
     from `team NotIn (a, b)`.
     """
-    premises = list(_requirements(expected))
+    premises = list(requirements(expected))
 
     def is_implied(requirement: _Requirement) -> bool:
         return any(_follows(requirement, premise) for premise in premises)
 
-    return all(is_implied(requirement) for requirement in _requirements(live))
+    return all(is_implied(requirement) for requirement in requirements(live))
 
 
-def _requirements(selector: Any) -> Iterator[_Requirement]:
+def requirements(selector: Any) -> Iterator[_Requirement]:
     """Yield the requirements of a label selector. An entry of `matchLabels` is an `In` with one value."""
     parts = selector if isinstance(selector, Mapping) else {}
     for key, value in (parts.get("matchLabels") or {}).items():

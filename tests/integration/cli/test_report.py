@@ -16,7 +16,7 @@ from controller.tools.demo.media_types import CYCLONEDX
 from controller.tools.demo.signer import Signer
 from tests.support.builders import policies
 from tests.support.builders.reviews import pod
-from tests.support.drivers.cluster import running_pod
+from tests.support.drivers.cluster import VALIDATING, running_pod, webhook_configuration
 from tests.support.drivers.commandline import CommandResult, sigward
 from tests.support.drivers.gates import authority, policy
 from tests.support.servers import faults
@@ -71,6 +71,7 @@ async def world(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path)
     signer.sign(images["good"], RELEASE)
     signer.sign(images["plain"], RELEASE)
     signer.attest(images["good"], RELEASE, predicate_type=CYCLONEDX, predicate={})
+    api.put(VALIDATING, webhook_configuration("validate.sigward.dev"))
     for name in ("shop", "lab"):
         api.put("namespaces", {"metadata": {"name": name, "labels": {"team": f"{name}-team"}}})
     return World(api, faulty_registry, tmp_path, images)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from controller.tools.demo.signer import Signer
-from tests.support.drivers.cluster import running_pod
+from tests.support.drivers.cluster import VALIDATING, running_pod, webhook_configuration
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook_in_cluster import put
@@ -77,11 +77,16 @@ async def test_the_higher_levels_need_the_policies_of_a_cluster(
     api.put("namespaces", {"metadata": {"name": "shop"}})
     for name in ("a", "b"):
         api.put("pods", running_pod(name, str(image.reference), labels={"pod": name}, ownerReferences=[]))
+    api.put(VALIDATING, webhook_configuration("validate.sigward.dev"))
     put(api, policy(**{"authorities": KEYS, "require": ONE_SIGNER} | spec))
     root = world.write("root.json", json.dumps(PRIVATE.document()))
     flags = ("--kubeconfig", api.kubeconfig(world.folder), "--insecure-registry", world.registry.host)
     maturity = (await sigward("suggest", *flags, "--trusted-root", root, "-o", "json")).document["maturity"]
     assert (maturity["level"], maturity["atMost"]) == (level, level)
+
+    api.delete(VALIDATING, "sigward")  # without a webhook, nothing is enforced
+    maturity = (await sigward("suggest", *flags, "--trusted-root", root, "-o", "json")).document["maturity"]
+    assert maturity["atMost"] == min(level, 2)
 
 
 @pytest.mark.parametrize(("setting", "expected"), [("Deny", "WARNING"), (None, "Check the settings"), ("Allow", "Covers")])

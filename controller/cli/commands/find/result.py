@@ -4,23 +4,30 @@ A hit is something in a document that matches the query. An image is unknown if 
 lacks a usable document, or a part could not be read.
 """
 
+from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from typing import Final, Literal, NamedTuple
 
 from controller.base.errors import Code
 from controller.base.model.validity import format_time
+from controller.base.structs import replace
 from controller.cli import exit_codes
 from controller.cli.commands.find.coverage import SearchedImage
 from controller.cli.commands.find.targets import SearchTarget
 from controller.cli.evaluation.inventory import Inventory
 from controller.cli.evaluation.workloads import OwnedWorkload
-from controller.cli.output import json
+from controller.cli.inputs.left_out import as_incomplete, entry, in_order
+from controller.cli.output import json, left_out
 from controller.cli.output.csv import csv_text
 from controller.cli.output.tables import Table
+from controller.kube.running_images import ONLY_NEW_PODS
+from controller.report.output_models import LeftOut
 from controller.report.sanitize import clean
 from controller.report.search_models import SearchMatch, SearchResult, SearchRow, SearchSummary, SearchUnknown
 
 _TABLE_HEADINGS: Final = ("namespace", "workload", "image", "platform")
+_ONLY_ABOUT_VERDICTS: Final = frozenset({"Enforcement", "Exceptions", "InvalidException", "Installation"})
+_MAX_CAUSES: Final = 3
 _CSV_HEADINGS: Final = ("result", "namespace", "kind", "workload", "image", "digest", "platform", "detail", "signers")
 
 
@@ -60,9 +67,10 @@ class TargetAnswer(NamedTuple):
 
 def search_result(answers: Sequence[TargetAnswer], inventory: Inventory) -> SearchResult:
     """Return the result. Its exit status is 1 with a hit, else 3 if the search was incomplete, and else 0."""
+    answers = _without_repeated_templates(answers)
     matches = _match_rows(answers)
-    # Descriptions of the objects whose images are unknown: unreadable in the cluster, or skipped in files.
-    gaps = [*inventory.workloads.gaps, *inventory.workloads.skipped]
+    omissions = _left_out(answers, inventory)
+    gaps = left_out.gaps(omissions)
     summary = _summarize(answers)
     exit_code: Literal[0, 1, 3] = exit_codes.PASS
     if matches:
@@ -76,9 +84,37 @@ def search_result(answers: Sequence[TargetAnswer], inventory: Inventory) -> Sear
         matches=matches,
         unknown=_unknown_rows(answers),
         gaps=gaps,
-        notes=list(_notes(answers)),
+        notes=[*(omission.message for omission in omissions if not omission.incomplete), *_notes(answers)],
         cluster=inventory.cluster,
+        left_out=omissions,
     )
+
+
+def _without_repeated_templates(answers: Sequence[TargetAnswer]) -> list[TargetAnswer]:
+    """Remove a workload from the answer for its template, if its Pods run the same digest under the same policies."""
+
+    def key(answer: TargetAnswer, workload: OwnedWorkload) -> Hashable:
+        name = answer.target.image.partition("@")[0]
+        return workload.title, name, answer.image.digest, answer.target.policy_ids
+
+    running = {key(answer, item) for answer in answers if not answer.target.is_upcoming for item in answer.target.workloads}
+    distinct = []
+    for answer in answers:
+        workloads = answer.target.workloads
+        if answer.target.is_upcoming:
+            workloads = [workload for workload in workloads if key(answer, workload) not in running]
+        if workloads:
+            distinct.append(TargetAnswer(replace(answer.target, workloads=workloads), answer.image))
+    return distinct
+
+
+def _left_out(answers: Sequence[TargetAnswer], inventory: Inventory) -> list[LeftOut]:
+    """Return the entries that concern a search. Every skipped object may have a match."""
+    omissions = [omission for omission in inventory.left_out if omission.what not in _ONLY_ABOUT_VERDICTS]
+    if count := _count_images(answer for answer in answers if answer.image.ignored):
+        message = f"{_images_text(count)}: documents without a trusted signer were left out (--unverified adds them)"
+        omissions.append(entry("Documents", message))
+    return list(in_order(as_incomplete(omissions, "CustomWorkload", "Kind", "Placeholder")))
 
 
 def _summarize(answers: Sequence[TargetAnswer]) -> SearchSummary:
@@ -109,17 +145,18 @@ def _has_hit(image: SearchedImage) -> bool:
 def _match_rows(answers: Sequence[TargetAnswer]) -> list[SearchMatch]:
     """Return a row per hit, workload and platform, however many documents have the hit."""
     # The key is a row and the text of a hit. A hit that only unverified documents have keeps an empty set.
-    trusted_signers: dict[tuple[_RowKey, str], set[str]] = {}
+    trusted_signers: dict[tuple[_RowKey, str, bool], set[str]] = {}
     for answer in answers:
         for platform, document in answer.image.documents:
             for hit in document.answer.hits:
                 for workload in answer.target.workloads:
-                    signers = trusted_signers.setdefault((answer.row_key(workload, platform), hit.text), set())
+                    key = (answer.row_key(workload, platform), hit.text, answer.target.is_upcoming)
+                    signers = trusted_signers.setdefault(key, set())
                     if document.trust:
                         signers.add(document.signer)
     return [
-        SearchMatch(*row_key, match=hit_text, verified=bool(signers), signers=sorted(signers))
-        for (row_key, hit_text), signers in sorted(trusted_signers.items())
+        SearchMatch(*row_key, match=hit_text, verified=bool(signers), signers=sorted(signers), only_new_pods=is_upcoming)
+        for (row_key, hit_text, is_upcoming), signers in sorted(trusted_signers.items())
     ]
 
 
@@ -137,8 +174,6 @@ def _unknown_rows(answers: Sequence[TargetAnswer]) -> list[SearchUnknown]:
 
 def _notes(answers: Sequence[TargetAnswer]) -> Iterator[str]:
     """Yield the remarks on the limits of the search, most of them with the number of images that they concern."""
-    if count := _count_images(answer for answer in answers if answer.image.ignored):
-        yield f"{_images_text(count)}: documents without a trusted signer were left out (--unverified adds them)"
     if count := _count_images(answer for answer in answers if answer.image.relies_on_unverified):
         yield f"{_images_text(count)}: searched only in unverified documents, which everybody with push access can write"
     images_by_note: dict[str, set[Hashable]] = {}
@@ -156,7 +191,7 @@ def as_text(result: SearchResult, document_kind: str, *, show_unknown: bool) -> 
     """Return the tables and the summary. `document_kind` is the searched kind, such as "SBOM"."""
     parts = []
     if result.matches:
-        rows = [(*_table_cells(row), row.match + ("" if row.verified else " (unverified)")) for row in result.matches]
+        rows = [(*_table_cells(row), _match_text(row) + ("" if row.verified else " (unverified)")) for row in result.matches]
         parts.append(Table("Found", (*_TABLE_HEADINGS, "match"), rows).text())
     if result.unknown and show_unknown:
         rows = [(*_table_cells(row), _reason_text(row)) for row in result.unknown]
@@ -178,21 +213,44 @@ def summary_lines(result: SearchResult, document_kind: str, *, show_unknown: boo
         counts = f"{summary.without_document} without a usable {document_kind}, {summary.unreadable} not readable"
         hint = "" if show_unknown else " --show-unknown names them."
         lines.append(f"Unknown: {_images_text(summary.unknown)} ({counts}).{hint}")
+        if not show_unknown:
+            lines += _frequent_causes(result)
     elif not result.gaps:
         lines.append("Every image was searched.")
-    lines += [f"Unknown: {gap}." for gap in result.gaps]
+    lines += [f"Unknown: {omission}." for omission in result.left_out if omission.incomplete]
     return lines + [f"Note: {note}." for note in result.notes]
 
 
+def _frequent_causes(result: SearchResult) -> list[str]:
+    """Return the most frequent reasons why images could not be read, with an example for each code."""
+    unreadable = [row for row in result.unknown if row.reason.code != Code.NO_EVIDENCE]
+    if not unreadable and result.summary.unknown == result.summary.images:
+        unreadable = result.unknown
+    examples = {row.reason.code: row for row in reversed(unreadable)}
+    images_by_code = Counter(code for code, _ in dict.fromkeys((row.reason.code, row.image) for row in unreadable))
+    return [
+        f"Cause for {_images_text(count)}, such as {examples[code].image}: {_reason_text(examples[code])}."
+        for code, count in images_by_code.most_common(_MAX_CAUSES)
+    ]
+
+
 def as_csv(result: SearchResult, *, show_unknown: bool) -> str:
-    """Return a row per match, and with `show_unknown` a row per reason why an image is unknown."""
+    """Return a row per match and per part that was left out. Unknown images share a row, unless `show_unknown`."""
     rows = []
     for match in result.matches:
         state = "Found" if match.verified else "FoundUnverified"
-        rows.append((state, *_csv_cells(match), match.match, ", ".join(match.signers)))
+        rows.append((state, *_csv_cells(match), _match_text(match), ", ".join(match.signers)))
+    details = [str(omission) for omission in result.left_out]
     if show_unknown:
         rows += [("Unknown", *_csv_cells(row), _reason_text(row), "") for row in result.unknown]
+    elif result.unknown:
+        details.insert(0, f"{_images_text(result.summary.unknown)} could not be searched completely (--show-unknown)")
+    rows += [("LeftOut", *[""] * len(_RowKey._fields), detail, "") for detail in details]
     return csv_text(_CSV_HEADINGS, rows)
+
+
+def _match_text(row: SearchMatch) -> str:
+    return f"{row.match} ({ONLY_NEW_PODS})" if row.only_new_pods else row.match
 
 
 def _csv_cells(row: SearchRow) -> tuple[str, ...]:

@@ -58,6 +58,10 @@ class ImageSearch:
         policy_problems = [
             replace(reason, message=f"policy {policy.id}: {reason.message}") for policy, reason in target.policies.failed
         ]
+        # The signers of a policy that may not match prove no absence.
+        policy_problems += [
+            replace(reason, message=f"policy {policy.id}: {reason.message}") for policy, reason in target.policies.uncertain
+        ]
         unsearched = SearchedImage(reference.digest)
         has_trusted_signer = any(policy.authorities for policy in target.policies.evaluated)
         if not has_trusted_signer and not self._tools.reads_unverified:
@@ -198,12 +202,7 @@ def _with_unknown(image: SearchedImage, reasons: Sequence[Reason]) -> SearchedIm
 
 def _may_run_other_image(target: SearchTarget, running: RunningImage, searched: ImageManifests) -> bool:
     """Whether a node that has reported no manifest may run a different image than the searched image."""
-    if running.reported in searched.configs:
-        return False
-    # `is_reported` means that the container was created, even if `reported` has no digest. Its tag was resolved back then.
-    tag_may_have_moved = running.is_reported and not running.is_pinned
-    # A static Pod is started from a file on the node, so its spec in the API does not prove which image runs.
-    return tag_may_have_moved or target.is_static
+    return running.needs_confirmation(is_mirror=target.is_static) and running.reported not in searched.configs
 
 
 def _are_distinct_and_comparable(first: ImageManifests, second: ImageManifests) -> bool:

@@ -23,6 +23,7 @@ class SearchTarget(Struct, frozen=True):
         is_volume: Whether it is mounted, and not started.
         running: Its name in the Pod's spec, and the digest in the Pod's status; None without a running Pod.
         is_static: Whether it belongs to a static Pod, for which the node may run a different image than the spec names.
+        is_upcoming: Whether it is in the template of a workload that has running Pods, which may have the same digest.
         workloads: The workloads that use it.
     """
 
@@ -31,6 +32,7 @@ class SearchTarget(Struct, frozen=True):
     is_volume: bool
     running: RunningImage | None
     is_static: bool
+    is_upcoming: bool
     workloads: list[OwnedWorkload]
 
     @property
@@ -40,7 +42,7 @@ class SearchTarget(Struct, frozen=True):
         It has the IDs of the policies to evaluate, and of the policies that fail without evaluation, such as invalid ones.
         """
         evaluated = tuple(policy.id for policy in self.policies.evaluated)
-        return evaluated, tuple(policy.id for policy, _ in self.policies.failed)
+        return evaluated, tuple(policy.id for policy, _ in (*self.policies.failed, *self.policies.uncertain))
 
 
 class _ImageUse(NamedTuple):
@@ -49,6 +51,7 @@ class _ImageUse(NamedTuple):
     subject: Subject
     running: RunningImage | None = None
     is_static: bool = False
+    is_upcoming: bool = False
 
 
 def find_targets(
@@ -58,7 +61,7 @@ def find_targets(
     index = PolicyIndex(snapshot.policies, cache_entries=len(workloads) + 1, second_name=settings.second_name)
     targets: dict[Hashable, SearchTarget] = {}
     for workload in workloads:
-        for subject, running, is_static in _image_uses(workload):
+        for subject, running, is_static, is_upcoming in _image_uses(workload):
             try:
                 reference, candidates = index.match(subject.image, subject.workload.namespace)
                 selector = PolicySelector(subject.workload, snapshot, settings.limits, now)
@@ -67,8 +70,8 @@ def find_targets(
             except Invalid:
                 policies = MatchedPolicies()
             is_volume = subject.volume is not None
-            new_target = SearchTarget(subject.image, policies, is_volume, running, is_static, workloads=[])
-            key = (subject.image, new_target.policy_ids, is_volume, running, is_static)
+            new_target = SearchTarget(subject.image, policies, is_volume, running, is_static, is_upcoming, workloads=[])
+            key = (subject.image, new_target.policy_ids, is_volume, running, is_static, is_upcoming)
             target = targets.setdefault(key, new_target)
             # Several containers or Pods of a workload may use the image. List the workload once.
             if not target.workloads or target.workloads[-1] is not workload:
@@ -80,9 +83,10 @@ def _image_uses(workload: OwnedWorkload) -> Iterator[_ImageUse]:
     """Yield the images of a workload's Pods; if it has none, such as in a manifest file, the images of its spec."""
     if not workload.pods:
         yield from map(_ImageUse, workload.subjects)
+    has_pods = not all(pod.is_template for pod in workload.pods)
     for pod in workload.pods:
         # The kubelet has reported no images for a Pod template, so each of its containers gets None.
         images = pod.images or [None] * len(pod.subjects)
         for subject, running in zip(pod.subjects, images, strict=True):
             # A mirror Pod is the API server's copy of a static Pod.
-            yield _ImageUse(subject, running, is_static=pod.is_mirror)
+            yield _ImageUse(subject, running, is_static=pod.is_mirror, is_upcoming=pod.is_template and has_pods)

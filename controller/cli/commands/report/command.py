@@ -27,7 +27,7 @@ _EXAMPLES: Final = """\
 
 exit status: 0 the report is complete, whatever it shows
              2 wrong usage or input
-             3 the cluster does not answer, or workloads in the report are undecided or missing (try again)
+             3 the cluster does not answer, workloads are undecided or missing, or their policies or exceptions were not read
 """
 
 
@@ -62,8 +62,9 @@ def run(arguments: argparse.Namespace) -> int:
 async def _build_report(arguments: argparse.Namespace) -> ClusterReport:
     inputs = await inventory.read_inventory(arguments)
     workloads = list(_split_image_lists(inputs.workloads.items))
-    evaluated = await running.evaluate_workloads(workloads, inputs.policies, inputs.settings, arguments)
-    return document.cluster_report(evaluated, inputs.policies, _describe_inputs(inputs, arguments), time.time())
+    evaluated = await running.evaluate_workloads(workloads, inputs.policies, inputs.subfolders, inputs.settings, arguments)
+    enforced = [inputs.enforcement.covers(workload.subjects) for workload in workloads] if inputs.enforcement else None
+    return document.cluster_report(evaluated, inputs.policies, _describe_inputs(inputs, arguments), time.time(), enforced)
 
 
 def _split_image_lists(workloads: Sequence[OwnedWorkload]) -> Iterator[OwnedWorkload]:
@@ -87,15 +88,12 @@ def _describe_inputs(inputs: inventory.Inventory, arguments: argparse.Namespace)
     if inputs.cluster:
         cluster = f"cluster {inputs.cluster.context or inputs.cluster.server}"
     workloads_from = cluster
-    notes = [*inputs.doubts, *inputs.workloads.skipped]
     if arguments.filename:
         workloads_from = _file_names(arguments.filename)
     elif arguments.namespace:
         workloads_from = f"namespace {arguments.namespace} of {cluster}"
-    elif excluded := inputs.settings.reverification.exclude_namespaces:
-        notes.append(f"the settings exclude these namespaces from the report: {', '.join(excluded)}")
     policies_from = _file_names(arguments.policy) or cluster
-    return document.ReportScope(workloads_from, policies_from, gaps=inputs.workloads.gaps, notes=notes)
+    return document.ReportScope(workloads_from, policies_from, inputs.left_out)
 
 
 def _file_names(paths: Sequence[Path]) -> str:

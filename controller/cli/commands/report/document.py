@@ -9,6 +9,8 @@ from msgspec import Struct
 from controller.base.model.validity import format_time
 from controller.cli import exit_codes
 from controller.cli.commands.report import evidence, policies, states, steps
+from controller.cli.inputs.left_out import as_incomplete, in_order
+from controller.cli.output import left_out
 from controller.cli.output.impact import EvaluatedWorkload
 from controller.policy.compile.compiled import Snapshot
 from controller.report.cluster_report_models import (
@@ -18,30 +20,43 @@ from controller.report.cluster_report_models import (
     StateCounts,
     WorkloadsByState,
 )
+from controller.report.output_models import LeftOut
 
 _REASONS_SHOWN: Final = 10
 
 
 class ReportScope(Struct, frozen=True):
-    """The inputs of a report, in words. `gaps` describes workloads that could not be read, and `notes` further limits."""
+    """The inputs of a report, in words, and everything that was left out of them."""
 
     workloads_from: str
     policies_from: str
-    gaps: Sequence[str] = ()
-    notes: Sequence[str] = ()
+    left_out: Sequence[LeftOut] = ()
 
 
 def cluster_report(
-    evaluated: Sequence[EvaluatedWorkload], snapshot: Snapshot, scope: ReportScope, now: float
+    evaluated: Sequence[EvaluatedWorkload],
+    snapshot: Snapshot,
+    scope: ReportScope,
+    now: float,
+    enforced: Sequence[bool | None] | None = None,
 ) -> ClusterReport:
-    """Return the report. In its lists, the entries that need attention come first. `now` is in POSIX seconds."""
-    workloads = [states.reported_workload(workload) for workload in evaluated]
+    """Return the report. In its lists, the entries that need attention come first.
+
+    `now` is in POSIX seconds. `enforced` says for each workload whether the webhook receives its Pods.
+    """
+    workloads = [
+        states.reported_workload(workload, enforced=is_enforced)
+        for workload, is_enforced in zip(evaluated, enforced or [None] * len(evaluated), strict=True)
+    ]
     workloads.sort(key=lambda row: (states.WORST_FIRST.index(row.state), row.namespace, row.name, row.kind))
     total = _count_states("all", workloads)
     reports = [report for workload in evaluated for report in workload.reports]
     reported_policies = policies.reported_policies(evaluated, snapshot)
-    notes = [f"exception {name} is invalid and has no effect: {reason}" for name, reason in snapshot.invalid_exceptions]
-    is_incomplete = bool(scope.gaps) or total.states["Undecided"] > 0
+    omissions = scope.left_out
+    if total.states["Refused"]:  # an exception that could not be read may admit such a workload
+        omissions = in_order(as_incomplete(omissions, "Exceptions"))
+    gaps = left_out.gaps(omissions)
+    is_incomplete = bool(gaps) or total.states["Undecided"] > 0
     return ClusterReport(
         version=1,
         exit_code=exit_codes.UNDECIDED if is_incomplete else exit_codes.PASS,
@@ -57,8 +72,9 @@ def cluster_report(
         expiries=policies.expiries(snapshot, now),
         reasons=_frequent_reasons(workloads),
         workloads=workloads,
-        gaps=list(scope.gaps),
-        notes=[*scope.notes, *notes],
+        gaps=gaps,
+        notes=[omission.message for omission in omissions if not omission.incomplete],
+        left_out=list(omissions),
     )
 
 

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 from controller.gate.decision.report import Outcome, Report
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX, matches_type
 from controller.policy.compile.compiled import PolicyId, Snapshot
-from controller.policy.compile.requirements import CompiledAttestation, CompiledSignature, Rule
+from controller.policy.compile.requirements import CompiledAttestation, CompiledSignature, CompiledVulnerabilities, Rule
 from controller.report.cluster_report_models import EvidenceCounts, RegistryEvidence, ReportedSigner
 
 _Kind = Literal["signature", "sbom", "provenance"]
@@ -65,6 +65,8 @@ def _kind_of(rule: Rule) -> _Kind | None:
     """Return the kind of evidence that a rule requires. A generic `attestation` of an SBOM's type counts as an SBOM."""
     if isinstance(rule, CompiledSignature):
         return "signature"
+    if isinstance(rule, CompiledVulnerabilities):  # a scan may have the predicate type of CycloneDX, too
+        return None
     if isinstance(rule, CompiledAttestation):
         for kind, types in _PREDICATE_TYPES.items():
             if any(matches_type(required_type, wanted) for required_type in rule.predicate_types for wanted in types):

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from controller.cli.output import json, templating
+from controller.cli.output import json, left_out, templating
 from controller.cli.output.csv import csv_text
 from controller.report.cluster_report_models import ClusterReport, ReportState
 
@@ -44,7 +44,9 @@ _TICKS: Final = {"today": 0, "1 week": 7, "1 month": 30, "1 year": 365, "10 year
 _CSV_HEADINGS: Final = (
     *("namespace", "kind", "name", "owner", "state", "denied"),
     *("image", "digest", "imageState", "signers", "codes", "why", "next"),
+    *("enforced", "onlyNewPods", "leftOut"),
 )
+_CSV_BOOLEANS: Final = {True: "true", False: "false", None: ""}
 
 
 def page(report: ClusterReport) -> str:
@@ -59,18 +61,23 @@ def markdown(report: ClusterReport) -> str:
 
 
 def csv(report: ClusterReport) -> str:
-    """Return a row per workload and image."""
-    rows = []
+    """Return a row per workload and image. Every row says what the report leaves out, so that a filter cannot hide it."""
+    omissions = " | ".join(left_out.lines(report.left_out, with_advice=False))
+    rows: list[tuple[str, ...]] = []
     for workload in report.workloads:
         workload_cells = (workload.namespace, workload.kind, workload.name, workload.owner)
-        verdict_cells = (workload.state, "true" if workload.denied else "false")
+        verdict_cells = (workload.state, _CSV_BOOLEANS[workload.denied])
         for image in workload.images:
             signers = [signer for requirement in image.passed for signer in requirement.signers]
             codes = [problem.code for problem in image.problems]
             reasons = [f"{problem.place}: {problem.why}" if problem.place else problem.why for problem in image.problems]
             advice = [problem.next for problem in image.problems]
             joined_cells = (" | ".join(dict.fromkeys(texts)) for texts in (signers, codes, reasons, advice))
-            rows.append((*workload_cells, *verdict_cells, image.image, image.digest, image.state, *joined_cells))
+            image_cells = (image.image, image.digest, image.state, *joined_cells)
+            scope_cells = (_CSV_BOOLEANS[workload.enforced], _CSV_BOOLEANS[image.only_new_pods], omissions)
+            rows.append((*workload_cells, *verdict_cells, *image_cells, *scope_cells))
+    if not rows:
+        rows.append((*[""] * (len(_CSV_HEADINGS) - 1), omissions))
     return csv_text(_CSV_HEADINGS, rows)
 
 
@@ -88,6 +95,7 @@ def _template_values(report: ClusterReport) -> dict[str, Any]:
         "looks": LOOKS,
         "headline": _headline(report),
         "consequences": _consequences(report),
+        "left_out_label": left_out.label,
         "percent": percent,
         "segments": segments,
         "timeline_position": timeline_position,
@@ -107,14 +115,24 @@ def _headline(report: ClusterReport) -> str:
 def _consequences(report: ClusterReport) -> str:
     """Say how many unverified workloads are admitted and denied today.
 
-    The state "Would be refused" assumes mode Enforce. A policy in mode Audit still admits such a workload.
+    The state "Would be refused" assumes mode Enforce. A policy in mode Audit still admits such a workload. A policy denies
+    nothing without the webhook. And the webhook may decide about an undecided workload, for example by earlier evidence.
     """
     unverified = [workload for workload in report.workloads if workload.state != "Verified"]
-    if not unverified:
-        return ""
-    denied = sum(1 for workload in unverified if workload.denied)
-    admitted = len(unverified) - denied
-    return f"Of the rest, the policies admit {admitted:,} and deny {denied:,} in their present modes."
+    unchecked = sum(1 for workload in unverified if workload.enforced is False)
+    checked = [workload for workload in unverified if workload.enforced is not False]
+    decided = [workload for workload in checked if workload.state != "Undecided"]
+    parts = []
+    if decided:
+        denied = sum(1 for workload in decided if workload.denied)
+        counts = f"admit {len(decided) - denied:,} and deny {denied:,} in their present modes"
+        is_enforced = all(workload.enforced for workload in decided)
+        parts.append(f"the policies {counts}" if is_enforced else f"the policies would {counts}, if they are enforced")
+    if unchecked:
+        parts.append(f"{unchecked:,} can start without a check by the webhook")
+    if undecided := len(checked) - len(decided):
+        parts.append(f"{undecided:,} could not be decided")
+    return f"Of the rest, {'; '.join(parts)}." if parts else ""
 
 
 def _count_with_noun(count: int, noun: str) -> str:

@@ -12,6 +12,7 @@ from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.cli.output.impact import EvaluatedWorkload
 from controller.gate.decision.report import Outcome, Report, Verdict
+from controller.kube.running_images import ONLY_NEW_PODS
 from controller.policy.compile.effect import Effect
 from controller.report.cluster_report_models import (
     ImageProblem,
@@ -30,10 +31,11 @@ def worst(states: Iterable[ReportState]) -> ReportState:
     return min(states, key=WORST_FIRST.index, default="Undecided")
 
 
-def reported_workload(workload: EvaluatedWorkload) -> ReportedWorkload:
+def reported_workload(workload: EvaluatedWorkload, *, enforced: bool | None = None) -> ReportedWorkload:
     """Return a workload with its distinct images. The worst image is the first."""
     images: list[ReportedImage] = []
-    for image in map(reported_image, workload.reports):
+    for report in workload.reports:
+        image = reported_image(report, only_new_pods=report in workload.upcoming)
         if image not in images:
             images.append(image)
     images.sort(key=lambda image: WORST_FIRST.index(image.state))
@@ -45,12 +47,15 @@ def reported_workload(workload: EvaluatedWorkload) -> ReportedWorkload:
         state=worst(image.state for image in images),
         denied=any(report.verdict is Verdict.DENY for report in workload.reports),
         images=images,
+        enforced=enforced,
     )
 
 
-def reported_image(report: Report) -> ReportedImage:
+def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedImage:
     """Return an image with its problems, the worst first. It is verified only if it has none, and every policy passed."""
     problems = [_as_problem(finding) for finding in _all_findings(report)]
+    if only_new_pods:
+        problems = [replace(problem, why=f"{problem.why} ({ONLY_NEW_PODS})") for problem in problems]
     problems.sort(key=lambda problem: WORST_FIRST.index(problem.state))
     is_verified = report.passed and not problems
     return ReportedImage(
@@ -60,6 +65,7 @@ def reported_image(report: Report) -> ReportedImage:
         state="Verified" if is_verified else worst(problem.state for problem in problems),
         problems=problems,
         passed=_passed_requirements(report),
+        only_new_pods=only_new_pods,
     )
 
 

@@ -24,10 +24,10 @@ from controller.report.cluster_report_models import (
 
 
 class _Remedy(Struct, frozen=True):
-    """The title and the advice of a step. All problems with an equal remedy belong to the same step."""
+    """The title of a step, and its advice. Without `advice`, the step has the most frequent advice of its problems."""
 
     title: str
-    advice: str
+    advice: str = ""
 
 
 class _WeightedStep(Struct, frozen=True):
@@ -55,15 +55,39 @@ _REMEDY_BY_CODE: Final[Mapping[str, _Remedy]] = {
     Code.UNMATCHED: _Remedy("Cover every image with a policy", "the command 'sigward suggest' drafts the missing policies"),
     Code.EXCEPTED: _Remedy("End the need for exceptions", "correct these images before their exceptions expire"),
     Code.UNSIGNED_ALLOWED: _Remedy("Stop allowing unsigned images", "sign these images, then remove unsafeAllowUnsigned"),
-    Code.REVOKED: _Remedy("Replace revoked images", "a policy has revoked these images or their signers"),
-    Code.VULNERABLE: _Remedy("Fix known vulnerabilities", "update the packages that the scans name, and build again"),
 }
-_REMEDY_BY_REQUIREMENT: Final = {
-    "signature": _Remedy("Get trusted signatures", "build and sign these images in a trusted pipeline"),
-    "sbom": _Remedy("Meet the rules for SBOMs", "attest the missing SBOMs, and replace denied packages"),
-    "provenance": _Remedy("Meet the rules for provenance", "build with an accepted builder that attests provenance"),
-    "vulnerabilities": _Remedy("Attest current scans", "scan these images regularly, and attest the results"),
-    "attestation": _Remedy("Add the required attestations", "attest the statements that the policies require"),
+"""The remedies for images that are admitted. Every other step has the advice of its problems."""
+_TITLE_BY_CODE: Final[Mapping[str, str]] = {
+    Code.REVOKED: "Replace revoked images",
+    Code.VULNERABLE: "Fix known vulnerabilities",
+    Code.PACKAGE_DENIED: "Replace denied packages",
+    Code.LICENSE_DENIED: "Replace packages with denied licences",
+    Code.SBOM_INCOMPLETE: "Attest complete SBOMs",
+    Code.INVALID_POLICY: "Correct invalid policies",
+    Code.NOT_FOUND: "Correct the names of missing images",
+    Code.NAME_NOT_SIGNED: "Use the names that were signed",
+    Code.TOO_OLD: "Renew old evidence",
+    Code.WRONG_BUILDER: "Use an accepted builder",
+    Code.WRONG_SOURCE: "Build from an accepted source",
+}
+_LACKS_TRUSTED_EVIDENCE: Final = frozenset(
+    {
+        Code.NO_EVIDENCE,
+        Code.SIGNATURE_INVALID,
+        Code.THRESHOLD_NOT_MET,
+        Code.WRONG_IDENTITY,
+        Code.WRONG_ISSUER,
+        Code.WRONG_KEY,
+        Code.WRONG_PREDICATE_TYPE,
+        Code.WRONG_SUBJECT,
+    }
+)
+_TITLE_BY_LACKING_EVIDENCE: Final = {
+    "signature": "Get trusted signatures",
+    "sbom": "Attest the missing SBOMs",
+    "provenance": "Attest the missing provenance",
+    "vulnerabilities": "Attest the missing scans",
+    "attestation": "Add the required attestations",
 }
 
 
@@ -81,34 +105,40 @@ def _remedy_steps(workloads: Sequence[ReportedWorkload]) -> Iterator[_WeightedSt
     """
     state_counts: dict[_Remedy, Counter[ReportState]] = defaultdict(Counter)
     namespace_counts: dict[_Remedy, Counter[str]] = defaultdict(Counter)
+    advice_counts: dict[_Remedy, Counter[str]] = defaultdict(Counter)
     for workload in workloads:
-        state_by_remedy: dict[_Remedy, ReportState] = {}
+        problem_by_remedy: dict[_Remedy, ImageProblem] = {}
         for image in workload.images:
             for problem in image.problems:
-                state_by_remedy.setdefault(_remedy_for(image, problem), problem.state)
-        for remedy, state in state_by_remedy.items():
-            state_counts[remedy][state] += 1
+                problem_by_remedy.setdefault(_remedy_for(image, problem), problem)
+        for remedy, problem in problem_by_remedy.items():
+            state_counts[remedy][problem.state] += 1
             namespace_counts[remedy][workload.namespace] += 1
+            advice_counts[remedy][remedy.advice or problem.next] += 1
 
     for remedy, counts in state_counts.items():
         weight = sum(count * _WEIGHTS[state] for state, count in counts.items())
         most_common_state, _ = counts.most_common(1)[0]
         affected_namespaces = [name for name, _ in namespace_counts[remedy].most_common() if name]
+        advice, advised = advice_counts[remedy].most_common(1)[0]
+        if advised < counts.total():
+            advice = f"for {advised} of them: {advice}"
         step = ImprovementStep(
-            remedy.title, remedy.advice, state=most_common_state, workloads=counts.total(), namespaces=affected_namespaces
+            remedy.title, advice, state=most_common_state, workloads=counts.total(), namespaces=affected_namespaces
         )
         yield _WeightedStep(weight, step)
 
 
 def _remedy_for(image: ReportedImage, problem: ImageProblem) -> _Remedy:
-    """Return the remedy for a problem: by its reason code if that is specific, or else by its kind of requirement.
-
-    `problem.next` is the problem's own advice. It is used if the result is unknown, or if neither table has a remedy.
-    """
+    """Return the remedy for a problem. The reason decides; the kind of requirement only names the evidence that lacks."""
     if problem.state == "Undecided":
         return _Remedy(f"Complete the checks for {image.registry}", problem.next)
-    standard_remedy = _REMEDY_BY_CODE.get(problem.code) or _REMEDY_BY_REQUIREMENT.get(problem.kind)
-    return standard_remedy or _Remedy(f"Resolve {problem.code}", problem.next)
+    if remedy := _REMEDY_BY_CODE.get(problem.code):
+        return remedy
+    title = _TITLE_BY_CODE.get(problem.code)
+    if problem.code in _LACKS_TRUSTED_EVIDENCE:
+        title = _TITLE_BY_LACKING_EVIDENCE.get(problem.kind)
+    return _Remedy(title or f"Resolve {problem.code}")
 
 
 def _enforcement_steps(policies: Sequence[ReportedPolicy]) -> Iterator[_WeightedStep]:

@@ -25,7 +25,7 @@ from controller.cli.commands.suggest.sources import find_sources
 from controller.cli.commands.suggest.stored_documents import StoredDocumentFinder
 from controller.cli.commands.suggest.survey import Survey
 from controller.cli.evaluation import running, session, workloads
-from controller.cli.inputs import flag_policy, options
+from controller.cli.inputs import flag_policy, left_out, options
 from controller.cli.inputs.files import file_errors
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output import json, progress, suggestion
@@ -104,7 +104,8 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
     """Read the workloads from files or from the cluster, inspect their images, and return the policies and the report."""
     keys = [key for path in arguments.key for key in flag_policy.read_keys(path)]
     paths = [*arguments.file, *arguments.filename]
-    cluster_policies = None
+    cluster_policies = webhook = None
+    omissions = []
     # The report names the setting `unmatchedImages` only if it comes from `--config` or the cluster, and not from defaults.
     has_settings = bool(arguments.config)
     if paths:
@@ -118,6 +119,10 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
             settings = cluster.settings
             has_settings = has_settings or cluster.has_settings
             cluster_policies = await _read_cluster_policies(cluster, input_workloads)
+            if cluster_policies is not None:
+                webhook = await cluster.enforcement(cluster_policies)
+                omissions += webhook.left_out(subject for item in input_workloads.items for subject in item.subjects)
+            omissions += [*cluster.left_out, *workloads.unconfirmed_images(input_workloads.items)]
     limits = settings.limits
     trusted_roots = [
         _name_by_content(root) for path in arguments.trusted_root for root in flag_policy.read_roots(path, limits)
@@ -136,9 +141,13 @@ async def _suggest(arguments: argparse.Namespace) -> Suggestion:
         # for. `report.suggestion` groups the images again, with the documents that were found.
         sources, _ = find_sources(images, arguments.signer)
         images = await StoredDocumentFinder(gate_session, command_roots, arguments.parallel).add_documents(images, sources)
-    enforcement = None if cluster_policies is None else enforcement_of(images, cluster_policies, settings, time.time())
+    enforcement = None
+    if cluster_policies is not None and webhook is not None:
+        enforcement = enforcement_of(images, cluster_policies, settings, webhook, time.time())
     context = report.SurveyContext(
-        gaps=input_workloads.gaps, unmatched=settings.unmatched_images if has_settings else None, enforcement=enforcement
+        left_out=left_out.in_order([*input_workloads.left_out, *omissions]),
+        unmatched=settings.unmatched_images if has_settings else None,
+        enforcement=enforcement,
     )
     document = report.suggestion(images, arguments.signer, context, limits)
     unknown_ids = set(arguments.signer) - {signer.id for signer in document.signers}

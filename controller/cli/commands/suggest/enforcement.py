@@ -6,6 +6,7 @@ several namespaces under different policies. Then the namespace with the weakest
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
@@ -17,6 +18,9 @@ from controller.gate.decision.matching import MatchedPolicies, match_policies
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import CompiledSignature
+
+if TYPE_CHECKING:
+    from controller.cli.cluster.enforcement import Enforcement
 
 
 class ClusterEnforcement(Struct, frozen=True):
@@ -34,14 +38,22 @@ class ClusterEnforcement(Struct, frozen=True):
 
 
 def enforcement_of(
-    images: Sequence[ObservedImage], policies: Snapshot, settings: Settings, now: float
-) -> ClusterEnforcement:
-    """Count the images by the demands of the policies at `now` (POSIX seconds)."""
+    images: Sequence[ObservedImage], policies: Snapshot, settings: Settings, webhook: "Enforcement", now: float
+) -> ClusterEnforcement | None:
+    """Count the images by the demands of the policies at `now` (POSIX seconds).
+
+    The result is None if it is unknown whether the webhook receives the Pods of an image that needs a signature.
+    """
     needing_signature = needing_several_signers = watching_new_signers = 0
     for image in images:
         matches_by_container = list(_match_containers(image, policies, settings, now))
         needed_signers = min(map(_needed_signers, matches_by_container), default=0)
         if needed_signers == 0:
+            continue
+        is_enforced = webhook.covers(subject for workload in image.workloads for subject in workload.subjects)
+        if is_enforced is None:
+            return None
+        if not is_enforced:
             continue
         needing_signature += 1
         if needed_signers > 1:

@@ -18,9 +18,11 @@ from controller.cli.commands.suggest.enforcement import ClusterEnforcement
 from controller.cli.commands.suggest.signers import SIGNATURE
 from controller.cli.commands.suggest.sources import ImageSource, find_sources
 from controller.cli.commands.suggest.survey import PROVENANCE, SBOM, ObservedImage
+from controller.cli.output import left_out
 from controller.policy.api.predicate_types import VULN
 from controller.report import suggestion_models as models
 from controller.report import unmatched_warning
+from controller.report.output_models import LeftOut
 
 # The advice for an image that could not be read, by the code of the error.
 _ADVICE_BY_CODE: Final = {
@@ -35,12 +37,12 @@ class SurveyContext(Struct, frozen=True):
     """The inputs of the report apart from the images.
 
     Attributes:
-        gaps: The workloads that could not be read.
+        left_out: Everything that was not read.
         unmatched: The setting `unmatchedImages`; None without settings.
         enforcement: The signatures that the cluster enforces; None if its policies were not read.
     """
 
-    gaps: Sequence[str]
+    left_out: Sequence[LeftOut]
     unmatched: Unmatched | None
     enforcement: ClusterEnforcement | None
 
@@ -60,7 +62,9 @@ def suggestion(
         except Invalid as error:
             open_repositories += [models.OpenRepository(name, why=str(error), signers=[]) for name in source.repositories]
     # `image.problem` is any failure to read an image. `image.undecided` means that another attempt may read more.
-    is_incomplete = bool(context.gaps) or any(image.undecided for image in images)
+    gaps = left_out.gaps(context.left_out)
+    has_all_workloads = not any(omission.what in {"Workloads", "CustomWorkload"} for omission in context.left_out)
+    is_incomplete = bool(gaps) or any(image.undecided for image in images)
     levels = _levels(images)
     fully_read = [image for image in images if not image.problem]
     unexpected = documented.unexpected_signers(images)
@@ -90,13 +94,14 @@ def suggestion(
         open_repositories=open_repositories,
         level=_last_complete_level(levels),
         levels=levels,
-        gaps=list(context.gaps),
+        gaps=gaps,
         yaml=policies.as_file(sources, warnings, confirmed_ids),
-        maturity=maturity.assess(images, context.enforcement, is_complete=not context.gaps),
+        maturity=maturity.assess(images, context.enforcement, is_complete=has_all_workloads),
         # `levels` counts an unread image as lacking everything. `steps` is the same list without the unread images.
         steps=_levels(fully_read) if fully_read else [],
         unexpected_signers=unexpected,
         unread=_group_unread_images(images),
+        left_out=list(context.left_out),
     )
 
 
