@@ -54,6 +54,8 @@
   test: tests/attacks/test_buildkit_source_replaced.py::test_a_commit_that_was_fetched_by_its_hash_has_no_ref
 - reason: A masked login made the address of a repository another address.
   test: tests/attacks/test_buildkit_source_replaced.py::test_a_login_is_no_part_of_the_address
+- reason: An installer with unsigned sectors at its end passed.
+  test: tests/interop/release/test_executables.py::test_unsigned_sectors_after_an_installer_are_refused
 - reason: The mirror Pod of a node was refused or pinned, which hid the static Pod or showed a digest that does not run.
   test: tests/integration/webhook/test_pod_updates.py::test_the_mirror_pod_of_a_node_is_admitted_and_not_pinned
 - reason: A replica was ready without its trusted root, and repeated a failed request only after 18 minutes.

@@ -9,6 +9,7 @@ is a stream. The hash covers the contents of the remaining streams, and optional
 
 import hashlib
 import io
+import re
 import struct
 import uuid
 from collections.abc import Callable, Iterator
@@ -24,6 +25,9 @@ _STREAM_TYPE: Final = 2  # the type of a directory entry
 # A DIFAT sector lists 127 FAT sectors, and each of them describes 128 sectors. This is for the smallest sectors, 512 bytes.
 _BYTES_PER_DIFAT_SECTOR: Final = 127 * 128 * 512
 _ZIP_END: Final = b"PK\x05\x06"  # starts the record that ends every ZIP archive
+_ZIP_END_LENGTH: Final = 22
+_ZIP_SEARCH_LENGTH: Final = _ZIP_END_LENGTH + 0xFFFF  # a comment of up to 65,535 bytes may follow that record
+_MAX_ZIP_ENDS: Final = 64  # each is searched in all streams
 
 
 def read(content: bytes) -> tuple[bytes, Callable[[str], bytes]]:
@@ -50,6 +54,7 @@ def read(content: bytes) -> tuple[bytes, Callable[[str], bytes]]:
             metadata = b"".join(_hashed_metadata(file.root, is_root=True))
     except (OSError, ValueError, IndexError, struct.error, RecursionError) as error:
         raise Refused(Code.MALFORMED, "the installer cannot be read", found=str(error)[:100]) from None
+    _check_no_unsigned_archive(content, streams)
 
     def hash_file(algorithm: str) -> bytes:
         if stored_metadata_hash is None:
@@ -62,22 +67,30 @@ def read(content: bytes) -> tuple[bytes, Callable[[str], bytes]]:
 
 
 def _check_layout(file: Any, content: bytes) -> None:
-    """Refuse an installer with an appended ZIP archive or a partial last sector, or whose streams exceed its size.
-
-    Other unused whole sectors at the end of the file are accepted.
-    """
+    """Refuse an installer with data after its last used sector, or whose streams exceed its size."""
     import olefile  # noqa: PLC0415 - an extra
 
-    # The hash does not cover data after the last used sector. A ZIP archive there would run as a signed JAR (CVE-2020-1464).
+    # The hash does not cover data after the last used sector. Only whole sectors of zeros may follow it.
     last_sector = max(index for index, next_sector in enumerate(file.fat) if next_sector != olefile.FREESECT)
     sector_count = last_sector + 1
     end_of_sectors = (1 + sector_count) * file.sectorsize  # the header has the size of a sector, and lies before sector 0
     has_partial_sector = len(content) % file.sectorsize != 0
-    if has_partial_sector or _ZIP_END in content[end_of_sectors:]:
+    if has_partial_sector or content[end_of_sectors:].strip(b"\0"):
         raise Refused(Code.MALFORMED, "unsigned data follows the installer")
     # Streams that share sectors could make a small file take a lot of memory.
     if sum(entry.size for entry in file.direntries if entry and entry.entry_type == _STREAM_TYPE) > len(content):
         raise Refused(Code.MALFORMED, "the streams of the installer are longer than the file")
+
+
+def _check_no_unsigned_archive(content: bytes, signed_streams: bytes) -> None:
+    """Refuse an installer that ends in a ZIP archive outside its streams. It would run as a signed JAR (CVE-2020-1464).
+
+    The allocation table is not signed, so such an archive may lie in sectors that are marked as used.
+    """
+    tail = content[-_ZIP_SEARCH_LENGTH:]
+    records = {tail[match.start() : match.start() + _ZIP_END_LENGTH] for match in re.finditer(_ZIP_END, tail)}
+    if len(records) > _MAX_ZIP_ENDS or any(record not in signed_streams for record in records):
+        raise Refused(Code.MALFORMED, "the installer ends in a ZIP archive that is not signed")
 
 
 def _hashed_children(storage: Any, *, is_root: bool) -> list[Any]:

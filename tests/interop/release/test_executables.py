@@ -54,6 +54,26 @@ def test_signature_chain_and_publisher_are_verified(tmp_path: Path, name: str, f
     assert outcome_of(f"{signed} {TRUST}") == "WrongDigest"
 
 
+def test_unsigned_sectors_after_an_installer_are_refused() -> None:
+    content = Path(sign(build("a.msi"))).read_bytes()
+    Path("a.msi").write_bytes(content + bytes(512))
+    assert outcome_of(f"a.msi {TRUST}") == "Pass"
+    Path("a.msi").write_bytes(content + b"appended".ljust(512))
+    assert outcome_of(f"a.msi {TRUST}") == "Malformed"
+    # The allocation table is not signed, and can mark the appended sector as the end of a chain.
+    with_archive = bytearray(content + b"PK\5\6".ljust(512, b"\0"))
+    (table_sector,) = struct.unpack_from("<I", content, 76)
+    struct.pack_into("<I", with_archive, 512 * (1 + table_sector) + 4 * (len(content) // 512 - 1), 0xFFFFFFFE)
+    Path("a.msi").write_bytes(with_archive)
+    assert "ZIP archive" in refusal_text(f"a.msi {TRUST}")
+
+
+def test_an_archive_in_a_signed_stream_of_an_installer_passes() -> None:
+    Path("payload").write_bytes(b"original" * 1000 + b"PK\5\6".ljust(22, b"\0"))
+    tool("msibuild a.msi -a payload payload -s Shop")
+    assert outcome_of(f"{sign('a.msi')} {TRUST}") == "Pass"
+
+
 def test_data_inside_the_certificate_table_is_refused() -> None:
     content = bytearray(Path(sign(build("a.exe"))).read_bytes() + b"appended")
     start, size = struct.unpack_from("<II", content, 232)
