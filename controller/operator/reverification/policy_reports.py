@@ -29,10 +29,13 @@ _RESULT_BYTES: Final = MIB
 _TIMESTAMP_BYTES: Final = 48
 """Bytes reserved for the timestamp of each result."""
 _RETRY: Final = 30.0
-"""Seconds before a failed read of the APIs or reports, or a failed deletion of obsolete reports, is repeated."""
+"""Seconds before a failed read, write or deletion of reports is repeated."""
 _WORST_FIRST: Final = ("fail", "error", "warn", "pass")
 _UNKNOWN_HASH: Final = ""
-"""Stands for a report that was already in the cluster. It equals no real hash, so the report is rewritten or deleted."""
+"""Stands for a report that was already in the cluster, or whose write has failed, perhaps after it took effect.
+
+It equals no real hash, so the report is rewritten or deleted.
+"""
 _LOG: Final = logging.getLogger("sigward.reports")
 
 
@@ -68,6 +71,8 @@ class Reports:
         self._written_hashes: dict[str, str] = {}  # the hash of the report, by namespace
         self._obsolete_apis: tuple[ApiResource, ...] = ()  # installed but not in use; they may have old reports
         self._delete_obsolete_at = 0.0  # monotonic seconds
+        self._failed: set[str] = set()  # namespaces whose report could not be written
+        self._retry_at = 0.0  # monotonic seconds
         # `update` collects work in the next two attributes and sets `_woken`. `run` takes the work, and resets all three.
         self._all_changed = False  # whether the reports of all namespaces are due
         self._changed: set[str] = set()  # namespaces whose report is due
@@ -83,6 +88,8 @@ class Reports:
         """Write reports until cancelled. Re-verification does not wait for them, and continues if they cannot be written."""
         while True:
             await self._wait_for_work()
+            if self._failed and time.monotonic() >= self._retry_at:
+                self._changed, self._failed = self._changed | self._failed, set()
             self._woken.clear()
             namespaces = None if self._all_changed else self._changed
             self._all_changed, self._changed = False, set()
@@ -97,10 +104,11 @@ class Reports:
                 await self._delete_obsolete()
 
     async def _wait_for_work(self) -> None:
-        """Wait until `update` is called, or the deletion of obsolete reports is due."""
-        timeout = None
+        """Wait until `update` is called, or a failed write or the deletion of obsolete reports is due."""
+        due_times = [self._retry_at] if self._failed else []
         if self._obsolete_apis:
-            timeout = max(self._delete_obsolete_at - time.monotonic(), 0.0)
+            due_times.append(self._delete_obsolete_at)
+        timeout = max(min(due_times) - time.monotonic(), 0.0) if due_times else None
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout):
                 await self._woken.wait()
@@ -133,6 +141,10 @@ class Reports:
                 continue
             except SigwardError as error:
                 _LOG.warning("the report of namespace %s: %s", namespace, error.reason)
+                self._written_hashes[namespace] = _UNKNOWN_HASH
+                if not self._failed:
+                    self._retry_at = time.monotonic() + _RETRY
+                self._failed.add(namespace)
 
     async def _installed_apis(self) -> list[ApiResource]:
         """Return the report APIs that the cluster serves, the preferred API first."""

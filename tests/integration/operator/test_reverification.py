@@ -357,6 +357,27 @@ class TestReports:
             del api.faults[REPORTS]
             await until(lambda: api.all(REPORTS))
 
+    async def test_a_failed_write_of_a_report_is_repeated_before_the_next_round(
+        self,
+        api: ApiServer,
+        tmp_path: Path,
+        images: ImageBuilder,
+        settings: Settings,
+        monkeypatch: pytest.MonkeyPatch,
+        caplog: pytest.LogCaptureFixture,
+    ) -> None:
+        monkeypatch.setattr("controller.operator.reverification.policy_reports._RETRY", 0.2)
+        first, second = (str(images.image("shop/bad", tag, content=tag.encode()).reference) for tag in "12")
+        api.put("pods", running_pod("a-1", first, owner="a"))
+        api.put(CTP, CORP)
+        async with operating(api, tmp_path, settings):
+            await until(lambda: api.all(REPORTS))
+            api.faults[REPORTS] = 503
+            api.put("pods", running_pod("b-1", second, owner="b"))
+            await until(lambda: caplog.text.count("the report of namespace shop") > 1)
+            del api.faults[REPORTS]
+            await until(lambda: [each["summary"]["fail"] for each in api.all(REPORTS)] == [2])
+
     async def test_a_report_lists_failures_first_up_to_its_limit(
         self, api: ApiServer, tmp_path: Path, images: ImageBuilder, signed: Image, registry: EmbeddedRegistry
     ) -> None:
