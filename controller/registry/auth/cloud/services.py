@@ -52,6 +52,9 @@ class _NoAnswer(NamedTuple):
     reason: str
 
 
+_NO_ANSWER_IN_TIME: Final = _NoAnswer("no answer in time; a NetworkPolicy or firewall must allow this address")
+
+
 class IdentityServices:
     """Sends requests to identity and key services, on connections that are separate from the connections to registries."""
 
@@ -111,7 +114,7 @@ class IdentityServices:
         limits = self._limits
         proxy = None if local else self._proxies.proxy_for(url)
         # The outcome of the last attempt that has ended. This value remains if the time runs out during the first attempt.
-        answer: Answer | _NoAnswer = _NoAnswer("no answer in time; a NetworkPolicy or firewall must allow this address")
+        answer: Answer | _NoAnswer = _NO_ANSWER_IN_TIME
         # A lookup is an operation with one deadline for all its requests, such as fetching an image's signatures. If a
         # lookup needs this request, its deadline applies. Otherwise a new lookup starts, with `cloud_login_timeout`.
         with current_lookup(limits.cloud_login_timeout) as lookup, suppress(TimeoutError):
@@ -156,8 +159,8 @@ class IdentityServices:
                 "POST" if body else "GET", url, headers=headers, data=body, proxy=proxy, ssl=tls, allow_redirects=False
             ) as response:
                 return Answer(response.status, response.headers, await read_body(response, max_bytes), url)
-        except TimeoutError:  # ends the attempts in `ask`; if it were caught as an `OSError` below, `ask` would retry
-            raise
+        except TimeoutError:  # of the connection; the deadline in `ask` arrives here as a cancellation
+            return _NO_ANSWER_IN_TIME
         except ClientHttpProxyError as error:
             return _NoAnswer(f"HTTP {error.status} from the proxy")
         except OSError as error:
