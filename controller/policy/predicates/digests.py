@@ -5,19 +5,18 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 _SHA256: Final = re.compile(r"[0-9a-f]{64}", re.ASCII)
+_SHA256_DIGEST: Final = re.compile(rf"sha256(?::|__)({_SHA256.pattern})", re.ASCII)
 _IMAGE_PURL_PREFIXES: Final = ("pkg:oci/", "pkg:docker/")
 _SHA256_NAMES: Final = frozenset({"sha256", "sha-256"})
 
 
 def sha256_in_text(value: Any) -> str:
-    """Return the hex digits of `sha256:…` or `…@sha256:…`, or an empty text for any other value."""
-    if not isinstance(value, str):
-        return ""
-    digest = value.strip().rpartition("@")[2].lower()
-    if not digest.startswith("sha256:"):
-        return ""
-    digits = digest.removeprefix("sha256:")
-    return digits if _SHA256.fullmatch(digits) else ""
+    """Return the hex digits of `sha256:…` or `…@sha256:…`, or an empty text for any other value.
+
+    JFrog Xray writes `sha256__…`, the name of the image's folder in Artifactory.
+    """
+    match = _SHA256_DIGEST.fullmatch(value.strip().rpartition("@")[2].lower()) if isinstance(value, str) else None
+    return match[1] if match else ""
 
 
 def sha256_in_purl(value: Any) -> str:

@@ -19,11 +19,12 @@ NO_LICENSE_VALUES: Final = frozenset({"", "none", "noassertion", "unknown"})
 _MAX_NAME_LENGTH: Final = 200
 _DIGIT: Final = re.compile(r"\d")
 _REFERS_TO_TEXT: Final = (
+    r"unknown - see url|"
     r"licence text|see (?:license|url)\b(?! in ).*|(?:view )?licen[cs]e(?:\.(?:txt|md|html?))?|sha256:[0-9a-f]+|<<external>>"
     r"|(?:declared|concluded) license (?:of|file:) .*|license ::(?: osi approved| dfsg approved)?"
 )
 _REFERRING: Final = re.compile(_REFERS_TO_TEXT, re.IGNORECASE | re.DOTALL)
-"""Names that only refer to a licence or its text, as cyclonedx-py, NuGet, OSGi and Syft write them."""
+"""Names that only refer to a licence or its text, as cyclonedx-py, CycloneDX for .NET, NuGet, OSGi and Syft write them."""
 _PLACEHOLDER: Final = re.compile(
     rf"{_REFERS_TO_TEXT}|see license in .*|unknown\b.*|custom|other|licenseref-.*", re.IGNORECASE | re.DOTALL
 )
