@@ -18,10 +18,11 @@ from controller.policy.cel.syntax_tree import CallNode, Literal, Loop, Name, Nod
 from controller.policy.cel.values import EvaluationError, type_name
 
 if TYPE_CHECKING:
-    from controller.policy.cel import checker, evaluation
+    from controller.policy.cel import checker, constants, evaluation
 else:
     # Imported at their first use, because many installations have no policy with an expression.
     checker = on_demand.module("controller.policy.cel.checker")
+    constants = on_demand.module("controller.policy.cel.constants")
     evaluation = on_demand.module("controller.policy.cel.evaluation")
 
 
@@ -41,11 +42,13 @@ class CompiledExpression:
         text: The expression as written in the policy.
         paths: The variables that it reads, together with the fields that it selects from them; see `Path`.
         steps: The number of its operations.
+        failing_constants: Its conversions that always fail.
     """
 
     text: str
     paths: tuple[Path, ...]
     steps: int
+    failing_constants: "tuple[constants.FailingConstant, ...]"
     _evaluate: "evaluation.Evaluator"
 
     @property
@@ -128,7 +131,7 @@ def _compile(text: str, field: str, variable_types: Mapping[str, str], limits: L
     if steps > limits.expression_steps:
         raise Invalid(Code.INVALID_POLICY, "is too long", field=field, expected=f"at most {limits.expression_steps} steps")
     distinct_paths = tuple(dict.fromkeys(_find_paths(node, loop_variables=frozenset())))
-    return CompiledExpression(text, distinct_paths, steps, evaluate)
+    return CompiledExpression(text, distinct_paths, steps, tuple(constants.failing_constants(node, limits)), evaluate)
 
 
 def _refuse_unprintable(text: str, field: str) -> None:

@@ -20,7 +20,16 @@ from controller.policy.api.resources import TrustPolicyResource
 from controller.policy.compile import Roots, check_root, compile_policy
 from controller.policy.compile.exceptions import compile_exception
 from controller.policy.compile.references import ObjectRef, references_of
-from controller.policy.lint import authorities, conflicts, copies, image_conditions, matching, requirements, trust_roots
+from controller.policy.lint import (
+    authorities,
+    conflicts,
+    copies,
+    expressions,
+    image_conditions,
+    matching,
+    requirements,
+    trust_roots,
+)
 from controller.policy.lint.finding import RULES, LintedPolicy, LintFinding, LintRule, LintSeverity, finding
 from controller.policy.lint.neighbours import Neighbours
 
@@ -87,6 +96,7 @@ def _check_documents(
         yield from copies.check(policy, policies, remap)
         yield from authorities.check(policy, now, soon)
         yield from requirements.check(policy, now)
+        yield from expressions.check(policy, limits)
         yield from image_conditions.check(policy, limits)
     yield from conflicts.check(policies, neighbours, documents)
     for document in documents:

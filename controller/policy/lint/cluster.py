@@ -25,6 +25,7 @@ from controller.policy.lint import (
     authorities,
     conflicts,
     copies,
+    expressions,
     image_conditions,
     matching,
     requirements,
@@ -146,6 +147,7 @@ class ClusterLint:
         yield from matching.check(policy, [policy, *other_policies])
         yield from requirements.check(policy, now)
         yield from authorities.check(policy, now, self._soon)
+        yield from expressions.check(policy, self._limits)
         yield from image_conditions.check(policy, self._limits)
         yield from copies.check(policy, [policy, *other_policies], self._remap)
         yield from conflicts.check_policy(policy, other_policies)

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from controller.policy.api.files import TRUST_ROOT, Document
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
+from controller.policy.compile.effect import Effect
 from controller.policy.lint import revocations, wildcards
 from controller.policy.lint.finding import LintedPolicy, LintFinding, finding
 from controller.policy.lint.neighbours import Neighbours
@@ -155,9 +156,7 @@ def _check_disjoint_digests(compared: LintedPolicy, reported: LintedPolicy) -> I
 def _check_allow_unsigned(lenient: LintedPolicy, strict: LintedPolicy) -> Iterator[LintFinding]:
     """Report `unsafeAllowUnsigned` in `lenient` if `strict` denies the same images without a signature or attestation."""
     for index, requirement in enumerate(lenient.spec.require or ()):
-        # A policy without `require` asks for a signature by its only authority.
-        needs_evidence = strict.spec.require is None or any(map(requires_evidence, strict.spec.require))
-        denies_unsigned = needs_evidence and strict.enforces
+        denies_unsigned = any(requires_evidence(compiled, Effect.DENY) for compiled in strict.compiled.requirements)
         if requirement.unsafe_allow_unsigned and denies_unsigned and not _either_excludes_the_other(lenient, strict):
             field = f"spec.require[{index}].unsafeAllowUnsigned"
             yield lenient.finding("still-demanded", field, f"policy {strict.compiled.id}")

@@ -355,6 +355,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "this policy",
             "add a signature requirement, unless another policy has one for all these images",
         ),
+        "constant-never-converts": LintRule(
+            _WARNING,
+            "the text can never be converted, so the expression fails wherever it needs this value",
+            "correct the text; a duration in CEL has no unit above h",
+        ),
         "root-user-passes": LintRule(
             _WARNING,
             "these values of config.user pass, and run the container as root",

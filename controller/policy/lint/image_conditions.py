@@ -87,10 +87,11 @@ def _check_config_without_signer(policy: LintedPolicy) -> Iterator[LintFinding]:
     requirements = policy.spec.require or ()
     if not policy.compiled.is_cluster:
         return
-    if any(requires_evidence(requirement) or requirement.digests for requirement in requirements):
+    if any(requirement.digests for requirement in requirements):
         return
+    compiled = policy.compiled.requirements
     for index, requirement in enumerate(requirements):
-        if requirement.config:
+        if requirement.config and not any(requires_evidence(other, compiled[index].ceiling) for other in compiled):
             yield policy.finding("config-without-signature", f"spec.require[{index}].config")
             return
 

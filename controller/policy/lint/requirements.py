@@ -14,7 +14,8 @@ from controller.policy.api.field_types import OnFinding, Select
 from controller.policy.api.predicate_types import ALIASES, OPENVEX, matches_type
 from controller.policy.api.requirements import Requirement
 from controller.policy.api.rules import ATTESTATION_KINDS
-from controller.policy.compile.requirements import CompiledSignature
+from controller.policy.compile.effect import Effect
+from controller.policy.compile.requirements import CompiledAttestation, CompiledRequirement, CompiledSignature
 from controller.policy.lint import revocations
 from controller.policy.lint.finding import MAX_FOUND_LENGTH, RULES, LintedPolicy, LintFinding, LintSeverity
 from controller.policy.lint.patterns import overlap
@@ -270,6 +271,7 @@ def _check_revoked_keys(policy: LintedPolicy) -> Iterator[LintFinding]:
                 yield policy.finding("key-revoked", f"spec.authorities[{index}]", f"SHA256:{key.sha256[:12]}…")
 
 
-def requires_evidence(requirement: Requirement) -> bool:
-    """Whether the requirement asks for a signature or an attestation. `onMissing` is not considered."""
-    return bool(requirement.signature or any(getattr(requirement, name) for name in ATTESTATION_KINDS))
+def requires_evidence(requirement: CompiledRequirement, ceiling: Effect) -> bool:
+    """Whether the requirement denies an image without signatures and attestations, in a mode of at least `ceiling`."""
+    asks_for_evidence = isinstance(requirement.rule, CompiledSignature | CompiledAttestation)
+    return asks_for_evidence and requirement.enforced_missing is Effect.DENY and requirement.ceiling >= ceiling

@@ -165,6 +165,8 @@ CASES: list[tuple[str, Documents, Documents]] = [
     ("keeps-tag", corp(unsafeKeepTag={"reason": "preloaded"}), corp()),
     ("allow-unsigned-lifts-nothing", require(SIGNED, UNSIGNED), require(SIGNED)),
     ("still-demanded", [LENIENT, corp()], [LENIENT, match(excludeImages=["registry.example.com/vendor/**"])]),
+    ("still-demanded", [LENIENT, built(onMissing="Deny")], [LENIENT, built(onMissing="Warn")]),
+    ("still-demanded", [LENIENT, require(SIGNED)], [LENIENT, require({**SIGNED, "mode": "Warn"})]),
     ("missing-passes", built(onMissing="Ignore"), built(onMissing="Deny")),
     ("missing-warns", require({"name": "bill", "sbom": {}}), require({"name": "bill", "sbom": {}, "onMissing": "Deny"})),
     ("unrecognized-licenses-pass", require({"name": "bill", "sbom": {"licenses": {"deny": ["GPL-*"]}}}),
@@ -334,6 +336,25 @@ CASES += [
     ("min-age-never-proved", conditioned(minAge="72h"), conditioned({**ONE, "trustRoot": "public-good"}, minAge="72h")),
     ("name-often-unsigned", conditioned(signedName="Repository"), conditioned()),
     ("config-without-signature", require(NUMERIC_USER), require(NUMERIC_USER, SIGNED)),
+    (
+        "config-without-signature",
+        require(NUMERIC_USER, {"name": "bill", "sbom": {}}),
+        require(NUMERIC_USER, {"name": "bill", "sbom": {}, "onMissing": "Deny"}),
+    ),
+    (
+        "constant-never-converts",
+        match(matchConditions=[{"name": "large", "expression": "int('1e3') > size(image.tag)"}]),
+        match(matchConditions=[{"name": "large", "expression": "int('1000') > size(image.tag)"}]),
+    ),
+    (
+        "constant-never-converts",
+        require(
+            SIGNED, {"name": "new", "config": {"validations": [{"expression": "now - config.created < duration('7d')"}]}}
+        ),
+        require(
+            SIGNED, {"name": "new", "config": {"validations": [{"expression": "now - config.created < duration('7h')"}]}}
+        ),
+    ),
     (
         "root-user-passes",
         require(configured("config.user != 'root'"), SIGNED),

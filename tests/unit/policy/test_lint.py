@@ -200,7 +200,6 @@ def test_findings_have_a_place_and_are_sorted_by_severity() -> None:
     assert [one.severity for one in reported] == [
         LintSeverity.ERROR,
         LintSeverity.WARNING,
-        LintSeverity.WARNING,
         LintSeverity.INFO,
     ]
     assert reported[0] == LintFinding(
