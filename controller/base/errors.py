@@ -151,6 +151,8 @@ class Trait(Enum):
     """An SBOM is empty."""
     ONLY_IMAGES = auto()
     """An SBOM lists the images of an index, and not their software."""
+    REPLACEABLE = auto()
+    """A warning that does not apply if other evidence passes without it, such as a later scan with a newer database."""
     NO_LISTING = auto()
     """An answer is no listing of referrers at all, such as a web page."""
     LONGER_THAN_SIGNATURE = auto()

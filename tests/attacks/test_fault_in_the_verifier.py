@@ -207,6 +207,24 @@ async def test_a_stored_document_needs_a_confirmed_signature_of_its_manifest(sho
         assert (await sigward("verify", image.reference, *flags, "--second-opinion")).code == code
 
 
+@pytest.mark.parametrize("select", ["All", "Newest"])
+async def test_one_confirmed_signature_of_a_manifest_is_enough_for_its_document(shop: Images, select: str) -> None:
+    require = [{"name": "sbom", "attestation": {"predicateType": SPDX, "storedAs": ["SignedManifest"], "select": select}}]
+    flags = (*shop.flags(policy(authorities=[trusting()], require=require)), "--second-opinion")
+
+    def store(content: bytes, *shapes: str) -> None:
+        stored = Signer(shop.registry).refer(shop.valid, "application/spdx+json", content, {})
+        for shape in shapes:
+            holder = Image(shop.valid.repository, stored.digest, stored.media_type, len(stored.content))
+            SHAPES[shape](shop.registry, holder, SIGSTORE, SIGSTORE.holder())
+
+    store(b'{"spdxVersion": "SPDX-2.3"}', "bundle, Rekor 1", "cosign 2, annotations")
+    assert (await sigward("verify", shop.valid.reference, *flags)).code == 0
+    store(b'{"spdxVersion": "SPDX-2.2"}', "cosign 2, annotations")
+    ran = await sigward("verify", shop.valid.reference, *flags, "-o", "json")
+    assert (ran.code, UNSUPPORTED in ran.out) == (1, True)
+
+
 async def test_a_required_opinion_without_the_library_is_an_error(shop: Images, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("controller.verify.second_opinion.opinions._is_installed", lambda: False)
     ran = await sigward("verify", shop.valid.reference, *shop.flags(), "--second-opinion")

@@ -56,6 +56,12 @@
   test: tests/attacks/test_buildkit_source_replaced.py::test_a_login_is_no_part_of_the_address
 - reason: An installer with unsigned sectors at its end passed.
   test: tests/interop/release/test_executables.py::test_unsigned_sectors_after_an_installer_are_refused
+- reason: A new scan with an old database passed without a word.
+  test: tests/integration/gate/test_passes_with_a_warning.py::test_a_database_gets_a_warning_after_max_age_and_five_days
+- reason: A keyless signature without a proven time passed without a word, and was refused ten minutes later.
+  test: tests/integration/gate/test_passes_with_a_warning.py::test_a_signature_that_ends_with_its_certificate_gets_a_warning
+- reason: A signature in a form that sigstore-python does not read failed a document whose manifest has a confirmed one, too.
+  test: tests/attacks/test_fault_in_the_verifier.py::test_one_confirmed_signature_of_a_manifest_is_enough_for_its_document
 - reason: The mirror Pod of a node was refused or pinned, which hid the static Pod or showed a digest that does not run.
   test: tests/integration/webhook/test_pod_updates.py::test_the_mirror_pod_of_a_node_is_admitted_and_not_pinned
 - reason: A replica was ready without its trusted root, and repeated a failed request only after 18 minutes.

@@ -27,6 +27,7 @@ from controller.gate.decision.signature_conditions import (
     is_signature,
     old_enough_from,
 )
+from controller.gate.decision.statement_selection import has_replaceable_warning
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledAuthority, CompiledSignature
 from controller.policy.quorum import matched_authorities, roles_met, unify_signers
@@ -96,7 +97,8 @@ def evaluate_signature(
     if matching is not None:
         matched_signatures = []  # one signature for every authority in the matching
         for position, signer_id in matching.items():
-            by_signer = {quorum.canonical_ids[fact.signer.id]: fact for fact in valid_by_authority[position]}
+            best_last = sorted(valid_by_authority[position], key=has_replaceable_warning, reverse=True)
+            by_signer = {quorum.canonical_ids[fact.signer.id]: fact for fact in best_last}
             matched_signatures.append(by_signer[signer_id])
         valid_signatures = [fact for facts in valid_by_authority for fact in facts]
         return Evaluation(

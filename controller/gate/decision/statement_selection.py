@@ -22,6 +22,7 @@ from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 NO_PROVEN_TIME: Final = Reason(Code.TIME_NOT_PROVEN, "nothing proves which is the newest", expected="a proven time of each")
 _COMPONENTS_UNKNOWN: Final = frozenset({Code.SBOM_INCOMPLETE, Code.LIMIT_EXCEEDED})
 """The problems of an SBOM whose components could not all be checked."""
+_OPINION_CODES: Final = frozenset({Code.OPINION_DISAGREES, Code.OPINION_UNSUPPORTED})
 
 
 class Selection(Struct, frozen=True):
@@ -47,6 +48,7 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
     An SBOM tool that was pointed at the wrong target writes an empty SBOM, which passes. So an empty SBOM never outvotes or
     replaces an SBOM with a problem in its components, such as a denied package.
     """
+    facts = sorted(_confirm_by_other_signatures(facts), key=has_replaceable_warning)
     is_sbom = isinstance(rule, CompiledSbom)
     match rule.select:
         case Select.ANY:
@@ -64,6 +66,33 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
             return newest
         case _:
             assert_never(rule.select)
+
+
+def has_replaceable_warning(fact: Verified) -> bool:
+    """Whether a fact passes with a warning that other passing evidence makes needless."""
+    return fact.problem is None and any(warning.trait is Trait.REPLACEABLE for warning in fact.warnings)
+
+
+def _confirm_by_other_signatures(facts: Sequence[Verified]) -> list[Verified]:
+    """Let a stored document pass if the second opinion confirms any signature of its signer on its index or manifest.
+
+    Such a document has a fact for each signature. An unconfirmed signature may be forged, so it never makes the document
+    newer.
+    """
+
+    def document_and_signer(fact: Verified) -> tuple[object, ...]:
+        return fact.holder, fact.digest, fact.predicate_type, fact.payload_sha256, fact.signer.id
+
+    passing = {document_and_signer(fact): fact for fact in facts if fact.holder and fact.problem is None}
+    confirmed_facts = []
+    for fact in facts:
+        lacks_only_opinion = fact.problem is not None and fact.problem.code in _OPINION_CODES
+        if lacks_only_opinion and (confirmed := passing.get(document_and_signer(fact))):
+            earlier = min(fact, confirmed, key=lambda twin: -math.inf if twin.signed_at is None else twin.signed_at)
+            confirmed_facts.append(replace(confirmed, signed_at=earlier.signed_at))
+        else:
+            confirmed_facts.append(fact)
+    return confirmed_facts
 
 
 def _only_empty_sboms_pass(sboms: Sequence[Verified]) -> bool:

@@ -167,7 +167,7 @@ def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: Requir
         fail_on=ScanSeverity[rule.fail_on.name],
         only_fixable=rule.only_fixable,
         ignored=ignored_until,  # a plain dict, because the rule is pickled for the worker process
-        requires_time=rule.max_age is not None,
+        max_age=rule.max_age,
         max_findings=limits.scan_vulnerabilities,
         max_blocking_findings=limits.vulnerabilities_kept,
     )

@@ -41,6 +41,7 @@ class ReadResult(Struct, frozen=True):
         warnings: Reasons that are shown although the statement passes.
         note: A remark for the output of `sigward explain`.
         platform_digests: The SHA-256 digests (hex) that tell for which platform of an index the document was made.
+        database_built: When the database of a scan was built (POSIX seconds), if the scan says so.
     """
 
     problem: Reason | None = None
@@ -51,3 +52,4 @@ class ReadResult(Struct, frozen=True):
     warnings: tuple[Reason, ...] = ()
     note: str = ""
     platform_digests: frozenset[str] = frozenset()
+    database_built: float | None = None

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Reason, Refused, Undecided, merge_refusals
+from controller.base.errors import Code, Invalid, Reason, Refused, Trait, Undecided, merge_refusals
 from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
 from controller.base.model.evidence import Content, Envelope, Evidence, Format, MessageSignature, SimpleSigning
@@ -174,6 +174,10 @@ class KeylessAuthority:
         if matched_identity.matches_any_subject:
             message = "insecureAnySubject trusts every user who can get a token of the issuer"
             warnings = (Reason(Code.ANY_SUBJECT, message, found=certified.name.value[:200]),)
+        # Checks at a proven time hold forever. Checks at `now` hold until the first certificate, CA or log expires.
+        valid_until = float("inf") if verified_proofs.times else validity.earliest_end(trusted_chain.periods)
+        if not verified_proofs.times:
+            warnings += (_expiry_warning(valid_until),)
 
         # 6. Content.
         content = signed_content.read_for_signer(evidence.content, digest, limits)
@@ -195,8 +199,7 @@ class KeylessAuthority:
                 signer,
                 depends_on=trusted_chain.depends_on,
                 signed_at=validity.earliest(verified_proofs.times),
-                # Checks at a proven time hold forever. Checks at `now` hold until the first certificate, CA or log expires.
-                valid_until=float("inf") if verified_proofs.times else validity.earliest_end(trusted_chain.periods),
+                valid_until=valid_until,
                 warnings=warnings,
             )
         except UnreadableStatement as error:
@@ -251,6 +254,13 @@ class KeylessAuthority:
         _check_validity(verified_proofs, now, log_periods)
         depends_on = certificate_chain.revocable_ids(chain) | verified_proofs.depends_on | proofs.revocable_ids(logs)
         return _TrustedChain(chain, (*periods, *log_periods), depends_on)
+
+
+def _expiry_warning(valid_until: float) -> Reason:
+    """Return the warning for a signature without a proven time, which counts only while its certificate is valid."""
+    message = f"the signature counts only until {validity.format_time(valid_until)}, because nothing proves its time"
+    advice = "sign again with a timestamp or a log entry, so that the signature outlasts its certificate"
+    return Reason(Code.TIME_NOT_PROVEN, message, advice=advice, trait=Trait.REPLACEABLE)
 
 
 def _refuse_root_in_bundle(certificates: Sequence[Certificate]) -> None:

@@ -49,6 +49,7 @@ class Case:
     """An image with the evidence from `attach`, evaluated with `policies`.
 
     `turns` are the seconds after `start` at which the verdict changes. The first verdict is a denial unless `begins`.
+    `admitted` is the verdict that alternates with it.
     """
 
     attach: Attach
@@ -56,6 +57,7 @@ class Case:
     turns: Sequence[float]
     begins: bool = False
     start: float = START
+    admitted: Verdict = Verdict.ALLOW
 
 
 def _by(*authorities: Any, **fields: Any) -> tuple[dict[str, Any], ...]:
@@ -144,7 +146,7 @@ CASES: Final[Mapping[str, Case]] = {
     "key, stamped in the future": Case(_stamped(START + SOON), _by(_within(None, None, **UNDER_A_ROOT)), (SOON - SKEW,)),
     "keyless, signed in the future": Case(_keyless("bundle, Rekor 1"), _by(trusting()), (SOON + 1 - SKEW,), start=T0 - SOON),
     "keyless, no time proved": Case(
-        _unlogged, _by({**trusting(), "transparencyLog": "Optional"}), (SOON, LATE), start=T0 - SOON
+        _unlogged, _by({**trusting(), "transparencyLog": "Optional"}), (SOON, LATE), start=T0 - SOON, admitted=Verdict.WARN
     ),
     "company certificate": Case(_certified(_BRIEF), _by(_company()), (SOON, LATE), start=NOW),
     "company certificate, only reported": Case(
@@ -209,7 +211,7 @@ async def test_cached_verdicts_equal_those_of_a_new_process(
                 async with RunningGate(settings, Clock(warm.clock.now)) as fresh:
                     expected = _seen(await fresh.evaluate(image.reference, policies))
                 allowed ^= since > 0
-                assert (expected[0] is Verdict.ALLOW) is allowed, (turn, since, expected)
+                assert (expected[0] is case.admitted) is allowed, (turn, since, expected)
                 assert _seen(await warm.evaluate(image.reference, policies)) == expected, (turn, since)
 
 

@@ -17,6 +17,7 @@ from typing import Any, ClassVar, Final
 from msgspec import Struct
 
 from controller.base.errors import Code, Invalid, Reason
+from controller.base.model.validity import format_time
 from controller.base.model.verified import Signer
 from controller.base.settings import Limits
 from controller.base.structs import replace
@@ -136,7 +137,7 @@ class VulnerabilityQuery(PredicateQuery):
             fail_on=ScanSeverity.NONE,
             only_fixable=False,
             ignored={},
-            requires_time=False,
+            max_age=None,
             max_findings=max_findings,
             max_blocking_findings=max_findings,
         )
@@ -153,6 +154,10 @@ class VulnerabilityQuery(PredicateQuery):
             scan_year = datetime.fromtimestamp(result.created, UTC).year
             if problem is None and scan_year < self._latest_cve_year:
                 problem = inconclusive_reason(f"the scan is of {scan_year}, and older than the vulnerability")
+        if problem is None and result.database_built is not None:
+            built = format_time(result.database_built)[:10]
+            if int(built[:4]) < self._latest_cve_year:
+                problem = inconclusive_reason(f"the scanner's database is of {built}, and older than the vulnerability")
         return replace(result, problem=problem, content=(QueryAnswer(hits, note, scanned_at=result.created),))
 
     def _matches(self, finding: ScanFinding) -> bool:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from controller.base.errors import Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
+from controller.base.model.validity import format_time
 from controller.base.structs import replace
 from controller.policy.api import predicate_types
 from controller.policy.predicates.fields import first_few
@@ -23,6 +24,8 @@ from controller.policy.predicates.scans.model import NoScanError, Scan, ScanFind
 TYPES: Final = (predicate_types.VULN, predicate_types.CYCLONEDX, *predicate_types.IN_TOTO_VULNS)
 _NOT_IGNORED: Final = -math.inf
 """The time until which a finding is ignored if the policy does not ignore it: earlier than any time."""
+_USUAL_DATABASE_AGE: Final = 5 * 86400.0
+"""A database of this age (seconds) never gets a warning. It is Grype's own limit (`db.max-allowed-built-age`)."""
 _FUTURE: Final = "its time is in the future"
 _READERS: Final[Mapping[str, Callable[[Any], Scan]]] = {
     predicate_types.VULN: scan_reports.read_cosign,
@@ -38,7 +41,7 @@ class ScanRule(Fingerprinted, frozen=True):
         fail_on: The lowest severity that is blocking.
         only_fixable: Whether findings without a fix are left out.
         ignored: Ignored identifiers in lower case, with the time (POSIX seconds) until which each is ignored.
-        requires_time: Whether the scan must state its time.
+        max_age: The policy's `maxAge` in seconds, or None. With it, the scan must state its time.
         max_findings: A scan with more findings is refused.
         max_blocking_findings: How many blocking findings are kept for the comparison with OpenVEX. A scan with more fails.
     """
@@ -46,7 +49,7 @@ class ScanRule(Fingerprinted, frozen=True):
     fail_on: ScanSeverity
     only_fixable: bool
     ignored: Mapping[str, float]
-    requires_time: bool
+    max_age: float | None
     max_findings: int
     max_blocking_findings: int
 
@@ -63,8 +66,9 @@ class ScanRule(Fingerprinted, frozen=True):
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Read a predicate. The content is a tuple of `ScanFinding`: the blocking findings, the worst first.
 
-        The result's `until` is the time at which the next ignored finding becomes blocking. If the predicate is no scan, or
-        if a finding is refused while the findings are iterated, the result has the reason as its `problem`.
+        The result's `until` is the time at which the next ignored finding becomes blocking, or the database old. If the
+        predicate is no scan, or if a finding is refused while the findings are iterated, the result has the reason as its
+        `problem`.
 
         Raises:
             Refused: `Malformed`, `Ambiguous`, if the reader refuses the predicate at once.
@@ -81,11 +85,31 @@ class ScanRule(Fingerprinted, frozen=True):
         problem = None
         if len(blocking) > self.max_blocking_findings:
             problem = vulnerable_reason(blocking, self.expected)
-        elif self.requires_time and scan.created is None:
+        elif self.max_age is not None and scan.created is None:
             problem = Reason(Code.TOO_OLD, "the scan does not say when it was made", "a time of the scan", "none")
         # With a problem, the scan fails whatever OpenVEX says, so its findings are not passed on.
         content = () if problem else tuple(blocking)
-        return ReadResult(problem, until=until, content=content, created=scan.created, subject_digests=scan.subject_digests)
+        warnings, database_old_at = self._check_database(scan.database_built, context.now)
+        return ReadResult(
+            problem,
+            until=min(until, database_old_at),
+            content=content,
+            created=scan.created,
+            subject_digests=scan.subject_digests,
+            warnings=warnings,
+            database_built=scan.database_built,
+        )
+
+    def _check_database(self, built: float | None, now: float) -> tuple[tuple[Reason, ...], float]:
+        """Return the warning about a database that is older than `maxAge`, or else the time at which it will be."""
+        if built is None or self.max_age is None:
+            return (), math.inf
+        old_at = built + max(self.max_age, _USUAL_DATABASE_AGE)
+        if now <= old_at:
+            return (), old_at
+        message = f"the scanner's database is of {format_time(built)[:10]}, and older than maxAge"
+        advice = "update the scanner's database, scan the image again, and attest the result"
+        return (Reason(Code.TOO_OLD, message, advice=advice, trait=Trait.REPLACEABLE),), math.inf
 
     def _blocking_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], float]:
         """Return the blocking findings, the worst first, and the time at which the next ignored finding becomes blocking."""

@@ -96,11 +96,13 @@ class Scan(Struct, frozen=True):
         created: The earliest time in the report (POSIX seconds); None if the report has no time, or an invalid time.
         subject_digests: SHA-256 digests (lower-case hex) of the scanned image in the report; empty if the report has no
             digest.
+        database_built: When the scanner's database was built (POSIX seconds); None if the report does not say.
     """
 
     findings: Iterable[ScanFinding]
     created: float | None
     subject_digests: frozenset[str] = frozenset()
+    database_built: float | None = None
 
 
 class NoScanError(Exception):

@@ -12,7 +12,7 @@ from controller.base.errors import Code, Refused
 from controller.base.parsing.strict_json import json_type
 from controller.base.structs import replace
 from controller.policy.predicates import wrappers
-from controller.policy.predicates.fields import as_list, member, read_document, text
+from controller.policy.predicates.fields import as_list, member, posix_time, read_document, text
 from controller.policy.predicates.scans import cyclonedx, cyclonedx_subject, grype, in_toto, other_scans, trivy
 from controller.policy.predicates.scans.model import (
     DOCUMENT_NAME,
@@ -50,7 +50,7 @@ def read_cosign(predicate: Any) -> Scan:
             "with --type vuln"
         )
     report = read_document(result, f"{DOCUMENT_NAME}: scanner.result")
-    scan = _read_report(report, _scan_times(document))
+    scan = replace(_read_report(report, _scan_times(document)), database_built=_database_built(document, report))
     return _require_vulnerability_scan(scan, document, report)
 
 
@@ -68,7 +68,11 @@ def read_in_toto(predicate: Any) -> Scan:
         expected, found = "a list of vulnerabilities in scanner.result", "none" if result is None else json_type(result)
         raise Refused(Code.MALFORMED, f"{DOCUMENT_NAME} has no result", expected=expected, found=found)
     # A list is in-toto's own form, which contains no report of a scanner.
-    scan = Scan(in_toto.findings(result), created=earliest(_scan_times(document)))
+    scan = Scan(
+        in_toto.findings(result),
+        created=earliest(_scan_times(document)),
+        database_built=_database_built(document, report={}),
+    )
     return _require_vulnerability_scan(scan, document, report={})
 
 
@@ -96,6 +100,19 @@ def _scan_times(predicate: Mapping[str, Any]) -> list[Any]:
     """Return the start and the end of the scan, as far as the predicate states them."""
     metadata = member(predicate, "metadata")
     return [metadata[name] for name in ("scanStartedOn", "scanFinishedOn") if metadata.get(name) not in _NO_TIME]
+
+
+def _database_built(predicate: Mapping[str, Any], report: Mapping[str, Any]) -> float | None:
+    """Return the earliest time that a predicate or its report states for the scanner's database."""
+    grype_database = member(member(report, "descriptor"), "db")
+    values = (
+        member(member(predicate, "scanner"), "db").get("lastUpdate"),  # in-toto
+        member(grype_database, "status").get("built"),
+        grype_database.get("built"),  # Grype before database schema 6
+        member(member(member(report, "Trivy"), "Server"), "VulnerabilityDB").get("UpdatedAt"),  # only with a Trivy server
+    )
+    times = (posix_time(value) for value in values if value not in _NO_TIME)
+    return min((time for time in times if time is not None), default=None)
 
 
 def _read_report(report: Mapping[str, Any], times: list[Any]) -> Scan:

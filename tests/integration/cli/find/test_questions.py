@@ -10,6 +10,7 @@ from controller.policy.api.predicate_types import ALIASES, SPDX, VULN
 from controller.tools.demo import predicates
 from controller.tools.demo.predicates import DemoComponent, DemoFinding
 from controller.tools.demo.signer import Signer, Style
+from tests.support.builders import scans
 from tests.support.drivers.commandline import sigward
 from tests.support.scenes.find import CLEAN, LOG4J, OLD_LOG4J, SearchScene, policy_trusting
 from tests.support.signers.authorities import SUBJECT
@@ -102,6 +103,15 @@ async def test_a_vulnerability_needs_a_scan_that_could_know_it(scene: SearchScen
 
     assert await scene.answer("--vulnerability", "cve-2024-3094") == (1, ["hit"], ["early", "only-sbom"])
     assert "the oldest scan is of 2024-06-01" in (await scene.find("--vulnerability", XZ.identifier)).out
+
+
+async def test_a_new_scan_with_an_old_database_proves_no_absence(scene: SearchScene) -> None:
+    for name, built in (("current", "2024-05-31T04:00:00Z"), ("stale", "2023-02-01T04:00:00Z")):
+        descriptor = {"name": "grype", "timestamp": scans.SCANNED, "db": {"status": {"built": built}}}
+        scene.attest(scene.image(name), VULN, scans.predicate(scans.grype(descriptor=descriptor)))
+
+    assert await scene.answer("--vulnerability", XZ.identifier) == (3, [], ["stale"])
+    assert "database is of 2023-02-01" in (await scene.find("--vulnerability", XZ.identifier, "--show-unknown")).out
 
 
 @pytest.mark.parametrize("source", ["https://github.com/acme/shop", "git@github.com:Acme/shop.git", "github.com/*/shop/"])

@@ -28,9 +28,7 @@ SBOM = SbomRule(
     requires_supplier=True,
     max_components=100,
 )
-SCAN = ScanRule(
-    ScanSeverity.LOW, only_fixable=False, ignored={}, requires_time=False, max_findings=100, max_blocking_findings=100
-)
+SCAN = ScanRule(ScanSeverity.LOW, only_fixable=False, ignored={}, max_age=None, max_findings=100, max_blocking_findings=100)
 TEXTS = st.sampled_from(["", "type", "@id", "id", spdx3.PACKAGE, "expandedlicensing_OrLaterOperator", "root", "net"])
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | TEXTS,

@@ -39,7 +39,7 @@ SCAN_RULE = ScanRule(
     ScanSeverity.HIGH,
     only_fixable=False,
     ignored={"cve-1": 9.0},
-    requires_time=True,
+    max_age=86400.0,
     max_findings=100,
     max_blocking_findings=10,
 )
