@@ -47,6 +47,17 @@ async def test_a_mistake_is_a_warning_and_its_correction_is_not(api: ApiServer, 
             assert await warnings(webhook, document) == ""
 
 
+async def test_a_warning_has_the_right_spelling_of_versions_and_constants(api: ApiServer, tmp_path: Path) -> None:
+    require = [
+        {"name": "bill", "onMissing": "Deny", "sbom": {"packages": {"deny": ["pkg:npm/widget@4.1.0-4.1.2"]}}},
+        {"name": "new", "config": {"validations": [{"expression": "now - config.created < duration('180d')"}]}},
+    ]
+    async with webhook_in_cluster(api, tmp_path, SETTINGS) as webhook:
+        shown = await warnings(webhook, corp(require=require))
+    assert "instead of @>=4.1.0,<=4.1.2" in shown
+    assert "instead of duration('4320h')" in shown
+
+
 async def test_a_policy_is_accepted_while_its_keys_cannot_be_read(api: ApiServer, tmp_path: Path) -> None:
     put(api, KEYS)
     async with webhook_in_cluster(api, tmp_path, SETTINGS) as webhook, cut_off(api):
