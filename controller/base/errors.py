@@ -111,6 +111,7 @@ class Code(StrEnum):
     EXPRESSION_FAILED = "ExpressionFailed"
     DIGEST_NOT_LISTED = "DigestNotListed"
     NEW_SIGNER = "NewSigner"
+    OUTVOTED = "FailingDocumentOutvoted"
     UNSIGNED_ALLOWED = "UnsignedAllowed"
     EXCEPTED = "Excepted"
     ANY_SUBJECT = "AnySubjectAllowed"
@@ -147,6 +148,8 @@ class Trait(Enum):
 
     VIOLATION = auto()
     """An SBOM or a scan shows something in the image that the policy forbids, such as a denied package."""
+    LACKS_DETAIL = auto()
+    """An SBOM does not say enough about a component. A better SBOM of the same image corrects that."""
     NO_COMPONENTS = auto()
     """An SBOM is empty."""
     ONLY_IMAGES = auto()

@@ -180,6 +180,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "attest a statement with the fields that the rule reads, or ask the platform team to correct the rule",
         COSIGN_ATTEST,
     ),
+    Code.OUTVOTED: Step("build the image again without the named finding, and attest the new image's documents"),
     Code.DIGEST_NOT_LISTED: Step("deploy a digest that the policy lists, or ask the platform team to list this digest"),
     Code.NEW_SIGNER: Step("have a known signer sign the image, or ask the platform team to confirm this signer"),
     Code.UNSIGNED_ALLOWED: Step("sign the image, then remove unsafeAllowUnsigned from the policy"),

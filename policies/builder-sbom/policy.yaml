@@ -21,6 +21,7 @@ spec:
     - name: sbom
       onMissing: Deny
       sbom:
+        select: All # by default, one clean SBOM admits the image although another fails
         storedAs: [Attestation, SignedIndex, SignedManifest]
         packages:
           deny: ["pkg:npm/event-stream"]

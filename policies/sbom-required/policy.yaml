@@ -32,6 +32,7 @@ spec:
       platforms: IndexOrEach
       sbom:
         of: [scanner]
+        select: All # by default, one clean SBOM admits the image although another fails
         packages:
           deny: ["pkg:npm/event-stream@3.3.6", "pkg:maven/org.apache.logging.log4j/log4j-core@<2.17.1"]
         licenses:

@@ -91,7 +91,7 @@ async def test_an_empty_sbom_does_not_replace_a_deleted_one(night: Nightly) -> N
     _attest(night, SPDX, bill(SPDX))
     night.attest(4, by="mallory", kind=SPDX, style=Style.BUNDLE)
     _attest(night, SPDX, {**bill(SPDX), "packages": []})
-    assert await night.result(require=require) == ADMITTED
+    assert await night.result(require=require) == (Verdict.WARN, ["FailingDocumentOutvoted"])
     _delete(night, clean)
     assert await night.result(require=require) == (Verdict.DENY, ["PackageDenied"])
 

@@ -27,7 +27,7 @@ def _attest(night: Nightly, document: Any, by: str = "release", style: Style = S
     [
         ([DENIED], "release", (Verdict.DENY, ["PackageDenied"])),
         ([DENIED], "mallory", ADMITTED),
-        ([CLEAN, DENIED], "release", ADMITTED),
+        ([CLEAN, DENIED], "release", (Verdict.WARN, ["FailingDocumentOutvoted"])),
         ([{"Data": "SPDXVersion: SPDX-2.3"}], "release", ADMITTED),
     ],
 )

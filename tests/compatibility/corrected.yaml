@@ -234,3 +234,9 @@
   test: tests/integration/cli/test_commands_agree.py::test_the_commands_agree_with_the_generator_and_each_other
 - reason: A report with refusals was called complete, although the exceptions could not be read.
   test: tests/integration/cli/test_left_out.py::TestCluster::test_unread_exceptions_make_a_refusal_incomplete
+- reason: A passing SBOM or scan outvoted a failing one in silence. The image is still admitted, with a warning.
+  test: tests/attacks/test_clean_document_hides_failing_one.py::test_an_outvoted_sbom_is_named_in_any_order
+- reason: One clean SBOM file of a signed referrer admitted an image although another file of it failed.
+  test: tests/attacks/test_clean_document_hides_failing_one.py::test_all_sbom_files_of_a_referrer_must_pass
+- reason: A revoked signer's statement about another image failed a requirement. It counts as missing.
+  test: tests/attacks/test_revoked_signer_still_counts.py::test_revoking_a_key_is_like_removing_it

@@ -219,6 +219,7 @@ class Holder(Struct, frozen=True):
         is_statement: Whether the document is an in-toto statement, and not a plain SBOM or scan.
         is_first_of_type: Whether no earlier layer of the document manifest has the same type.
         signature: An unverified signature of `digest`. None in the result of `Evidence.without_payload`.
+        unfetched_types: The types of the document manifest's layers that could not be fetched, as in `predicate_type`.
     """
 
     place: DocumentPlace
@@ -230,6 +231,7 @@ class Holder(Struct, frozen=True):
     is_statement: bool
     is_first_of_type: bool
     signature: "Evidence | None" = None
+    unfetched_types: tuple[str, ...] = ()
 
 
 class Evidence(Struct, frozen=True, gc=False):

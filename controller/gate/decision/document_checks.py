@@ -43,11 +43,18 @@ def document_checks(
             continue
         failing_name = ""
         if evidence_id in failing_by_id:
-            failing_name = _registry_name(result.evidence.origin, failing_by_id[evidence_id])
+            failing_name = registry_name(result.evidence.origin, failing_by_id[evidence_id])
         yield replace(check, reason=check.reason or problems[evidence_id], failing=failing_name)
 
 
-def _registry_name(origin: Origin, fact: Verified) -> str:
+def short_name(origin: Origin) -> str:
+    """Return a name for a document that fits into a warning, such as `.att layer 2`."""
+    if match := _IN_TAG.fullmatch(origin.place):
+        return f".{match['suffix']} {match['layer']}"
+    return origin.manifest.short
+
+
+def registry_name(origin: Origin, fact: Verified) -> str:
     """Return the name by which a user can find an attestation in the registry, in order to delete it.
 
     A referrer has a manifest of its own. An attestation under a tag shares its manifest with further attestations of the

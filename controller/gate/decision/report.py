@@ -133,7 +133,7 @@ class Evaluation(Struct, frozen=True):
     Attributes:
         kind: The field of the policy, such as `signature`.
         outcome: The outcome.
-        reason: Why the requirement did not pass.
+        reason: Why the requirement did not pass; for a pass, the warning about a failing document that was outvoted.
         checks: The checks of all evidence.
         facts: The verified signatures or statements that the outcome is based on. For a failure these are statements about
             this image that lack the required content.

@@ -129,9 +129,11 @@ def _evaluate_rule(
     # The facts of a failure are trusted statements whose content breaks the rule. Without facts, no evidence was accepted.
     has_failing_statement = outcome is Outcome.FAILED and bool(evaluation.facts)
     effects = outcome_effects(policy, requirement, outcome, reason, has_failing_statement=has_failing_statement)
-    if outcome is Outcome.PASS and (warning := _summarize_warnings(evaluation.facts)):
-        reason = warning
-        effects = Effects(effect=min(Effect.WARN, requirement.ceiling), enforced=Effect.WARN)
+    if outcome is Outcome.PASS:
+        # The `reason` of a pass is about an outvoted document. That needs no warning if a failure would get none.
+        outvoted = reason if requirement.enforced_failure >= Effect.WARN else None
+        if reason := outvoted or _summarize_warnings(evaluation.facts):
+            effects = Effects(effect=min(Effect.WARN, requirement.ceiling), enforced=Effect.WARN)
     # With `select: All`, every statement must pass. Adding a passing one does not help: the failing one must be removed.
     selects_all = isinstance(requirement.rule, CompiledAttestation) and requirement.rule.select is Select.ALL
     return RequirementResult(

@@ -2,8 +2,8 @@
 
 A statement is a *fact* (`Verified`). It passes if its `problem` is None.
 
-Example: an old scan passes and a new scan has a forbidden vulnerability. The requirement passes with `select: Any`, and
-fails with `Newest` and with `All`.
+Example: an old scan passes and a new scan has a forbidden vulnerability. With `select: Any`, the old scan
+*outvotes* the new one: the requirement passes with a warning. It fails with `Newest` and with `All`.
 """
 
 import math
@@ -95,6 +95,25 @@ def _confirm_by_other_signatures(facts: Sequence[Verified]) -> list[Verified]:
     return confirmed_facts
 
 
+def outvoted_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> list[Verified]:
+    """Return the documents that show something forbidden, and that a pass under `select: Any` therefore warns about.
+
+    A scan is left out if a passing scan is provably newer. An SBOM is not: the content of an image never changes.
+    """
+    violating = [fact for fact in facts if fact.problem and fact.problem.trait is Trait.VIOLATION]
+    if not violating or isinstance(rule, CompiledSbom):
+        return violating
+    passing_times = [fact.signed_at for fact in _backdate_passing_statements(facts) if fact.problem is None]
+    newest_pass = max((time for time in passing_times if time is not None), default=-math.inf)
+    return [fact for fact in violating if fact.signed_at is None or fact.signed_at >= newest_pass]
+
+
+def refusing_select(rule: CompiledAttestation, facts: Sequence[Verified]) -> Select:
+    """Return the `select` to recommend against an outvoted document. Without proven times, `Newest` never passes."""
+    has_times = all(fact.signed_at is not None for fact in facts)
+    return Select.NEWEST if has_times and not isinstance(rule, CompiledSbom) else Select.ALL
+
+
 def _only_empty_sboms_pass(sboms: Sequence[Verified]) -> bool:
     """Whether an SBOM passes, and no passing SBOM lists components."""
     return {fact.content for fact in sboms if fact.problem is None} == {EMPTY_SBOM_CONTENT}
@@ -103,7 +122,9 @@ def _only_empty_sboms_pass(sboms: Sequence[Verified]) -> bool:
 def _has_component_problem(sbom: Verified) -> bool:
     """Whether the SBOM fails because of its components, and not because of its age or its format."""
     problem = sbom.problem
-    return problem is not None and (problem.trait is Trait.VIOLATION or problem.code in _COMPONENTS_UNKNOWN)
+    if problem is None:
+        return False
+    return problem.trait in {Trait.VIOLATION, Trait.LACKS_DETAIL} or problem.code in _COMPONENTS_UNKNOWN
 
 
 def _select_any(facts: Sequence[Verified]) -> Selection:

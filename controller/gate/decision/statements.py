@@ -18,14 +18,20 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.gate.decision import reasons
-from controller.gate.decision.document_checks import document_checks
+from controller.gate.decision.document_checks import document_checks, registry_name, short_name
 from controller.gate.decision.findings import AuthorityResult, Findings, authority_results
 from controller.gate.decision.report import Check, DecidingEvidence, Evaluation, Outcome
-from controller.gate.decision.statement_selection import NO_PROVEN_TIME, select_statements
+from controller.gate.decision.statement_selection import (
+    NO_PROVEN_TIME,
+    outvoted_statements,
+    refusing_select,
+    select_statements,
+)
 from controller.gate.decision.unused_documents import mention_unused_documents
 from controller.gate.decision.vex import VexStatements
 from controller.policy.api.field_types import Select
@@ -71,6 +77,8 @@ def evaluate_attestation(
     # 1. Find the statements of the required type. Fail them if their document is about another image, and apply OpenVEX.
     documents = [fact for result in results for fact in result.facts if is_document(rule, fact)]
     facts, manifest_error = _check_subjects(documents, findings)
+    if isinstance(rule, CompiledSbom):
+        facts = _join_inventories(rule, results, documents, facts)
     deciding_vex = DecidingEvidence()
     vex_results: Sequence[AuthorityResult] = ()
     vex_checks: tuple[Check, ...] = ()
@@ -102,10 +110,17 @@ def evaluate_attestation(
 
     # 4. Determine the outcome.
     if selection.passing and (is_all_read or not selection.needs_all):
+        warning = None
+        outvoted = outvoted_statements(rule, facts) if rule.may_outvote else []
+        outvoted = [fact for fact in outvoted if findings.may_be_subject_of(fact)]
+        # An unread OpenVEX statement may suppress the findings of a scan, so it is then unknown whether the scan fails.
+        if outvoted and not (vex_results and (undecided_reason or reasons.too_much_evidence_reason(findings, expected))):
+            warning = _outvoted_warning(rule, outvoted, facts)
+            deciding_evidence |= DecidingEvidence(frozenset({outvoted[0].evidence}))
         return Evaluation(
             kind.field,
             Outcome.PASS,
-            reason=None,
+            reason=warning,
             checks=checks,
             facts=selection.passing,
             deciding_evidence=deciding_evidence,
@@ -145,6 +160,45 @@ def is_document(rule: CompiledAttestation, fact: Verified) -> bool:
 def kind_of(rule: CompiledAttestation) -> str:
     """Return the name of the requirement's field in the policy, such as `sbom`."""
     return _KINDS[type(rule)].field
+
+
+def _outvoted_warning(rule: CompiledAttestation, outvoted: Sequence[Verified], facts: Sequence[Verified]) -> Reason:
+    """Name the first outvoted document and its finding. They are in `message`, because a long warning loses `found`."""
+    fact = outvoted[0]
+    problem = fact.problem or NO_PROVEN_TIME  # it always has a problem
+    noun = "SBOM" if isinstance(rule, CompiledSbom) else "scan"
+    message = (
+        f"passed, but select: {refusing_select(rule, facts)} would refuse the {noun} in {short_name(fact.origin)} "
+        f"({problem.code}: {problem.found})"
+    )
+    found = f"it in {registry_name(fact.origin, fact).removeprefix('only ')}"
+    if further_count := len({(other.origin.manifest, other.payload_sha256) for other in outvoted}) - 1:
+        found += f", and {further_count} more"
+    return Reason(Code.OUTVOTED, message, found=found)
+
+
+def _join_inventories(
+    rule: CompiledSbom, results: Sequence[AuthorityResult], sboms: Sequence[Verified], checked: Sequence[Verified]
+) -> list[Verified]:
+    """Return the `checked` facts without the passing SBOMs of a referrer of which another SBOM does not pass.
+
+    The SBOM files of a signed referrer are one *inventory*: one may list the system's packages, and another those of the
+    program. So none of them passes while another fails, was not fetched, or is among the `sboms` but could not be checked.
+    """
+    holders = {
+        result.evidence.id: holder
+        for result in results
+        if (holder := result.evidence.holder) and holder.place is DocumentPlace.SIGNED_REFERRERS
+    }
+    # A file has a fact for every signature of its referrer. It passes if any of them does: an older one may be too old.
+    passing_files = {(fact.holder, fact.payload_sha256) for fact in checked if fact.problem is None}
+    not_passing = {
+        fact.holder for fact in sboms if fact.evidence in holders and (fact.holder, fact.payload_sha256) not in passing_files
+    }
+    for holder in holders.values():
+        if any(not unfetched or _accepts(rule, unfetched) for unfetched in holder.unfetched_types):
+            not_passing.add(holder.digest)
+    return [fact for fact in checked if fact.problem or fact.holder not in not_passing]
 
 
 def _check_subjects(facts: Sequence[Verified], findings: Findings) -> tuple[list[Verified], Undecided | None]:

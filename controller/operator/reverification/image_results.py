@@ -98,12 +98,12 @@ def _report_entry(result: PolicyResult, workload: Regarding, image: str) -> Repo
 
 
 def _requirement_to_report(result: PolicyResult) -> RequirementResult | None:
-    """Return the first unmet requirement, or else the first requirement that notes a new signer."""
+    """Return the first unmet requirement, or else the first that notes a new signer or an outvoted document."""
     for requirement in result.requirements:
         if requirement.outcome is not Outcome.PASS:
             return requirement
     for requirement in result.requirements:
-        if requirement.reason and requirement.reason.code is Code.NEW_SIGNER:
+        if requirement.reason and requirement.reason.code in {Code.NEW_SIGNER, Code.OUTVOTED}:
             return requirement
     return None
 

@@ -183,6 +183,12 @@ class Sbom(Part):
         ),
     )
 
+    @property
+    def has_component_rules(self) -> bool:
+        """Whether it forbids something in the image. A field counts as such a rule unless it is listed here."""
+        about_document = {"of", "stored_as", "formats", "allow_empty", "require_supplier", "max_age", "select"}
+        return bool(self.model_dump(exclude=about_document, exclude_defaults=True, warnings=False))
+
 
 class SourceRules(Part):
     """The source from which the image must be built."""

@@ -130,7 +130,13 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
         context, authority_indexes, types, max_age=rule.max_age, reader=sbom_rule, stored_as=stored_as
     )
     return CompiledSbom(
-        authority_indexes, types, verifiers, rule.select or Select.ANY, reads_image_digests=True, stored_as=stored_as
+        authority_indexes,
+        types,
+        verifiers,
+        rule.select or Select.ANY,
+        reads_image_digests=True,
+        stored_as=stored_as,
+        has_content_rules=rule.has_component_rules,
     )
 
 
@@ -185,6 +191,7 @@ def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: Requir
         rule.select,
         reads_image_digests=True,
         stored_as=stored_as,
+        has_content_rules=True,
         vex=vex_indexes,
         vex_verifiers=vex_verifiers,
         expected=scan_rule.expected,

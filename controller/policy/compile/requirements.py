@@ -75,6 +75,7 @@ class CompiledAttestation(Struct, frozen=True):
         reads_image_digests: Whether the content checks read the image digests inside a document, such as an SBOM. These
             decide for which platform of an index the document counts.
         stored_as: The accepted ways to store a document.
+        has_content_rules: Whether an SBOM or a scan can show something that the requirement forbids, such as a package.
     """
 
     of: tuple[int, ...]
@@ -83,6 +84,12 @@ class CompiledAttestation(Struct, frozen=True):
     select: Select = Select.ANY
     reads_image_digests: bool = False
     stored_as: frozenset[StoredAs] = frozenset({StoredAs.ATTESTATION})
+    has_content_rules: bool = False
+
+    @property
+    def may_outvote(self) -> bool:
+        """Whether a passing document can outvote one that shows something forbidden. Such a pass gets a warning."""
+        return self.has_content_rules and self.select is Select.ANY
 
     @property
     def places(self) -> tuple[DocumentPlace, ...]:

@@ -296,6 +296,11 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "images are admitted although a trusted attestation fails",
             "set onFailure: Deny as soon as all images pass",
         ),
+        "failing-document-outvoted": LintRule(
+            _WARNING,
+            "one passing SBOM or scan admits the image, and another that fails only causes a warning",
+            "set select: All for SBOMs, and Newest for scans if their signing time is proven, or else All",
+        ),
         "select-trusts-the-listing": LintRule(
             _INFO,
             "a registry can hide attestations, so an old one may count as the newest, and a failing one may be missing",

@@ -41,6 +41,7 @@ def check(policy: LintedPolicy, now: float) -> Iterator[LintFinding]:
     for index, requirement in enumerate(requirements):
         field = f"spec.require[{index}]"
         yield from _check_lenient_settings(policy, requirement, field)
+        yield from _check_outvoting(policy, index)
         yield from _check_provable_age(policy, requirement, field)
         yield from _check_expired_ignores(policy, requirement, field, now)
         yield from _check_unrecognized_licenses(policy, requirement, field)
@@ -80,6 +81,18 @@ def _check_lenient_settings(policy: LintedPolicy, requirement: Requirement, fiel
         settings = getattr(requirement, kind)
         if settings and settings.select not in {None, Select.ANY} and settings.max_age is None:
             yield policy.finding("select-trusts-the-listing", f"{field}.{kind}.select", settings.select.value)
+
+
+def _check_outvoting(policy: LintedPolicy, index: int) -> Iterator[LintFinding]:
+    """Report `select: Any` for SBOMs and scans. If it is written, it may be intended, and the finding is only a note."""
+    requirement, rule = (policy.spec.require or ())[index], policy.compiled.requirements[index].rule
+    settings = requirement.sbom or requirement.vulnerabilities
+    if settings and isinstance(rule, CompiledAttestation) and rule.may_outvote:
+        field = f"spec.require[{index}].{'sbom' if requirement.sbom else 'vulnerabilities'}.select"
+        if settings.select and "select" in settings.model_fields_set:
+            yield policy.finding("failing-document-outvoted", field, "Any", LintSeverity.INFO)
+        else:
+            yield policy.finding("failing-document-outvoted", field, "Any (the default)")
 
 
 def _check_provable_age(policy: LintedPolicy, requirement: Requirement, field: str) -> Iterator[LintFinding]:

@@ -133,6 +133,7 @@ def _pair_with_signatures(held: HeldDocuments, layer: DocumentLayer, signatures:
         predicate_type=layer.predicate_type,
         is_statement=layer.is_statement,
         is_first_of_type=layer.predicate_type not in earlier_types,
+        unfetched_types=tuple(other.predicate_type for other in held.layers if other.content is None),
     )
     evidence_format = Format.SIGNED_INDEX if held.place is DocumentPlace.SIGNED_INDEX else Format.SIGNED_MANIFEST
     origin = replace(held.origin, place=f"{held.origin.place}, layer {layer.number}")

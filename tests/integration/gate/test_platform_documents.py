@@ -101,7 +101,7 @@ class TestDocumentsForTheIndex:
         assert (report.verdict, lines(report)) == (Verdict.DENY, ARM_DENIED)
         assert refusals(report)[0].policy_and_requirement.endswith(f"on {ARM}")
         site.attest(site.index, about(site.arm, CLEAN))
-        assert (await site.evaluate(platforms)).verdict is Verdict.ALLOW
+        assert lines(await site.evaluate(platforms)) == [(AMD, "Pass"), (ARM, "FailingDocumentOutvoted")]
         assert lines(await site.evaluate(platforms, {"sbom": {**DENY, "select": "All"}})) == ARM_DENIED
 
     async def test_documents_without_a_platform_are_a_group_of_their_own(self, site: Site, platforms: str) -> None:
@@ -110,7 +110,7 @@ class TestDocumentsForTheIndex:
             site.attest(site.index, platform_cyclonedx(CLEAN, platform.digest))
         assert codes(await site.evaluate(platforms)) == ["PackageDenied"] * 2
         site.attest(site.index, platform_cyclonedx(CLEAN, site.index.digest))
-        assert (await site.evaluate(platforms)).verdict is Verdict.ALLOW
+        assert codes(await site.evaluate(platforms)) == ["FailingDocumentOutvoted"] * 2
 
     async def test_a_document_for_all_platforms_does_not_outvote_that_of_one(self, site: Site, platforms: str) -> None:
         site.attest(site.index, platform_cyclonedx(CLEAN))
@@ -263,7 +263,7 @@ class TestListsOfImages:
         site.attest(site.arm, platform_cyclonedx(DENIED))
         assert lines(await site.evaluate()) == ARM_DENIED
         site.attest(site.arm, platform_cyclonedx(CLEAN))
-        assert lines(await site.evaluate()) == BOTH_PASS
+        assert lines(await site.evaluate()) == [(AMD, "Pass"), (ARM, "FailingDocumentOutvoted")]
 
     async def test_a_list_in_cyclonedx_covers_nothing_even_if_attested_for_each_platform(self, site: Site) -> None:
         images = [{"type": "container", "name": "web", "version": str(each.digest)} for each in site.index.platforms]

@@ -318,6 +318,10 @@ STAMPED = x509(stores={"ca": {"pem": root().pem.decode()}, "tsa": {"pem": root()
 CASES += [
     ("age-never-proved", require(AGE), require(AGE, authorities=[{**ONE, "trustRoot": "public-good"}])),
     ("age-never-proved", require(AGE, authorities=BY_PKI), require(AGE, authorities=STAMPED)),
+    ("failing-document-outvoted", require({"name": "cves", "vulnerabilities": {}}),
+     require({"name": "cves", "vulnerabilities": {"select": "All"}})),
+    ("failing-document-outvoted", require({"name": "bill", "sbom": {"packages": {"deny": ["pkg:npm/a"]}}}),
+     require({"name": "bill", "sbom": {"allowEmpty": True, "packages": {"deny": []}}})),
     ("select-trusts-the-listing", require({"name": "cves", "vulnerabilities": {"select": "Newest"}}),
      require({"name": "cves", "vulnerabilities": {"select": "Newest", "maxAge": "168h"}})),
 ]  # fmt: skip

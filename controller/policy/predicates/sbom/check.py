@@ -143,6 +143,8 @@ class SbomRule(Fingerprinted, frozen=True):
             return defect or self._unreadable_purl_problem(candidates)
         if violation.code is not Code.PACKAGE_DENIED:
             defect = defect or self._unreadable_purl_problem(candidates)
+        if violation.trait is Trait.LACKS_DETAIL:
+            return defect or violation
         if defect:  # it is reported first, but must not conceal the violation
             violation = replace(defect, found=f"{defect.found}; also {violation.message}: {violation.found}")
         return replace(violation, trait=Trait.VIOLATION)
@@ -223,8 +225,9 @@ class SbomRule(Fingerprinted, frozen=True):
         without_supplier = [str(package) for package in packages if not _is_supplier(package.supplier)]
         if not without_supplier:
             return None
+        found = first_few(without_supplier)
         return Reason(
-            Code.SUPPLIER_MISSING, "a component has no supplier", "a supplier for each", first_few(without_supplier)
+            Code.SUPPLIER_MISSING, "a component has no supplier", "a supplier for each", found, trait=Trait.LACKS_DETAIL
         )
 
 

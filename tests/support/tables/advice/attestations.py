@@ -101,6 +101,16 @@ def denied_package(scenario: Scenario) -> Iterator[None]:
     attest_sbom(scenario)
 
 
+@TABLE.row(Code.OUTVOTED, "build the image again without the named finding", warns=True)
+def outvoted_sbom(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"packages": {"deny": ["pkg:npm/a@0.9.0"]}})
+    attest_sbom(scenario, DemoComponent("a", "0.9.0"))
+    attest_sbom(scenario)
+    yield
+    scenario.rebuild()
+    attest_sbom(scenario)
+
+
 @TABLE.row(Code.LICENSE_DENIED, "build without packages under this licence")
 def denied_licence(scenario: Scenario) -> Iterator[None]:
     scenario.require(sbom={"licenses": {"deny": ["SSPL-1.0"]}})

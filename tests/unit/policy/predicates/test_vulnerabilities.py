@@ -361,7 +361,7 @@ def test_the_reason_shows_the_worst_first_and_counts_the_rest() -> None:
 
 def test_one_clean_scan_by_a_trusted_scanner_is_enough() -> None:
     bad = scan(trivy_vulnerability())
-    assert report_for(bad, scan()).verdict is Verdict.ALLOW
+    assert report_for(bad, scan()).verdict is Verdict.WARN
     assert report_for(bad, scan(by="foreign")).verdict is Verdict.DENY
 
 

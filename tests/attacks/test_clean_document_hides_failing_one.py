@@ -1,0 +1,223 @@
+"""`cosign attest` appends, so under `select: Any` a clean SBOM or scan outvotes a failing one. That is never silent."""
+
+import json
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+
+from controller.base.errors import Code
+from controller.base.model.evidence import Evidence
+from controller.base.model.reference import Digest
+from controller.base.settings import Limits
+from controller.gate.decision.report import Outcome, Report, Verdict
+from controller.kube.events import Regarding
+from controller.operator.reverification.image_results import summarize_report
+from controller.policy.api.predicate_types import CYCLONEDX, SPDX, VULN
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.media_types import SIGSTORE_BUNDLE
+from controller.tools.demo.signer import Signer
+from tests.support.builders import scans
+from tests.support.builders.evidence import attachment, attestation, bill, single_evidence, statement
+from tests.support.builders.indexes import CLEAN, DENIED, manifest_of, platform_cyclonedx
+from tests.support.builders.policies import authority_for, policy_document, reason_codes, spec, trust_root, verdict
+from tests.support.builders.reviews import pod, review
+from tests.support.builders.stored_documents import scanned
+from tests.support.drivers.commandline import sigward
+from tests.support.drivers.gates import authority, local, policy
+from tests.support.drivers.webhook import Webhook
+from tests.support.scenes.stored_documents import (
+    ALLOWED,
+    MANIFEST,
+    RELEASE,
+    DocumentScene,
+    document_scene,
+    stored_sbom_policy,
+)
+from tests.support.servers import faults
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.authorities import T0
+from tests.support.signers.logged import SigningParties, bundled
+from tests.support.signers.sigstore import PrivateSigstore
+
+SIGSTORE: Final = PrivateSigstore()
+DENY: Final = {"packages": {"deny": ["pkg:npm/express"]}}
+WITH_EXPRESS, WITHOUT_EXPRESS = bill(SPDX), bill(SPDX, name="koa", externalRefs=[])
+OUTVOTED: Final = ("Warn", {"FailingDocumentOutvoted"})
+
+
+def sbom(document: dict[str, Any], predicate_type: str = SPDX) -> Evidence:
+    return attestation(statement(predicate_type, document), RELEASE)
+
+
+def scan(*identifiers: str, at: float | None) -> Evidence:
+    """A scan with a log entry at the time `T0 + at`, or without one."""
+    report = scans.predicate(scans.trivy(*map(scans.trivy_vulnerability, identifiers)))
+    by = SigningParties(RELEASE, T0 + (at or 0), None if at is None else SIGSTORE.rekor1)
+    return single_evidence(attachment(SIGSTORE_BUNDLE, bundled(by, statement(VULN, report)), artifact_type=SIGSTORE_BUNDLE))
+
+
+def evaluate(requirement: dict[str, Any], *evidence: Evidence, **fields: Any) -> Report:
+    trusted = authority_for(trustRoot="private", transparencyLog="Optional")
+    written = spec(trusted, require=[{"name": "contents", **requirement}], **fields)
+    return verdict([policy_document(written), trust_root("private", SIGSTORE.document())], *evidence)
+
+
+def warning(report: Report) -> str:
+    """Return the text of the warning about an outvoted document; empty for a plain pass."""
+    (result,) = report.policies[0].requirements
+    assert result.outcome is Outcome.PASS, result.reason
+    assert (report.verdict, reason_codes(report)) in [(Verdict.ALLOW, set()), OUTVOTED]
+    return str(result.reason or "")
+
+
+@pytest.mark.parametrize(
+    ("rule", "failing", "finding"),
+    [
+        (DENY, WITH_EXPRESS, "PackageDenied: pkg:npm/express@4.21.2"),
+        ({**DENY, "select": "Any"}, WITH_EXPRESS, "PackageDenied: pkg:npm/express@4.21.2"),
+        ({"licenses": {"deny": ["SSPL-1.0"]}}, bill(SPDX, licenseDeclared="SSPL-1.0"), "LicenseDenied: SSPL-1.0"),
+        (DENY, bill(SPDX, name=""), "also a denied package is in the image: pkg:npm/express@4.21.2"),
+    ],
+)
+def test_an_outvoted_sbom_is_named_in_any_order(rule: dict[str, Any], failing: dict[str, Any], finding: str) -> None:
+    documents = [sbom(WITHOUT_EXPRESS), sbom(failing)]
+    for evidence in (documents, documents[::-1]):
+        text = warning(evaluate({"sbom": rule}, *evidence))
+        assert "select: All would refuse the SBOM in " in text
+        assert finding in text
+        assert evaluate({"sbom": {**rule, "select": "All"}}, *evidence).verdict is Verdict.DENY
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        sbom({**WITH_EXPRESS, "packages": []}),
+        sbom({"Data": "SPDXVersion: SPDX-2.3"}),
+        sbom(bill(SPDX, name="", externalRefs=[])),
+        sbom({**bill(CYCLONEDX), "metadata": platform_cyclonedx(CLEAN, Digest.of(b"other"))["metadata"]}, CYCLONEDX),
+    ],
+    ids=["empty", "unreadable", "incomplete", "about another image"],
+)
+def test_an_sbom_that_shows_nothing_forbidden_in_this_image_causes_no_warning(other: Evidence) -> None:
+    assert warning(evaluate({"sbom": DENY}, sbom(WITHOUT_EXPRESS), other)) == ""
+
+
+def test_the_warning_is_no_stricter_than_a_failure() -> None:
+    evidence = sbom(WITHOUT_EXPRESS), sbom(WITH_EXPRESS)
+    assert warning(evaluate({"sbom": DENY, "onFailure": "Ignore"}, *evidence)) == ""
+    assert evaluate({"sbom": DENY}, *evidence, mode="Audit").verdict is Verdict.AUDIT
+
+
+@pytest.mark.parametrize(
+    ("clean_at", "failing_at", "select"),
+    [
+        ([0], 60, "Newest"),
+        ([60], 60, "Newest"),
+        ([60], 0, ""),
+        ([0, 120], 60, "Newest"),
+        ([None], 0, "All"),
+        ([60], None, "All"),
+    ],
+    ids=["newer", "as new", "older", "clean scan logged again", "clean scan without a time", "failing scan without a time"],
+)
+def test_a_failing_scan_is_named_unless_a_passing_scan_is_provably_newer(
+    clean_at: list[float | None], failing_at: float | None, select: str
+) -> None:
+    evidence = [*(scan(at=at) for at in clean_at), scan("CVE-2026-1234", at=failing_at)]
+    text = warning(evaluate({"vulnerabilities": {}}, *evidence))
+    assert bool(text) is bool(select)
+    if select:
+        assert f"select: {select} would refuse the scan in " in text
+        assert "Vulnerable: CVE-2026-1234" in text
+        assert reason_codes(evaluate({"vulnerabilities": {"select": select}}, *evidence)) == {Code.VULNERABLE}
+
+
+def test_a_suppressed_finding_causes_no_warning() -> None:
+    evidence = scans.scan(by="scanner"), scans.SCAN
+    assert warning(verdict(scans.vex_policy(), *evidence))
+    assert warning(verdict(scans.vex_policy(), *evidence, scans.vex(scans.vex_statement(), by="security"))) == ""
+
+
+async def test_the_answer_and_the_audit_line_name_document_finding_and_select(
+    faulty_registry: FaultyRegistry, tmp_path: Path
+) -> None:
+    image = ImageBuilder(faulty_registry).image("shop/web", "1")
+    for document in (WITHOUT_EXPRESS, WITH_EXPRESS):
+        Signer(faulty_registry).attest(image, RELEASE, predicate_type=SPDX, predicate=document)
+    corp = policy(authorities=[authority("release", RELEASE)], require=[{"name": "contents", "sbom": DENY}])
+    async with Webhook(tmp_path, {"corp": corp}, local(faulty_registry.host, limits=Limits(lame_duck=0))) as webhook:
+        answer = await webhook.validate(review(pod(str(image.pinned))))
+        (line,) = webhook.audit_lines
+    text = "select: All would refuse the SBOM in .att layer 2 (PackageDenied: pkg:npm/express@4.21.2)"
+    assert answer.allowed
+    assert text in answer.warnings[0]
+    assert text in json.dumps(line)
+
+
+async def test_the_command_line_names_the_finding(faulty_registry: FaultyRegistry, tmp_path: Path) -> None:
+    image = ImageBuilder(faulty_registry).image("shop/web", "1")
+    for identifiers in ((), ("CVE-2026-1234",)):
+        report = scans.predicate(scans.trivy(*map(scans.trivy_vulnerability, identifiers)))
+        Signer(faulty_registry).attest(image, RELEASE, predicate_type=VULN, predicate=report)
+    corp = policy(authorities=[authority("release", RELEASE)], require=[{"name": "scan", "vulnerabilities": {}}])
+    (tmp_path / "corp.yaml").write_text(json.dumps(corp))
+    ran = await sigward(
+        "verify", str(image.reference), "--policy", str(tmp_path / "corp.yaml"), "--insecure-registry", faulty_registry.host
+    )
+    assert ran.code == 0
+    assert "select: All would refuse the scan in .att layer 2 (Vulnerable: CVE-2026-1234" in " ".join(
+        ran.out.replace("│", "").split()
+    )
+
+
+def test_the_policy_report_of_the_operator_warns() -> None:
+    report = evaluate({"sbom": DENY}, sbom(WITHOUT_EXPRESS), sbom(WITH_EXPRESS))
+    (entry,) = summarize_report(Regarding("v1", "Pod", "web"), report).results
+    assert (entry.result, entry.message) == ("warn", warning(report))
+
+
+async def test_an_outvoted_sbom_of_a_platform() -> None:
+    async with document_scene() as scene:
+        index = scene.documents.index(scene.documents.platforms(), ())
+        amd64, arm64 = index.platforms
+        for platform, package in ((amd64, CLEAN), (arm64, CLEAN), (arm64, DENIED)):
+            document = platform_cyclonedx(package, platform.digest)
+            scene.signer.attest(index, RELEASE, predicate_type=CYCLONEDX, predicate=document)
+        for platforms in ("Index", "IndexOrEach"):
+            assert await scene.result(index, stored_sbom_policy("Attestation", platforms=platforms)) == OUTVOTED
+
+
+def attach_files(scene: DocumentScene, image: Image, *packages: str) -> list[Digest]:
+    """Attach and sign one referrer with an SBOM file for each package. Return the digests of the files."""
+    manifests = [manifest_of(scene.registry, scene.documents.attach(image, scanned(package))) for package in packages]
+    layers = [manifest["layers"][0] for manifest in manifests]
+    scene.sign(scene.documents.put({**manifests[0], "layers": layers}))
+    return [Digest.parse(layer["digest"]) for layer in layers]
+
+
+@pytest.mark.parametrize("select", ["Any", "Newest", "All"])
+@pytest.mark.parametrize("packages", [(CLEAN, DENIED), (DENIED, CLEAN)])
+async def test_all_sbom_files_of_a_referrer_must_pass(packages: tuple[str, ...], select: str) -> None:
+    async with document_scene() as scene:
+        image, _ = scene.documents.platforms()
+        attach_files(scene, image, *packages)
+        assert await scene.result(image, stored_sbom_policy(MANIFEST, select=select)) == ("Deny", {"PackageDenied"})
+
+
+async def test_another_referrer_outvotes_an_inventory_with_a_warning() -> None:
+    async with document_scene() as scene:
+        image, _ = scene.documents.platforms()
+        attach_files(scene, image, CLEAN, "other")
+        assert await scene.result(image, stored_sbom_policy(MANIFEST)) == ALLOWED
+        attach_files(scene, image, CLEAN, DENIED)
+        assert await scene.result(image, stored_sbom_policy(MANIFEST)) == OUTVOTED
+
+
+@pytest.mark.parametrize("status", [503, 404])
+async def test_no_file_of_a_referrer_counts_while_another_cannot_be_fetched(status: int) -> None:
+    async with document_scene() as scene:
+        image, _ = scene.documents.platforms()
+        _, denied = attach_files(scene, image, CLEAN, DENIED)
+        scene.registry.inject(faults.status(status), path=str(denied))
+        assert (await scene.report(image, stored_sbom_policy(MANIFEST))).verdict is Verdict.DENY
