@@ -33,6 +33,7 @@ from controller.cli.output.progress import map_parallel
 from controller.cli.output.tree import write
 from controller.gate.pipeline.digests import DigestResolver
 from controller.gate.pipeline.lookups import Caller
+from controller.operator.reverification.renamed_images import RenamedImage, RenamedImages, notices
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 
@@ -132,6 +133,7 @@ async def _evaluate(arguments: argparse.Namespace) -> impact.ClusterImpact:
     subfolders = SubfolderPolicies(arguments.policy or (), policies, settings)
     omissions += [*cluster.left_out, *subfolders.left_out(subjects), *left_out.invalid_exceptions(policies)]
     evaluated = await evaluate_workloads(workloads.items, policies, subfolders, settings, arguments)
+    omissions += unchecked_pods(evaluated)
     # Settings that could not be read may deny the images that no policy matches.
     if uses_cluster_policies and not arguments.unmatched and any(workload.has_unmatched_image for workload in evaluated):
         omissions = left_out.as_incomplete(omissions, "Settings")
@@ -168,7 +170,8 @@ async def evaluate_workloads(
                 file="", kind=workload.kind, namespace=workload.namespace, name=workload.name
             )
             present, upcoming = _present_and_upcoming(workload, reports)
-            return impact.EvaluatedWorkload(workload_object, workload.owner, (*present, *upcoming), upcoming)
+            renamed = _renamed_images(workload, reports)
+            return impact.EvaluatedWorkload(workload_object, workload.owner, (*present, *upcoming), upcoming, renamed)
 
         try:
             return await map_parallel(evaluate, workloads, arguments.parallel, "workloads")
@@ -199,6 +202,20 @@ async def _evaluate_pods(
         pod_reports = list(islice(reports, len(pod.subjects)))
         corrected += await running.corrected(pod, pod_reports)
     return [unconfirmed(report, _PARTLY_READ) for report in corrected] if workload.is_partial else corrected
+
+
+def _renamed_images(workload: OwnedWorkload, reports: Sequence["Report"]) -> tuple[RenamedImage, ...]:
+    """Compare the Pods of a workload with its templates. `reports` is parallel to `workload.subjects`."""
+    renamed, remaining = RenamedImages(), iter(reports)
+    for pod in workload.pods:
+        renamed.add(pod, list(islice(remaining, len(pod.subjects))), workload.title)
+    return tuple(renamed)
+
+
+def unchecked_pods(evaluated: Sequence[impact.EvaluatedWorkload]) -> list[output_models.LeftOut]:
+    """Return entries for the Pods that no policy matches, although one matches their template."""
+    renamed = [image for workload in evaluated for image in workload.renamed]
+    return [left_out.entry("Enforcement", notice) for notice in notices(renamed)]
 
 
 def _present_and_upcoming(

@@ -18,6 +18,7 @@ from controller.cli.output.text import group
 from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
 from controller.gate.decision.report import Report, Verdict
 from controller.kube.running_images import ONLY_NEW_PODS
+from controller.operator.reverification.renamed_images import RenamedImage
 from controller.report import output_models
 from controller.report.enforcement import describe, enforced_refusal
 from controller.report.findings import short_digests
@@ -47,13 +48,15 @@ def _failure_text(report: Report) -> str:
 class EvaluatedWorkload(Struct, frozen=True):
     """A workload with its team and the distinct reports of its Pods and templates.
 
-    `upcoming` are the `reports` about images that only new Pods would get, while the running Pods have others.
+    `upcoming` are the `reports` about images that only new Pods would get, while the running Pods have others. `renamed`
+    are the images that have lost the policies of their template.
     """
 
     object: output_models.Object
     owner: str
     reports: tuple[Report, ...]
     upcoming: tuple[Report, ...] = ()
+    renamed: tuple[RenamedImage, ...] = ()
 
     @property
     def title(self) -> str:

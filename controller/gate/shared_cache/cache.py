@@ -81,7 +81,7 @@ class ValkeyCache:
             cache_settings, settings.limits, lambda kind: telemetry.shared_cache_errors.labels(kind).inc()
         )
         # Another version, mirror or limit may lead to other answers.
-        relevant_settings = settings.model_dump(mode="json", include={"registries", "limits"})
+        relevant_settings = settings.model_dump(mode="json", include={"registries", "remap", "limits"})
         self._settings_hash = hashlib.sha256(msgpack.encode((__version__, relevant_settings), order="sorted")).digest()
         # The time of this replica's latest answers, by lookup hash. Entries from before it are refused, so that the replica
         # never goes back to older answers. A hit stores the time at which the recorded lookup started. A lookup in the

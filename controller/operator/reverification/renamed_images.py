@@ -7,14 +7,15 @@ That happens behind a webhook that rewrites images to a mirror: the template is 
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from enum import IntEnum
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
 from controller.base.model.reference import Repository
 from controller.gate.decision.report import Report
-from controller.kube.events import Regarding
-from controller.kube.running_pods import Pod, PodKey
+
+if TYPE_CHECKING:  # commands use this module without the extra `cluster`
+    from controller.kube.running_pods import Pod, PodKey
 
 _MAX_NOTICES: Final = 20
 
@@ -36,7 +37,7 @@ class _Image(Struct, frozen=True, gc=False):
 class _PodImages(Struct, frozen=True):
     """The images of a Pod by container or volume, and the key and `revision` of the template that it was made from."""
 
-    template: PodKey
+    template: "PodKey"
     revision: str
     images: dict[Hashable, _Image]
 
@@ -64,8 +65,8 @@ class RenamedImages:
         self._pods: dict[PodKey, _PodImages] = {}
         self._templates: dict[PodKey, _TemplateImages] = {}
 
-    def add(self, pod: Pod, reports: Sequence[Report], workload: Regarding) -> None:
-        """Store a Pod or template with the reports for its subjects. `workload` is its top-level owner."""
+    def add(self, pod: "Pod", reports: Sequence[Report], workload: str) -> None:
+        """Store a Pod or template with the reports for its subjects. `workload` is the title of its top-level owner."""
         self.remove(pod.key)
         images: dict[Hashable, _Image] = {
             (subject.container, subject.volume): _Image(report.reference.repository, _protection(report))
@@ -74,14 +75,12 @@ class RenamedImages:
         }
         if pod.is_template:
             if any(image.protection for image in images.values()):
-                self._templates[pod.key] = _TemplateImages(
-                    f"{workload.kind} {pod.namespace}/{workload.name}", pod.revision, images
-                )
+                self._templates[pod.key] = _TemplateImages(workload, pod.revision, images)
         elif any(image.protection < _Protection.CLUSTER_REQUIREMENTS for image in images.values()):
             template = pod.namespace, f"{pod.owner.kind.lower()}s/{pod.owner.name}"  # see `PodsAndTemplates`
             self._pods[pod.key] = _PodImages(template, pod.revision, images)
 
-    def remove(self, key: PodKey) -> None:
+    def remove(self, key: "PodKey") -> None:
         """Forget a Pod or template."""
         self._pods.pop(key, None)
         self._templates.pop(key, None)

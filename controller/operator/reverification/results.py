@@ -80,7 +80,7 @@ class Tally:
         """
         self.remove(pod.key)
         workload = workload or pod.owner
-        self._renamed.add(pod, reports, workload)
+        self._renamed.add(pod, reports, f"{workload.kind} {pod.namespace}/{workload.name}")
         image_results = {(pod.owner, report.container_image.image): summarize_report(workload, report) for report in reports}
         if failures := tuple(failing_images(pod, reports, workload, owner)):
             self._failures[pod.key] = workload, failures

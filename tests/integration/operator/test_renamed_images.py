@@ -72,6 +72,20 @@ async def test_status_prints_the_settings_that_cure_it(
         assert await notices() == []
 
 
+@pytest.mark.parametrize("command", [("report",), ("verify", "--running")], ids=" ".join)
+async def test_commands_print_the_settings_without_an_operator(
+    api: ApiServer, tmp_path: Path, signed: Image, unsigned_copy: str, command: tuple[str, ...]
+) -> None:
+    put_workload(api, "ReplicaSet", "web-1", signed, replicas=1)
+    api.put("pods", running_pod("web-1-a", unsigned_copy))
+    host, config = signed.repository.registry, tmp_path / "settings.yaml"
+    cure = {"remap": {f"{host}/cache": host}, "matchOriginalNames": True}
+    for settings, count in (({}, 1), (cure, 0)):
+        config.write_text(yaml.safe_dump({"registries": {host: {"insecure": True}}, **settings}), encoding="utf-8")
+        left_out = (await sigward(*command, "--config", config, "-o", "json")).document["leftOut"]
+        assert sum(f"`remap: {{{host}/cache: {host}}}`" in entry["message"] for entry in left_out) == count
+
+
 @pytest.mark.parametrize(
     ("kind", "label", "metadata", "status"),
     [

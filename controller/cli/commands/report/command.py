@@ -15,6 +15,7 @@ from controller.cli.evaluation import inventory, running
 from controller.cli.evaluation.workloads import OwnedWorkload
 from controller.cli.inputs import options
 from controller.cli.inputs.files import STANDARD_INPUT
+from controller.cli.inputs.left_out import in_order
 from controller.cli.output import progress
 from controller.cli.output.tree import write
 from controller.report.cluster_report_models import ClusterReport
@@ -63,6 +64,7 @@ async def _build_report(arguments: argparse.Namespace) -> ClusterReport:
     inputs = await inventory.read_inventory(arguments)
     workloads = list(_split_image_lists(inputs.workloads.items))
     evaluated = await running.evaluate_workloads(workloads, inputs.policies, inputs.subfolders, inputs.settings, arguments)
+    inputs = replace(inputs, left_out=in_order([*inputs.left_out, *running.unchecked_pods(evaluated)]))
     enforced = [inputs.enforcement.covers(workload.subjects) for workload in workloads] if inputs.enforcement else None
     return document.cluster_report(evaluated, inputs.policies, _describe_inputs(inputs, arguments), time.time(), enforced)
 
