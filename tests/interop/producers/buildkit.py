@@ -16,6 +16,7 @@ BUSYBOX: Final = UNPACKED / "bin" / "busybox"
 PROGRAMS: Final = ("buildkitd", "buildctl", "runc", "syft", "git", str(BUSYBOX))
 BUILDER: Final = "https://ci.example.com/runners/1"
 
+_CGROUPS: Final = Path("/sys/fs/cgroup")
 _PORT, _GIT_PORT = 7050, 7060
 _ADDRESS: Final = f"--addr=tcp://127.0.0.1:{_PORT}"
 REPOSITORY: Final = f"git://127.0.0.1:{_GIT_PORT}/shop"
@@ -130,7 +131,7 @@ def running(shell: Shell, folder: Path, registry: str) -> Iterator[BuildKit]:
             builder.push_generator()
             yield builder
     finally:
-        for parent in Path("/sys/fs/cgroup").glob(f"**/{cgroup}"):
+        for parent in (_CGROUPS / cgroup, *_CGROUPS.glob(f"*/{cgroup}")):  # version 2, or a hierarchy of version 1
             for each in (parent / "buildkit", parent):
                 with suppress(OSError):
                     each.rmdir()
