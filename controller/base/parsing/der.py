@@ -33,6 +33,8 @@ _ARC_CONTINUES: Final = 0x80
 """Set in all octets but the last of a number (arc) in an OBJECT IDENTIFIER. The low seven bits are a digit in base 128."""
 _MAX_OID_OCTETS: Final = 64
 """The known identifiers are far shorter."""
+_MAX_INTEGER_OCTETS: Final = 64
+"""A serial number has at most 20 (RFC 5280 section 4.1.2.2). Python cannot convert a huge number to text or a float."""
 _LONG_TAG: Final = 0x1F
 """If these bits of a tag are all set, the tag number follows in further octets."""
 _MAX_LENGTH_OCTETS: Final = 4
@@ -76,6 +78,9 @@ class Element(Struct, frozen=True):
         """
         if not self.content or _has_redundant_first_octet(self.content):
             raise _malformed(self.what, "an INTEGER that is not in its shortest form")
+        if len(self.content) > _MAX_INTEGER_OCTETS:
+            expected, found = f"at most {_MAX_INTEGER_OCTETS} bytes", str(len(self.content))
+            raise Refused(Code.MALFORMED, f"{self.what} has a number that is too long", expected=expected, found=found)
         return int.from_bytes(self.content, "big", signed=True)
 
     def oid(self) -> str:

@@ -10,6 +10,7 @@ A *delta list* has the changes since a full list. A *hold* is a revocation that 
 """
 
 import math
+from typing import Final
 
 from cryptography import x509
 from msgspec import Struct
@@ -18,6 +19,8 @@ from controller.base.errors import Refused
 from controller.verify.certificates import Certificate
 from controller.verify.pki.crl import RevocationList
 from controller.verify.pki.status_errors import PARSE_ERRORS, answer_error, revoked_error
+
+_MAX_NUMBER_BITS: Final = 160  # 20 octets (section 5.2.3)
 
 
 class NotListed(Struct, frozen=True):
@@ -79,7 +82,7 @@ def check_delta_list(
         _refuse_if_revoked(certificate, entry, delta_list, existed_by)
     # The full list must be at least as new as the base of the delta list, and not newer than the delta list.
     if delta_list.base_number is None or not delta_list.base_number <= full_list.number <= delta_list.number:
-        numbers = f"{delta_list.base_number}..{delta_list.number}"
+        numbers = f"{_format_number(delta_list.base_number)}..{_format_number(delta_list.number)}"
         raise answer_error("is a delta list that does not continue the full one", numbers)
     if delta_list.inconclusive:
         raise delta_list.inconclusive
@@ -95,6 +98,11 @@ def check_delta_list(
     return NotListed(
         until=min(delta_list.next_update, full_list.next_update), reasons=delta_list.reasons & full_list.reasons
     )
+
+
+def _format_number(number: int | None) -> str:
+    """Return the number of a list for messages. Python cannot convert a huge number to text."""
+    return "(too long)" if number and number.bit_length() > _MAX_NUMBER_BITS else str(number)
 
 
 def _require_conclusive(full_list: RevocationList) -> None:
