@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
+from controller.base.errors import Code
 from controller.base.structs import replace
 from controller.gate.decision.report import STRICTNESS, Outcome, Report, Verdict
 from controller.policy.api.files import Document
@@ -128,7 +129,8 @@ def test_a_failure_has_a_reason_and_a_pass_has_evidence() -> None:
         for result in (result for each in report.policies for result in each.requirements):
             passed = result.outcome is Outcome.PASS
             counted[result.kind, passed] += 1
-            assert (result.reason is None) == passed or result.kind == "unsafeAllowUnsigned"
+            only_warns = result.reason is not None and result.reason.code in {Code.UNSIGNED_ALLOWED, Code.OUTVOTED}
+            assert (result.reason is None or only_warns) == passed
             proved = [check for check in result.checks if check.reason is None]
             assert proved or not passed or result.kind in {"digests", "unsafeAllowUnsigned"}
         if denied(report):
