@@ -82,6 +82,10 @@ class Installation:
         listed = json.loads(self._status("--failing", namespace, "--output=json").stdout or "{}")
         return list(listed.get("images", ()))
 
+    def warnings(self) -> list[str]:
+        """Return the warnings of `sigward status`."""
+        return list(json.loads(self._status("--output=json").stdout)["warnings"])
+
     def run_pod(self, namespace: str, name: str, image: Image, **spec: Any) -> Object:
         """Create a Pod, and return it once its container has printed the image's greeting."""
         self.cluster.apply(pod_with(namespace, name, image, **spec))
