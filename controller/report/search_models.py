@@ -17,7 +17,10 @@ class SearchRow(Shape, frozen=True):
 
 
 class SearchMatch(SearchRow, frozen=True):
-    """Something that matches in an image of a workload. `signers` are the trusted signers of its documents."""
+    """Something that matches in an image of a workload. `signers` are the trusted signers of its documents.
+
+    A match of `--image` needs no document, and is `verified` without signers.
+    """
 
     match: str
     verified: bool
@@ -54,3 +57,5 @@ class SearchResult(Shape, frozen=True, tag_field="kind", tag="SearchResult"):
     notes: list[str]
     cluster: Cluster | None
     left_out: list[LeftOut]
+    # Without a match: packages or images with a similar name that occur, the most frequent first.
+    similar: list[str]

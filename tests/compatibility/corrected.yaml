@@ -240,3 +240,11 @@
   test: tests/attacks/test_clean_document_hides_failing_one.py::test_all_sbom_files_of_a_referrer_must_pass
 - reason: A revoked signer's statement about another image failed a requirement. It counts as missing.
   test: tests/attacks/test_revoked_signer_still_counts.py::test_revoking_a_key_is_like_removing_it
+- reason: find reported the absence of a vulnerability that a scan listed as suppressed.
+  test: tests/integration/cli/find/test_incident.py::test_a_suppressed_finding_matches
+- reason: find reported the absence of a vulnerability that the database of the scan could not know.
+  test: tests/integration/cli/find/test_incident.py::test_a_database_knows_no_later_vulnerability
+- reason: find reported the absence of a package that the SBOM of a build stage listed.
+  test: tests/integration/cli/find/test_incident.py::test_a_package_of_a_build_stage_matches
+- reason: find reported the absence of values that name no package.
+  test: tests/integration/cli/find/test_incident.py::test_a_value_that_names_no_package_shows_the_right_form

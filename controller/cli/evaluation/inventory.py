@@ -15,9 +15,10 @@ from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.evaluation import running, session
 from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
-from controller.cli.evaluation.workloads import Workloads, read_files
+from controller.cli.evaluation.workloads import Workloads, read_files, with_images
 from controller.cli.inputs import left_out, options
 from controller.cli.inputs.trusted_roots import CommandRoots
+from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 from controller.report.output_models import LeftOut
@@ -75,47 +76,72 @@ def add_inventory(parser: argparse.ArgumentParser) -> None:
     options.add_kubeconfig(group)
 
 
-async def read_inventory(arguments: argparse.Namespace, *, with_excluded: bool = False) -> Inventory:
+async def read_inventory(
+    arguments: argparse.Namespace, *, with_excluded: bool = False, needs_policies: bool = True
+) -> Inventory:
     """Read the workloads and policies that the flags name. The cluster supplies the part that no flag names.
 
-    `with_excluded` adds the namespaces that the settings exclude from re-verification.
+    `with_excluded` adds the namespaces that the settings exclude from re-verification. Without `needs_policies`, files
+    need no cluster, and a cluster needs no Sigward.
 
     Raises:
         SigwardError: A file or the cluster cannot be used, or there is no workload.
     """
-    if arguments.filename and arguments.policy:
+    has_files = bool(arguments.filename or getattr(arguments, "images", ()))
+    has_cluster = live_cluster.is_configured(arguments)
+    if has_files and (arguments.policy or not (needs_policies or has_cluster)):
         settings = _allow_unmatched_by_default(options.settings(arguments), arguments)
-        workloads = read_files(arguments.filename, arguments.namespace, settings)
-        policies = session.compile_files(arguments.policy, CommandRoots(settings), workloads.namespaces)
+        workloads = _read_given(arguments, arguments.namespace, settings)
+        policies = _no_policies(settings)
+        if arguments.policy:
+            policies = session.compile_files(arguments.policy, CommandRoots(settings), workloads.namespaces)
         return _inventory(arguments, workloads, policies, settings)
-    if not live_cluster.is_configured(arguments):
+    if not has_cluster:
         expected = "a kubeconfig (--kubeconfig, $KUBECONFIG, ~/.kube/config), or both -f MANIFESTS and --policy DIR"
         raise Invalid(Code.INVALID_USAGE, "there is no cluster to read", expected=expected)
-    if arguments.filename:
-        return await _read_files_with_cluster_policies(arguments)
-    return await _read_running_workloads(arguments, with_excluded=with_excluded)
+    if has_files:
+        return await _read_files_with_cluster_policies(arguments, needs_policies=needs_policies)
+    return await _read_running_workloads(arguments, with_excluded=with_excluded, needs_policies=needs_policies)
 
 
-async def _read_files_with_cluster_policies(arguments: argparse.Namespace) -> Inventory:
+def _read_given(arguments: argparse.Namespace, namespace: str, settings: Settings, effects: str = "") -> Workloads:
+    """Return the workloads of `-f`, and the images of the command line."""
+    workloads = read_files(arguments.filename, namespace, settings, effects) if arguments.filename else Workloads(())
+    return with_images(workloads, getattr(arguments, "images", ()), namespace)
+
+
+def _no_policies(settings: Settings) -> Snapshot:
+    return compile_policies((), 1, settings.limits)
+
+
+async def _cluster_policies(cluster: live_cluster.LiveCluster, workloads: Workloads, *, is_needed: bool) -> Snapshot:
+    """Return the policies of the cluster. Unless they are needed, there are none if Sigward is not installed."""
+    try:
+        return await cluster.policies({workload.namespace for workload in workloads.items} - {""}, workloads.namespaces)
+    except Invalid:
+        if is_needed:
+            raise
+        return _no_policies(cluster.settings)
+
+
+async def _read_files_with_cluster_policies(arguments: argparse.Namespace, *, needs_policies: bool) -> Inventory:
     """Combine the workloads in the files of `-f` with the policies of the cluster."""
     async with live_cluster.open_configured(arguments) as cluster:
         effects = options.settings_file_effects(arguments, has_installed=True) if cluster.has_settings else ""
-        workloads = read_files(arguments.filename, arguments.namespace or cluster.namespace, cluster.settings, effects)
-        namespaces = {workload.namespace for workload in workloads.items} - {""}
-        policies = await cluster.policies(namespaces, workloads.namespaces)
+        workloads = _read_given(arguments, arguments.namespace or cluster.namespace, cluster.settings, effects)
+        policies = await _cluster_policies(cluster, workloads, is_needed=needs_policies)
         settings = cluster.settings if cluster.has_settings else _allow_unmatched_by_default(cluster.settings, arguments)
         return await _cluster_inventory(arguments, workloads, policies, settings, cluster)
 
 
-async def _read_running_workloads(arguments: argparse.Namespace, *, with_excluded: bool) -> Inventory:
+async def _read_running_workloads(arguments: argparse.Namespace, *, with_excluded: bool, needs_policies: bool) -> Inventory:
     """Combine the running workloads with the policies of `--policy`, or else with the cluster's policies."""
     wanted_namespaces = [arguments.namespace] if arguments.namespace else []
     async with running.open_running(arguments, wanted_namespaces, with_excluded=with_excluded) as (cluster, workloads):
-        namespaces = {workload.namespace for workload in workloads.items}
         if arguments.policy:
             policies = await running.compile_for_cluster(arguments.policy, cluster, workloads)
         else:
-            policies = await cluster.policies(namespaces)
+            policies = await _cluster_policies(cluster, workloads, is_needed=needs_policies)
         settings = cluster.settings
         # Do not report an image as denied only because no policy matches it. With `--policy`, another policy of the cluster
         # may match it. Without the cluster's settings, we do not know whether it denies such images.

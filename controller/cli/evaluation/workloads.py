@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from controller.base.errors import Code, Invalid
 from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.cli.evaluation import session
 from controller.cli.inputs import image_lists, left_out, manifests
 from controller.cli.inputs.files import STANDARD_INPUT, file_errors, read_file
@@ -120,6 +121,18 @@ def read_files(paths: Sequence[Path], namespace: str, settings: Settings, settin
     if not items:
         raise Invalid(Code.INVALID_MANIFEST, "no file names an image", expected="manifests, or an image on each line")
     return Workloads(items, namespaces, skipped)
+
+
+def with_images(workloads: Workloads, images: Sequence[str], namespace: str) -> Workloads:
+    """Add the images of a command line, as a list of images.
+
+    Raises:
+        Invalid: A name is invalid.
+    """
+    if not images:
+        return workloads
+    image_list = OwnedWorkload(namespace, "", "command line", "", session.subjects_of(images, namespace))
+    return replace(workloads, items=[*workloads.items, image_list])
 
 
 def read_content(path: Path, for_one_image: str = "echo IMAGE | sigward suggest -") -> bytes:

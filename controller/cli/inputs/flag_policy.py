@@ -32,6 +32,8 @@ _INVALID_IN_NAME: Final = re.compile(r"[^a-z0-9-]+")
 _KEY_REFERENCE: Final = re.compile(r"(?:awskms|azurekms|gcpkms|hashivault|openbao|k8s|env|gitlab|pkcs11|https?):")
 _KEY_BLOCK: Final = re.compile(rb"^[ \t]*-----BEGIN PUBLIC KEY-----[A-Za-z0-9+/=\s]+-----END PUBLIC KEY-----", re.MULTILINE)
 _KEY_NAME_LENGTH: Final = 40
+_MAX_IMAGE_PATTERNS: Final = 256
+"""The maximum length of `match.images`."""
 _POLICY_NAME_LENGTH: Final = 200
 """Characters; Kubernetes allows 253 for the name of an object."""
 
@@ -92,7 +94,7 @@ class FlagPolicy(Struct, frozen=True):
     needs_signature: bool = True
 
     def documents(self, images: Sequence[str], name: str = NAME) -> tuple[dict[str, Any], ...]:
-        """Return the ClusterTrustPolicy, after the TrustRoots that it refers to.
+        """Return the ClusterTrustPolicy, or several for many images, after the TrustRoots that it refers to.
 
         Args:
             images: Patterns of the images that the policy matches; if empty, it matches every image.
@@ -104,10 +106,14 @@ class FlagPolicy(Struct, frozen=True):
         self._check_threshold()
         authorities = self._authorities()
         requirements = self._requirements([authority["name"] for authority in authorities])
-        match = {"images": sorted(set(images)) or ["*/**"]}  # `*/**` is any repository of any registry
-        spec = {"match": match, "authorities": authorities, "require": requirements}
-        policy = {"apiVersion": API_VERSION, "kind": "ClusterTrustPolicy", "metadata": {"name": name}, "spec": spec}
-        return (*self._trust_roots(), policy)
+        patterns = sorted(set(images)) or ["*/**"]  # `*/**` is any repository of any registry
+        policies = []
+        for number, start in enumerate(range(0, len(patterns), _MAX_IMAGE_PATTERNS), start=1):
+            match = {"images": patterns[start : start + _MAX_IMAGE_PATTERNS]}
+            spec = {"match": match, "authorities": authorities, "require": requirements}
+            metadata = {"name": f"{name}-{number}" if start else name}
+            policies.append({"apiVersion": API_VERSION, "kind": "ClusterTrustPolicy", "metadata": metadata, "spec": spec})
+        return (*self._trust_roots(), *policies)
 
     def _check_threshold(self) -> None:
         distinct_keys = {parse(key.pem.encode()).spki_sha256 for key in self.keys} | {key.uri for key in self.kms_keys}

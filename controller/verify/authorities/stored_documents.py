@@ -137,10 +137,22 @@ class DocumentAuthority:
             raise
 
         # 4. Type.
-        _check_type(document, holder)
+        _check_type(document)
+        self._check_stage(document, holder)
 
         sha256 = hashlib.sha256(payload).hexdigest()
         return tuple(_document_fact(signature, evidence, holder, document, sha256) for signature in signatures)
+
+    def _check_stage(self, document: SignedContent, holder: Holder) -> None:
+        """Refuse the SBOM of a build stage. It names the image as its subject, but does not describe it."""
+        if describes_stage(holder, document.predicate_type, document.predicate):
+            raise Refused(Code.WRONG_PREDICATE_TYPE, "that describes a build stage, and not the image")
+
+
+def describes_stage(holder: Holder, predicate_type: str, predicate: Any) -> bool:
+    """Whether a document is the SBOM of a build stage. BuildKit stores it as a statement in a layer with a stated type."""
+    has_buildkit_layout = holder.is_statement and holder.predicate_type != ""
+    return has_buildkit_layout and buildkit.is_sbom_of_stage(predicate_type, predicate, is_first=holder.is_first_of_type)
 
 
 def _verify_holder_signatures(verify_holder: Callable[[], Facts]) -> list[Verified]:
@@ -238,21 +250,13 @@ def _check_manifest_subject(document: SignedContent, holder: Holder) -> None:
         raise _wrong_subject("manifest", holder, str(holder.manifest_subject), document.predicate_type)
 
 
-def _check_type(document: SignedContent, holder: Holder) -> None:
+def _check_type(document: SignedContent) -> None:
     """Refuse the types of document for which a signature of the holder is not enough."""
     predicate_type = document.predicate_type
     # OpenVEX can dismiss vulnerabilities, so a file that a build happens to store must not count. A statement with
     # `COSIGN_SIGN_PREDICATE` is how cosign 3 writes an image signature, and is not a document.
     if predicate_type.startswith(_OPENVEX_TYPE_PREFIX) or predicate_type == COSIGN_SIGN_PREDICATE:
         raise Refused(Code.WRONG_FORMAT, "a statement of this type counts only with a signature of its own")
-
-    # BuildKit can also store SBOMs of build stages. They name the image as their subject, but do not describe it.
-    # Look for them only in documents that are stored as BuildKit does it: a statement in a layer with an annotated type.
-    has_buildkit_layout = holder.is_statement and holder.predicate_type != ""
-    if not has_buildkit_layout:
-        return
-    if buildkit.is_sbom_of_stage(predicate_type, document.predicate, is_first=holder.is_first_of_type):
-        raise Refused(Code.WRONG_PREDICATE_TYPE, "that describes a build stage, and not the image")
 
 
 def _document_fact(

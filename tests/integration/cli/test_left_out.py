@@ -196,6 +196,9 @@ async def test_a_policy_in_a_subfolder(scene: SearchScene, nested: str, code: in
         assert (ran.code, "team.yaml was not applied" in ran.out) == (code, True)
     (row,) = (await sigward("report", *flags, "-o", "json")).document["workloads"]
     assert row["state"] == ("Undecided" if code else "Verified")
+    entry = {"type": "container", "image": scene.deployments["web"], "policy": "policies"}
+    (scene.folder / "batch.json").write_text(json.dumps({"artifacts": [entry]}), encoding="utf-8")
+    assert (await sigward("batch", scene.folder / "batch.json", *flags[-2:])).code == code
 
 
 async def test_a_policy_in_a_subfolder_does_not_soften_a_refusal(scene: SearchScene) -> None:

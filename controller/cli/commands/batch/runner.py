@@ -19,6 +19,7 @@ from controller.cli.commands.batch.trust import read_key
 from controller.cli.commands.batch.verifier import FileVerifier
 from controller.cli.evaluation import session
 from controller.cli.evaluation.session import Session
+from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
 from controller.cli.inputs import flag_policy
 from controller.cli.inputs.flag_policy import FlagPolicy
 from controller.cli.inputs.trusted_roots import CommandRoots
@@ -102,6 +103,8 @@ class BatchRunner:
         snapshot = self._compile_policy_files(entry.policy) if entry.policy else self._compile_signer_policy(entry)
         session.print_skipped_policies(subjects, snapshot, self._settings)
         (report,) = await gate_session.evaluate(subjects, snapshot)
+        if entry.policy:
+            report = SubfolderPolicies([self._folder / entry.policy], snapshot, self._settings).added_to(report, subjects[0])
         reason = refusals(report)[0].reason if report.verdict is Verdict.DENY else None
         return output_models.Artifact(
             index=entry.position,

@@ -1,8 +1,8 @@
-"""`sigward find`: find the workloads with images that have a package, licence, vulnerability, signer or source.
+"""`sigward find`: find the workloads with an image, or with a package, licence, vulnerability, signer or source.
 
 1. Read the workloads and policies, and list the distinct images     targets.py
 2. Fetch and verify the documents of every image and platform        search.py, collection.py, documents.py
-3. Query the documents                                               queries.py, sbom_queries.py
+3. Query the documents                                               queries.py, sbom_queries.py, image_query.py
 4. List the platforms that no usable document describes              coverage.py
 5. Write the result                                                  result.py, policies.py
 
@@ -14,13 +14,18 @@ import asyncio
 import gc
 import sys
 import time
+from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 from controller.base.errors import Code, Invalid
-from controller.base.settings import Limits
+from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.base.units import MIB
 from controller.cli.commands.find import policies, result
 from controller.cli.commands.find.document_cache import with_cache
+from controller.cli.commands.find.image_query import ImageQuery
+from controller.cli.commands.find.package_values import PackageValue, read_values
 from controller.cli.commands.find.queries import Query, SignerQuery, SourceQuery, VulnerabilityQuery
 from controller.cli.commands.find.result import TargetAnswer
 from controller.cli.commands.find.sbom_queries import LicenseQuery, PackageQuery, SbomQuery
@@ -39,7 +44,10 @@ _GC_THRESHOLD: Final = 100_000
 """New objects between two runs of the garbage collector. Rare runs suffice: reference counting frees parsed SBOMs."""
 _EXAMPLES: Final = """\
   sigward find --package 'pkg:maven/org.apache.logging.log4j/log4j-core@<2.17.1'
-  sigward find --package xz-utils --show-unknown
+  sigward find --package xz-utils@5.6.0,5.6.1 --show-unknown
+  sigward find --package-file hijacked.txt                         NAME@VERSION on each line
+  sigward find --image registry.example.com/shop/web:1.4
+  sigward find --package lodash --unverified registry.example.com/shop/web:1.4
   sigward find --license 'AGPL-*' --print-policy > deny-agpl.yaml
   sigward find --vulnerability CVE-2024-3094 -n shop -o csv
   sigward find --source https://github.com/acme/shop -f manifests/ --policy policies/company-key
@@ -50,7 +58,8 @@ exit status: 0 nothing was found, and every image was searched
              3 nothing was found, but some images or workloads are unknown
 """
 _QUESTIONS: Final = (
-    ("--package", "NAME|PURL", "whole name of a package (* for any part), or an entry of a policy's packages.deny"),
+    ("--package", "NAME|PURL", "whole name (* for any part) with or without @VERSIONS, or an entry of packages.deny"),
+    ("--image", "NAME|DIGEST", "image by repository, by repository and tag, or by digest"),
     ("--license", "SPDX-ID", "licence, as in a policy's licenses.deny"),
     ("--vulnerability", "ID", "vulnerability in a scan, such as CVE-2024-3094"),
     ("--signer", "TEXT", "part of a signer's identity or key fingerprint, or of the name of its authority"),
@@ -70,6 +79,10 @@ def configure(parser: argparse.ArgumentParser) -> None:
     one_of = question.add_mutually_exclusive_group(required=True)
     for flag, metavar, text in _QUESTIONS:
         one_of.add_argument(flag, action="append", type=_not_empty, metavar=metavar, help=text)
+    one_of.add_argument(
+        "--package-file", action="append", type=Path, metavar="FILE", help="file with a value of --package on each line"
+    )
+    parser.add_argument("images", nargs="*", metavar="IMAGE", help="search these images instead of the running workloads")
     parser.add_argument("--unverified", action="store_true", help="also search documents that no trusted signer made")
     parser.add_argument("--show-unknown", action="store_true", help="name the images that were not searched, and say why")
     parser.add_argument(
@@ -108,15 +121,19 @@ def run(arguments: argparse.Namespace) -> int:
     Raises:
         SigwardError: A flag, a file or the cluster cannot be used.
     """
-    # Build the query with the default limits first, to report a wrong value before the cluster is read.
-    query = _build_query(arguments, Limits())
+    # Build the query with the default settings first, to report a wrong value before the cluster is read.
+    packages = read_values(arguments.package or (), arguments.package_file or ())
+    query = _build_query(arguments, packages, Settings())
     if arguments.print_policy and not isinstance(query, SbomQuery):
         raise Invalid(Code.INVALID_USAGE, "has nothing to deny", field="--print-policy", expected="--package or --license")
     if arguments.print_policy and arguments.output != "text":
         raise Invalid(Code.INVALID_USAGE, "does not work with --print-policy", field="--output", expected="one of them")
     # Also search the namespaces that the settings exclude from re-verification: the package may run there, too.
-    inventory = asyncio.run(read_inventory(arguments, with_excluded=True))
-    query = _build_query(arguments, inventory.settings.limits)  # again, with the limits of the settings
+    needs_policies = not (arguments.image or arguments.unverified)
+    inventory = asyncio.run(read_inventory(arguments, with_excluded=True, needs_policies=needs_policies))
+    if arguments.image:  # no policy can change the answer
+        inventory = replace(inventory, left_out=tuple(item for item in inventory.left_out if item.what != "Policies"))
+    query = _build_query(arguments, packages, inventory.settings)
     # Parsing SBOMs creates many objects, for which the garbage collector would run very often.
     thresholds = gc.get_threshold()
     gc.set_threshold(_GC_THRESHOLD)
@@ -126,19 +143,20 @@ def run(arguments: argparse.Namespace) -> int:
         gc.set_threshold(*thresholds)
 
     search_result = result.search_result(answers, inventory)
-    if not search_result.matches and isinstance(query, PackageQuery):
-        hint = query.wider_search_hint()
-        if hint:
-            search_result.notes.append(hint)
+    if isinstance(query, PackageQuery) and (hint := query.wider_search_hint(search_result.similar)):
+        search_result.notes.append(hint)
     _print_result(search_result, query, arguments)
     if arguments.print_policy and isinstance(query, SbomQuery):
         _print_policies(answers, query, inventory)
     return search_result.exit_code
 
 
-def _build_query(arguments: argparse.Namespace, limits: Limits) -> Query:
-    if arguments.package:
-        return PackageQuery(arguments.package, limits)
+def _build_query(arguments: argparse.Namespace, packages: Sequence[PackageValue], settings: Settings) -> Query | ImageQuery:
+    limits = settings.limits
+    if packages:
+        return PackageQuery(packages, limits)
+    if arguments.image:
+        return ImageQuery(arguments.image, settings)
     if arguments.license:
         return LicenseQuery(arguments.license, limits)
     if arguments.vulnerability:
@@ -148,10 +166,11 @@ def _build_query(arguments: argparse.Namespace, limits: Limits) -> Query:
     return SignerQuery(arguments.signer)
 
 
-async def _search(query: Query, inventory: Inventory, arguments: argparse.Namespace) -> list[TargetAnswer]:
+async def _search(query: Query | ImageQuery, inventory: Inventory, arguments: argparse.Namespace) -> list[TargetAnswer]:
     settings, snapshot = inventory.settings, inventory.policies
     targets = find_targets(inventory.workloads.items, snapshot, settings, time.time())
-    async with session.open_session(settings, arguments.timeout, snapshot.named_registries) as gate_session:
+    named_registries = session.registries_of(arguments.images) | snapshot.named_registries
+    async with session.open_session(settings, arguments.timeout, named_registries) as gate_session:
         source = with_cache(gate_session.source, arguments.cache_size * MIB)
         search = ImageSearch(query, source, settings, arguments.timeout, unverified=arguments.unverified)
         try:
@@ -161,7 +180,7 @@ async def _search(query: Query, inventory: Inventory, arguments: argparse.Namesp
     return [TargetAnswer(target, image) for target, image in zip(targets, images, strict=True)]
 
 
-def _print_result(search_result: SearchResult, query: Query, arguments: argparse.Namespace) -> None:
+def _print_result(search_result: SearchResult, query: Query | ImageQuery, arguments: argparse.Namespace) -> None:
     if arguments.output == "json":
         write(json.encode(search_result))
     elif arguments.output == "csv":
@@ -174,11 +193,11 @@ def _print_result(search_result: SearchResult, query: Query, arguments: argparse
 
 
 def _print_policies(answers: list[TargetAnswer], query: SbomQuery, inventory: Inventory) -> None:
-    text, unverified_repositories = policies.denying_policies(answers, query, inventory.policies)
+    text, unverified_repositories = policies.denying_policies(answers, query, inventory.policies, inventory.settings.limits)
     for repository in unverified_repositories:
         note(f"no policy for {repository}: no trusted signer made its SBOM. `sigward suggest` finds the signers")
     if text:
         write(text.rstrip("\n"))
         note(f"warning: {policies.UNMATCHED_WARNING}")
     else:
-        note("no policy is printed, because no trusted SBOM has a match")
+        note("no policy is printed, because no trusted SBOM of an image itself has a match")

@@ -45,7 +45,7 @@ class SearchedImage(Struct):
         unknown: The parts that were not searched completely.
         ignored: The number of documents that were left out because no trusted signer made them.
         relies_on_unverified: Whether, for some platform, no usable document is from a trusted signer (`--unverified`).
-        scanned_at: Every scanned platform has a scan from this time (POSIX seconds) or later.
+        scanned_at: Every scanned platform has a scan with the knowledge of this time (POSIX seconds) or later.
     """
 
     digest: Digest | None = None
@@ -54,6 +54,11 @@ class SearchedImage(Struct):
     ignored: int = 0
     relies_on_unverified: bool = False
     scanned_at: float | None = None
+
+    @property
+    def has_hit(self) -> bool:
+        """Whether a document has a hit."""
+        return any(document.answer.hits for _, document in self.documents)
 
 
 class ImageManifests(Struct, frozen=True):
@@ -68,6 +73,15 @@ class ImageManifests(Struct, frozen=True):
         if not self.image.is_index:
             return {WHOLE_IMAGE: self.image}
         return {platform.name: platform.manifest for platform in self.platforms if isinstance(platform.manifest, Resolved)}
+
+    @property
+    def unreadable(self) -> list[UnknownPart]:
+        """The platforms whose manifests could not be read."""
+        return [
+            UnknownPart(platform.name, platform.manifest.reason)
+            for platform in self.platforms
+            if not isinstance(platform.manifest, Resolved)
+        ]
 
     @property
     def configs(self) -> frozenset[Digest]:
@@ -86,10 +100,7 @@ def assess_coverage(
     `missing_reason` is the reason to give for a platform without a usable document.
     """
     result = SearchedImage(manifests.image.digest)
-    for platform in manifests.platforms:
-        # If the manifest of a platform could not be read, `manifest` holds the error instead.
-        if not isinstance(platform.manifest, Resolved):
-            result.unknown.append(UnknownPart(platform.name, platform.manifest.reason))
+    result.unknown += manifests.unreadable
     if manifests.image.is_index and not manifests.platforms:
         result.unknown.append(UnknownPart(WHOLE_IMAGE, Reason(Code.MALFORMED, "the index holds no platform")))
 

@@ -14,7 +14,7 @@ from msgspec import Struct
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.attachments import EvidenceKind
 from controller.base.model.document_places import StoredAs
-from controller.base.model.evidence import Claim
+from controller.base.model.evidence import Claim, Holder
 from controller.base.model.reference import Repository
 from controller.base.model.verified import EvidenceVerifier, Verified
 from controller.base.settings import Limits
@@ -32,7 +32,8 @@ from controller.gate.decision.matching import MatchedPolicies
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId
 from controller.policy.compile.requirements import CompiledAttestation, CompiledAuthority
 from controller.policy.predicates.content_check import ContentAuthority
-from controller.verify.authorities.stored_documents import DocumentAuthority
+from controller.verify.authorities.stored_documents import DocumentAuthority, describes_stage
+from controller.verify.signed_content import SignedContent
 
 
 class DocumentTrust(Struct, frozen=True):
@@ -69,6 +70,22 @@ class SearchedDocument(Struct, frozen=True):
     def may_hide_hits(self) -> bool:
         """Whether a part of the document is unread. That part may have a hit, so the search of the image is incomplete."""
         return self.problem is not None and not is_inconclusive(self.problem)
+
+    def of_build_stage(self) -> "SearchedDocument":
+        """Return the answer for the SBOM of a build stage. Its packages may be compiled or bundled into the image."""
+        remark = f"in the build stage {self.answer.title.removeprefix('sbom-')[:80]}".strip()
+        hits = tuple(replace(hit, text=f"{hit.text} ({remark})", is_in_stage=True) for hit in self.answer.hits)
+        problem = self.problem or inconclusive_reason("it describes a build stage, and not the image")
+        return replace(self, answer=replace(self.answer, hits=hits), problem=problem)
+
+
+class _AuthorityWithStages(DocumentAuthority):
+    """Also verifies the SBOMs of build stages. `TrustedSigners.documents` makes sure that they prove no absence."""
+
+    __slots__ = ()
+
+    def _check_stage(self, document: SignedContent, holder: Holder) -> None:
+        """Accept every document."""
 
 
 class TrustedSigners:
@@ -121,7 +138,8 @@ class TrustedSigners:
                     yield SearchedDocument(problem=_as_unread(result.reason), trust=trust)
                 for fact in outcome.facts:
                     if document := self._document_of_fact(fact, trust):
-                        yield document
+                        is_stage = holder and describes_stage(holder, fact.predicate_type, {"name": document.answer.title})
+                        yield document.of_build_stage() if is_stage else document
 
     def _document_of_fact(self, fact: Verified, trust: DocumentTrust) -> SearchedDocument | None:
         """Return the answer of a verified signature or attestation; None if the query does not ask for its type."""
@@ -163,7 +181,7 @@ def _with_query(authority: CompiledAuthority, query: Query, limits: Limits) -> C
     """Return a copy of the authority that accepts every `storedAs`, and runs the query on the verified documents."""
     if isinstance(query, SignerQuery):
         return authority
-    any_storage = DocumentAuthority(authority.verifier, frozenset(StoredAs), limits)
+    any_storage = _AuthorityWithStages(authority.verifier, frozenset(StoredAs), limits)
     return replace(authority, verifier=ContentAuthority(any_storage, query.types, rules=(), max_age=None, reader=query))
 
 

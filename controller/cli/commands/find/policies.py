@@ -9,14 +9,16 @@ policy `corp-deny-…` matches that image's repository, copies the SBOM's author
 """
 
 import hashlib
+import json
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from msgspec import Struct, field
 
 from controller.base.model.document_places import StoredAs
 from controller.base.model.reference import Reference
+from controller.base.settings import Limits
 from controller.cli.commands.find.result import TargetAnswer
 from controller.cli.commands.find.sbom_queries import SbomQuery
 from controller.cli.output.yaml import as_yaml
@@ -28,8 +30,8 @@ UNMATCHED_WARNING: Final = (
     "A matching ClusterTrustPolicy takes an image out of `unmatchedImages: Deny`, even in mode Audit. "
     "Keep the policies that require signatures for these repositories."
 )
-_MAX_IMAGE_PATTERNS: Final = 256
-"""The maximum length of `match.images`."""
+_MAX_LIST_LENGTH: Final = 256
+"""The maximum length of `match.images`, and of a list `deny`."""
 _NAME_LENGTH: Final = 40
 """How many characters of the existing policy's name start the name of the printed policy."""
 _SELECTORS: Final = ("namespaceSelector", "objectSelector", "matchConditions")
@@ -51,7 +53,9 @@ class _TrustedHits(Struct):
     deny_entries: set[str] = field(default_factory=set)
 
 
-def denying_policies(answers: Sequence[TargetAnswer], query: SbomQuery, snapshot: Snapshot) -> tuple[str, list[str]]:
+def denying_policies(
+    answers: Sequence[TargetAnswer], query: SbomQuery, snapshot: Snapshot, limits: Limits
+) -> tuple[str, list[str]]:
     """Return the policies as YAML, and the repositories that get none because only unverified documents have a hit.
 
     `answers` has the search result of every image. `snapshot` has the existing policies.
@@ -60,7 +64,8 @@ def denying_policies(answers: Sequence[TargetAnswer], query: SbomQuery, snapshot
     unverified_repositories: set[str] = set()
     for target, image in answers:
         for _, document in image.documents:
-            if not document.answer.hits:
+            deniable_hits = [hit for hit in document.answer.hits if not hit.is_in_stage]
+            if not deniable_hits:
                 continue
             repository = str(Reference.parse(target.image).repository)
             if document.trust is None:
@@ -70,7 +75,7 @@ def denying_policies(answers: Sequence[TargetAnswer], query: SbomQuery, snapshot
             hits.repositories.add(repository)
             hits.authorities.add(document.trust.authority)
             hits.stored_as.add(document.trust.stored_as)
-            hits.deny_entries.update(hit.deny_entry for hit in document.answer.hits)
+            hits.deny_entries.update(hit.deny_entry for hit in deniable_hits)
 
     policy_texts = []
     for existing_policy in snapshot.policy_documents:
@@ -79,20 +84,42 @@ def denying_policies(answers: Sequence[TargetAnswer], query: SbomQuery, snapshot
             continue
         hits = hits_by_policy[policy_id]
         unverified_repositories -= hits.repositories  # these also have a verified hit, so they get a policy
-        repositories = sorted(hits.repositories)
-        for start in range(0, len(repositories), _MAX_IMAGE_PATTERNS):
-            policy = _denying_policy(existing_policy, repositories[start : start + _MAX_IMAGE_PATTERNS], hits, query)
-            policy_texts.append(
-                f"# The signers are those of {existing_policy.kind} {existing_policy.name}.\n{as_yaml(policy)}"
-            )
+        entries = query.policy_entries(hits.deny_entries)
+        policies = _policies_within_limits(existing_policy, sorted(hits.repositories), entries, hits, query, limits)
+        comment = f"# The signers are those of {existing_policy.kind} {existing_policy.name}.\n"
+        policy_texts += [comment + as_yaml(policy) for policy in policies]
     text = ""
     if policy_texts:
         text = f"# {UNMATCHED_WARNING}\n" + "---\n".join(policy_texts)
     return text, sorted(unverified_repositories)
 
 
+def _policies_within_limits(
+    existing_policy: Document,
+    repositories: Sequence[str],
+    entries: Sequence[str],
+    hits: _TrustedHits,
+    query: SbomQuery,
+    limits: Limits,
+) -> Iterator[dict[str, Any]]:
+    """Yield policies that together deny every entry in every repository. A list is split until each policy is valid."""
+    policy = _denying_policy(existing_policy, repositories, entries, hits, query)
+    longest_list = max(len(repositories), len(entries))
+    is_too_large = bool(existing_policy.namespace) and len(json.dumps(policy)) > limits.trust_policy_bytes
+    if longest_list == 1 or (longest_list <= _MAX_LIST_LENGTH and not is_too_large):
+        yield policy
+        return
+    cut = _MAX_LIST_LENGTH if longest_list > _MAX_LIST_LENGTH else longest_list // 2
+    if len(repositories) == longest_list:
+        parts = [(repositories[start : start + cut], entries) for start in range(0, longest_list, cut)]
+    else:
+        parts = [(repositories, entries[start : start + cut]) for start in range(0, longest_list, cut)]
+    for part_repositories, part_entries in parts:
+        yield from _policies_within_limits(existing_policy, part_repositories, part_entries, hits, query, limits)
+
+
 def _denying_policy(
-    existing_policy: Document, repositories: Sequence[str], hits: _TrustedHits, query: SbomQuery
+    existing_policy: Document, repositories: Sequence[str], entries: Sequence[str], hits: _TrustedHits, query: SbomQuery
 ) -> dict[str, Any]:
     """Return a policy that denies the hits in these repositories. It is derived from `existing_policy`."""
     existing_spec = existing_policy.value["spec"]
@@ -101,7 +128,7 @@ def _denying_policy(
         "of": sorted(hits.authorities),
         # Every SBOM must pass. If one sufficed, a second SBOM without the package would let the image pass.
         "select": Select.ALL.value,
-        query.field: {"deny": query.policy_entries(hits.deny_entries)},
+        query.field: {"deny": list(entries)},
     }
     if hits.stored_as != {StoredAs.ATTESTATION}:
         rule["storedAs"] = [storage.value for storage in StoredAs if storage in hits.stored_as]
@@ -114,7 +141,7 @@ def _denying_policy(
     if existing_spec.get("signatureRepositories"):
         spec["signatureRepositories"] = existing_spec["signatureRepositories"]
     # The name ends with a hash of the search, so that applying this policy does not replace that of another search.
-    suffix = hashlib.sha256(repr((existing_policy.name, query.fingerprint, repositories)).encode()).hexdigest()[:10]
+    suffix = hashlib.sha256(repr((existing_policy.name, query.fingerprint, repositories, entries)).encode()).hexdigest()[:10]
     metadata = {"name": f"{existing_policy.name[:_NAME_LENGTH].rstrip('.-')}-deny-{suffix}"}
     if existing_policy.namespace:
         metadata["namespace"] = existing_policy.namespace

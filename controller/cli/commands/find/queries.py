@@ -8,21 +8,25 @@ A document may also get a *problem*: the reason why it does not prove that nothi
 document could not be read, or the document is *inconclusive*, such as a scan that is older than the vulnerability.
 """
 
+import hashlib
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from datetime import UTC, datetime
+from functools import cached_property
 from typing import Any, ClassVar, Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Reason
+from controller.base.errors import Code, Invalid, Reason, Refused
 from controller.base.model.validity import format_time
 from controller.base.model.verified import Signer
 from controller.base.settings import Limits
 from controller.base.structs import replace
+from controller.cli.commands.find import listed
 from controller.policy.api.predicate_types import matches_type
 from controller.policy.compile.requirements import CompiledAttestation, CompiledProvenance, CompiledVulnerabilities
+from controller.policy.predicates.fields import member
 from controller.policy.predicates.patterns import matches_wildcard
 from controller.policy.predicates.provenance import check as provenance
 from controller.policy.predicates.provenance.build_types import source_of
@@ -32,17 +36,27 @@ from controller.policy.predicates.scans import check as scans
 from controller.policy.predicates.scans.model import ScanFinding, ScanSeverity
 
 _IDENTIFIER: Final = re.compile(r"[A-Za-z][A-Za-z0-9]*[-_:][\w.:-]+", re.ASCII)
-_CVE: Final = re.compile(r"cve-(?P<year>[0-9]{4})-[0-9]{4,}")
+_CVE: Final = re.compile(r"cve-[0-9]{4}-[0-9]{4,}")
+_WITH_YEAR: Final = re.compile(r"(?:cve|go|mal|pysec|rustsec|rhsa|alsa|elsa|rlsa)-(?P<year>20[0-9]{2})[-:].+")
 _KEY_FILE: Final = re.compile(r"[^@]*\.(pub|pem|crt)")
 _GITHUB_REPOSITORY: Final = re.compile(r"github\.com/[^/]+/[^/]+")
 _SCHEME_AND_USER: Final = re.compile(r"([a-z+]+://)?([^/@]+@)?")
 
 
 class Hit(Struct, frozen=True):
-    """Something that matches the query. For a package, `deny_entry` is the entry of `packages.deny` that matches it."""
+    """Something that matches the query.
+
+    Attributes:
+        text: The description.
+        deny_entry: For a package, the entry of `packages.deny` that matches it.
+        is_in_stage: Whether it is in the SBOM of a build stage, which no policy reads.
+        needs_signer: False if it is a fact about the image itself, and not the claim of a document.
+    """
 
     text: str
     deny_entry: str = ""
+    is_in_stage: bool = False
+    needs_signer: bool = True
 
 
 class QueryAnswer(Struct, frozen=True):
@@ -51,12 +65,16 @@ class QueryAnswer(Struct, frozen=True):
     Attributes:
         hits: The packages, licences, vulnerabilities, sources or signers that match.
         note: A caveat for the user, such as "the scan does not say when it was made".
-        scanned_at: When the scan was made (POSIX seconds), if the document is a scan that says so.
+        scanned_at: When the scan or its database was made, whichever is earlier (POSIX seconds), if it says so.
+        similar: Packages or images that do not match, but have a similar name.
+        title: The name of an SBOM. It tells the SBOM of a build stage from that of the image.
     """
 
     hits: tuple[Hit, ...] = ()
     note: str = ""
     scanned_at: float | None = None
+    similar: tuple[str, ...] = ()
+    title: str = ""
 
 
 def inconclusive_reason(why: str) -> Reason:
@@ -89,10 +107,10 @@ class PredicateQuery(ABC):
     def __init__(self, values: Sequence[str]) -> None:
         self.values = tuple(values)
 
-    @property
+    @cached_property
     def fingerprint(self) -> str:
         """A text that identifies the flag and its values. It keeps the cached answers of different queries apart."""
-        return repr((type(self).__name__, self.values))
+        return hashlib.sha256(repr((type(self).__name__, self.values)).encode()).hexdigest()
 
     def matching_type(self, predicate_type: str) -> str:
         """Return the entry of `types` that a statement of this type has; empty if it is another kind of document."""
@@ -111,7 +129,7 @@ class PredicateQuery(ABC):
 
 
 class VulnerabilityQuery(PredicateQuery):
-    """Finds a vulnerability of any severity by any of its identifiers. OpenVEX and `ignore` suppress nothing."""
+    """Finds a vulnerability of any severity by any of its identifiers. Nothing suppresses it, not even the scanner."""
 
     document = "scan"
     types = scans.TYPES
@@ -120,17 +138,15 @@ class VulnerabilityQuery(PredicateQuery):
     def __init__(self, values: Sequence[str], limits: Limits) -> None:
         super().__init__(values)
         self._identifiers = {value.lower() for value in values}
-        # The year of the newest CVE asked for, such as 2024 for CVE-2024-3094; 0 without a CVE. `read` compares it with the
-        # date of the scan.
-        self._latest_cve_year = 0
+        # The latest year in an identifier, such as 2024 for CVE-2024-3094; 0 without one.
+        self._latest_year = 0
         for value in values:
-            cve = _CVE.fullmatch(value.lower())
-            is_malformed_cve = value.lower().startswith("cve") and not cve
+            is_malformed_cve = value.lower().startswith("cve") and not _CVE.fullmatch(value.lower())
             if is_malformed_cve or not _IDENTIFIER.fullmatch(value):
                 expected = "an identifier such as CVE-2024-3094 or GHSA-jfh8-c2jp-5v3q"
                 raise Invalid(Code.INVALID_USAGE, "is invalid", field="--vulnerability", expected=expected, found=value)
-            if cve:
-                self._latest_cve_year = max(self._latest_cve_year, int(cve["year"]))
+            if dated := _WITH_YEAR.fullmatch(value.lower()):
+                self._latest_year = max(self._latest_year, int(dated["year"]))
         # A rule that every vulnerability violates, so that the policy's reader of scans returns them all.
         max_findings = limits.scan_vulnerabilities
         self._rule_for_all_findings = scans.ScanRule(
@@ -143,22 +159,26 @@ class VulnerabilityQuery(PredicateQuery):
         )
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
-        """Search a scan. A scan of 2023 cannot know CVE-2024-3094, so it gets a problem and does not prove its absence."""
-        result = self._rule_for_all_findings.read(predicate, context)
-        hits = tuple(Hit(str(finding)) for finding in result.content if self._matches(finding))
+        """Search a scan. A database of 2023 cannot know CVE-2024-3094, so its scan does not prove the absence."""
+        try:
+            result = self._rule_for_all_findings.read(predicate, context)
+        except Refused as error:
+            result = ReadResult(error.reason)
         problem = result.problem
-        note = ""
-        if result.created is None:
-            note = "the scan does not say when it was made"
-        else:
-            scan_year = datetime.fromtimestamp(result.created, UTC).year
-            if problem is None and scan_year < self._latest_cve_year:
-                problem = inconclusive_reason(f"the scan is of {scan_year}, and older than the vulnerability")
-        if problem is None and result.database_built is not None:
-            built = format_time(result.database_built)[:10]
-            if int(built[:4]) < self._latest_cve_year:
-                problem = inconclusive_reason(f"the scanner's database is of {built}, and older than the vulnerability")
-        return replace(result, problem=problem, content=(QueryAnswer(hits, note, scanned_at=result.created),))
+        is_defective = problem is not None and not is_inconclusive(problem)
+        findings = listed.findings(predicate) if is_defective else result.content
+        hits = [Hit(str(finding)) for finding in findings if self._matches(finding)]
+        suppressed = filter(self._matches, listed.suppressed_findings(predicate))
+        hits += [Hit(f"{finding} (suppressed by the scanner)") for finding in suppressed]
+
+        stated_times = {"the scan": result.created, "the scanner's database": result.database_built}
+        times = {name: moment for name, moment in stated_times.items() if moment is not None}
+        for name, moment in times.items():
+            if problem is None and datetime.fromtimestamp(moment, UTC).year < self._latest_year:
+                problem = inconclusive_reason(f"{name} is of {format_time(moment)[:10]}, and older than the vulnerability")
+        note = "" if times or problem else "the scan does not say when it was made"
+        answer = QueryAnswer(tuple(hits), note, scanned_at=min(times.values(), default=None))
+        return replace(result, problem=problem, content=(answer,))
 
     def _matches(self, finding: ScanFinding) -> bool:
         # Besides its own ID, a finding has aliases, the advisories that cover it, and, if it is an advisory itself,
@@ -188,15 +208,27 @@ class SourceQuery(PredicateQuery):
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:  # noqa: ARG002 - the signature is inherited
         """Compare the source of the build."""
-        source = source_of(Build.parse(predicate))
+        try:
+            build, problem = Build.parse(predicate), None
+        except Refused as error:  # the source can still match
+            build, problem = Build.parse(_with_any_builder(predicate)), error.reason
+        source = source_of(build)
         # If the provenance names no source, `source_of` returns a text that says why.
         if isinstance(source, str):
-            return ReadResult(inconclusive_reason(f"the provenance names no source: {source[:200]}"))
+            return ReadResult(problem or inconclusive_reason(f"the provenance names no source: {source[:200]}"))
         repository = _host_and_path(source.repository)
         if not any(matches_wildcard(pattern, repository) for pattern in self._patterns):
-            return ReadResult()
+            return ReadResult(problem)
         hit = Hit(f"{source.repository} {source.ref}".strip())
-        return ReadResult(content=(QueryAnswer(hits=(hit,)),))
+        return ReadResult(problem, content=(QueryAnswer(hits=(hit,)),))
+
+
+def _with_any_builder(predicate: Any) -> dict[str, Any]:
+    """Return provenance with a stand-in for its builder, which the query does not compare."""
+    provenance_members, builder = listed.document(predicate), {"builder": {"id": "unknown"}}
+    if "buildDefinition" in provenance_members:  # SLSA v1
+        return {**provenance_members, "runDetails": {**member(provenance_members, "runDetails"), **builder}}
+    return {**provenance_members, **builder}
 
 
 def _host_and_path(repository: str) -> str:

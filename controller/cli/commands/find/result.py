@@ -28,6 +28,7 @@ from controller.report.search_models import SearchMatch, SearchResult, SearchRow
 _TABLE_HEADINGS: Final = ("namespace", "workload", "image", "platform")
 _ONLY_ABOUT_VERDICTS: Final = frozenset({"Enforcement", "Exceptions", "InvalidException", "Installation"})
 _MAX_CAUSES: Final = 3
+_MAX_SIMILAR: Final = 10
 _CSV_HEADINGS: Final = ("result", "namespace", "kind", "workload", "image", "digest", "platform", "detail", "signers")
 
 
@@ -87,6 +88,7 @@ def search_result(answers: Sequence[TargetAnswer], inventory: Inventory) -> Sear
         notes=[*(omission.message for omission in omissions if not omission.incomplete), *_notes(answers)],
         cluster=inventory.cluster,
         left_out=omissions,
+        similar=[] if matches else _similar(answers),
     )
 
 
@@ -117,12 +119,19 @@ def _left_out(answers: Sequence[TargetAnswer], inventory: Inventory) -> list[Lef
     return list(in_order(as_incomplete(omissions, "CustomWorkload", "Kind", "Placeholder")))
 
 
+def _similar(answers: Sequence[TargetAnswer]) -> list[str]:
+    counts: Counter[str] = Counter()
+    for answer in answers:
+        counts.update(dict.fromkeys((name for _, item in answer.image.documents for name in item.answer.similar), 1))
+    return [name for name, _ in counts.most_common(_MAX_SIMILAR)]
+
+
 def _summarize(answers: Sequence[TargetAnswer]) -> SearchSummary:
     unknown = _count_images(answer for answer in answers if answer.image.unknown)
     unreadable = _count_images(answer for answer in answers if _has_read_error(answer.image))
     return SearchSummary(
         images=_count_images(answers),
-        found=_count_images(answer for answer in answers if _has_hit(answer.image)),
+        found=_count_images(answer for answer in answers if answer.image.has_hit),
         unknown=unknown,
         without_document=unknown - unreadable,
         unreadable=unreadable,
@@ -138,25 +147,27 @@ def _has_read_error(image: SearchedImage) -> bool:
     return any(part.reason.code is not Code.NO_EVIDENCE for part in image.unknown)
 
 
-def _has_hit(image: SearchedImage) -> bool:
-    return any(document.answer.hits for _, document in image.documents)
-
-
 def _match_rows(answers: Sequence[TargetAnswer]) -> list[SearchMatch]:
     """Return a row per hit, workload and platform, however many documents have the hit."""
     # The key is a row and the text of a hit. A hit that only unverified documents have keeps an empty set.
-    trusted_signers: dict[tuple[_RowKey, str, bool], set[str]] = {}
+    trusted_signers: dict[tuple[_RowKey, str, bool, bool], set[str]] = {}
     for answer in answers:
         for platform, document in answer.image.documents:
             for hit in document.answer.hits:
                 for workload in answer.target.workloads:
-                    key = (answer.row_key(workload, platform), hit.text, answer.target.is_upcoming)
+                    key = (answer.row_key(workload, platform), hit.text, hit.needs_signer, answer.target.is_upcoming)
                     signers = trusted_signers.setdefault(key, set())
                     if document.trust:
                         signers.add(document.signer)
     return [
-        SearchMatch(*row_key, match=hit_text, verified=bool(signers), signers=sorted(signers), only_new_pods=is_upcoming)
-        for (row_key, hit_text, is_upcoming), signers in sorted(trusted_signers.items())
+        SearchMatch(
+            *row_key,
+            match=hit_text,
+            verified=bool(signers) or not needs_signer,
+            signers=sorted(signers),
+            only_new_pods=is_upcoming,
+        )
+        for (row_key, hit_text, needs_signer, is_upcoming), signers in sorted(trusted_signers.items())
     ]
 
 
@@ -184,7 +195,8 @@ def _notes(answers: Sequence[TargetAnswer]) -> Iterator[str]:
     for text, images in sorted(images_by_note.items()):
         yield f"{_images_text(len(images))}: {text}"
     if times := [answer.image.scanned_at for answer in answers if answer.image.scanned_at is not None]:
-        yield f"the oldest scan is of {format_time(min(times))}, and knows no vulnerability that was published later"
+        oldest = f"the oldest scan is of {format_time(min(times))} (counted from its database, if it states a date)"
+        yield f"{oldest}, and knows no vulnerability that was published later"
 
 
 def as_text(result: SearchResult, document_kind: str, *, show_unknown: bool) -> str:
@@ -218,6 +230,8 @@ def summary_lines(result: SearchResult, document_kind: str, *, show_unknown: boo
     elif not result.gaps:
         lines.append("Every image was searched.")
     lines += [f"Unknown: {omission}." for omission in result.left_out if omission.incomplete]
+    if result.similar:
+        lines.append(f"Similar names that occur: {', '.join(result.similar)}.")
     return lines + [f"Note: {note}." for note in result.notes]
 
 

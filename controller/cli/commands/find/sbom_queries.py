@@ -4,32 +4,43 @@
 rule says whether an SBOM violates it. If so, `_list_hits` goes through the SBOM again, and lists the components.
 """
 
-import re
+import difflib
 import shlex
 from abc import abstractmethod
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, ClassVar, Final
 
-from controller.base.errors import Code, Invalid, Reason, Trait
+import msgspec
+
+from controller.base.errors import Code, Reason, Refused, Trait
 from controller.base.settings import Limits
+from controller.base.structs import replace
+from controller.cli.commands.find import listed
+from controller.cli.commands.find.package_values import PackageValue, without_separators, words_in
 from controller.cli.commands.find.queries import Hit, PredicateQuery, QueryAnswer, inconclusive_reason
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from controller.policy.compile.requirements import CompiledSbom
+from controller.policy.predicates.fields import text
 from controller.policy.predicates.licenses.check import LicenseEvaluation, LicenseLists
 from controller.policy.predicates.licenses.identifiers import parse_list_entry
 from controller.policy.predicates.reading import ReadContext, ReadResult
-from controller.policy.predicates.sbom import entry_mistakes, generators, package_urls, spdx
+from controller.policy.predicates.sbom import generators, go_versions, package_urls, spdx
 from controller.policy.predicates.sbom.check import SbomRule, components, read_sbom
 from controller.policy.predicates.sbom.component_table import ComponentFilter
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.cyclonedx_licenses import is_stated
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
-from controller.policy.predicates.sbom.version_ranges import RangeMistake
 
 _DENIAL_CODES: Final = frozenset({Code.PACKAGE_DENIED, Code.LICENSE_DENIED})
-_VULNERABILITY: Final = re.compile(r"cve-[0-9]{4}-[0-9]+|ghsa(-[a-z0-9]{4}){3}", re.IGNORECASE)
-_NAME_OR_URL: Final = "a name without a version, or a package URL such as pkg:npm/lodash@<4.17.21"
+_FEW_VALUES: Final = 16
+"""Up to this number, all values are compared with every SBOM, and other spellings of their names are looked for."""
+_MAX_DENY_ENTRIES: Final = 256
+_MAX_SIMILAR: Final = 20
+"""Similar names per document."""
+_MIN_SIMILARITY: Final = 0.8
+_MIN_CONTAINED_LENGTH: Final = 3
 
 
 class SbomQuery(PredicateQuery):
@@ -50,7 +61,24 @@ class SbomQuery(PredicateQuery):
         The rule's `problem` says why a policy would refuse the SBOM. The returned `problem` says why the search may have
         missed something, for example because the SBOM is empty or incomplete. There can be both hits and such a problem.
         """
-        result = self._rule.read(predicate, context)
+        document = listed.document(predicate)
+        rule = self._rule_for(document)
+        try:
+            result = self._read_complete(rule, predicate, context)
+        except Refused as error:  # it proves no absence, but the packages in it can match
+            hits = self._list_hits(rule, document, listed.components(document))
+            result = ReadResult(error.reason, content=(QueryAnswer(tuple(dict.fromkeys(hits))),))
+        answer = result.content[0]
+        similar = () if answer.hits else self._similar(document)
+        return replace(result, content=(replace(answer, similar=similar, title=text(document.get("name"))),))
+
+    def _read_complete(self, rule: SbomRule, predicate: Any, context: ReadContext) -> ReadResult:
+        """Search an SBOM with the reader of policies.
+
+        Raises:
+            Refused: The reader refuses it.
+        """
+        result = rule.read(predicate, context)
         sbom = read_sbom(predicate)
         problem = result.problem
         hits: tuple[Hit, ...] = ()
@@ -59,7 +87,7 @@ class SbomQuery(PredicateQuery):
         elif problem.trait is Trait.NO_COMPONENTS:
             problem = inconclusive_reason(problem.message)
         else:
-            hits = tuple(dict.fromkeys(self._list_hits(sbom)))
+            hits = tuple(dict.fromkeys(self._list_hits(rule, sbom, self._candidates(rule, sbom))))
             # A denied package or licence is a hit. Only a defect of the SBOM remains a problem.
             if hits and problem.code in _DENIAL_CODES:
                 problem = None
@@ -69,19 +97,26 @@ class SbomQuery(PredicateQuery):
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:  # noqa: ARG002 - for subclasses
         """Return the list `deny` for `--print-policy`. `hit_entries` are the deny entries that matched a component."""
-        return list(self.values)
+        return list(dict.fromkeys(self.values))
 
-    def _candidate_components(self, sbom: Mapping[str, Any]) -> Iterator[Component]:
+    def _rule_for(self, document: Mapping[str, Any]) -> SbomRule:  # noqa: ARG002 - for subclasses
+        return self._rule
+
+    def _candidates(self, rule: SbomRule, sbom: Mapping[str, Any]) -> Iterator[Component]:
         """Return the components that may violate the rule."""
-        return components(sbom, self._rule.max_components, self._rule.component_filter())
+        return components(sbom, rule.max_components, rule.component_filter())
 
     def _why_inconclusive(self, sbom: Mapping[str, Any]) -> Reason | None:  # noqa: ARG002 - for subclasses
         """Return why an SBOM that passes the rule proves nothing."""
         return None
 
+    def _similar(self, document: Mapping[str, Any]) -> tuple[str, ...]:  # noqa: ARG002 - for subclasses
+        """Return the packages with a similar name, for an SBOM without a hit."""
+        return ()
+
     @abstractmethod
-    def _list_hits(self, sbom: Mapping[str, Any]) -> Iterator[Hit]:
-        """Describe the components that violate the rule."""
+    def _list_hits(self, rule: SbomRule, sbom: Mapping[str, Any], candidates: Iterable[Component]) -> Iterator[Hit]:
+        """Describe the candidates that violate the rule."""
 
 
 class PackageQuery(SbomQuery):
@@ -89,96 +124,75 @@ class PackageQuery(SbomQuery):
 
     field = "packages"
 
-    def __init__(self, values: Sequence[str], limits: Limits) -> None:
-        denied = tuple(entry for value in values for entry in _denied_packages(value.strip()))
-        super().__init__(
-            values, SbomRule(denied, LicenseLists(), requires_supplier=False, max_components=limits.sbom_components)
-        )
+    def __init__(self, packages: Sequence[PackageValue], limits: Limits) -> None:
+        rule = SbomRule((), LicenseLists(), requires_supplier=False, max_components=limits.sbom_components)
+        super().__init__([package.text for package in packages], rule)
+        self._packages = tuple(packages)
+        self._by_word: dict[str, list[PackageValue]] = defaultdict(list)
+        for package in packages:
+            self._by_word[package.word].append(package)
+        self._short_names = {without_separators(package.short_name.replace("*", "")) for package in packages} - {""}
 
     def policy_entries(self, hit_entries: Collection[str]) -> list[str]:
-        """Return the list `packages.deny` for `--print-policy`.
+        """Return the list `packages.deny` for `--print-policy`: the entries with a hit, and the complete package URLs.
 
-        A complete package URL such as `pkg:npm/lodash` is returned as it was given. A plain name such as `lodash` was
-        expanded to entries for every package type, and a URL without its namespace, such as `pkg:maven/log4j-core`, to an
-        entry for any namespace. For these two, only the entries that had a hit are returned.
+        A name, or a URL without its namespace, stands for several entries, of which most name no real package. Of a long
+        list of URLs, too, only those with a hit are returned.
         """
-        given_values = {value.strip() for value in self.values}
-        complete_urls = {entry.text for entry in self._rule.denied if not entry_mistakes.lacks_namespace(entry)}
-        wanted_entries = (given_values & complete_urls) | set(hit_entries)
-        return [entry.text for entry in self._rule.denied if entry.text in wanted_entries]
+        urls = [package.text for package in self._packages if len(package.url_entries) == 1]
+        return list(dict.fromkeys([*(urls if len(urls) <= _MAX_DENY_ENTRIES else ()), *sorted(hit_entries)]))
 
-    def wider_search_hint(self) -> str:
-        """Return a note that tells how to find similar names; empty if every name is a pattern already."""
-        names = sorted({entry.name.rpartition("/")[2] for entry in self._rule.denied})
-        literals = [name for name in names if "*" not in name]
-        if not literals:
-            return ""
-        pattern = shlex.quote(f"*{literals[0]}*")
-        return f"only whole names match; --package {pattern} also finds similar ones, of any version"
+    def wider_search_hint(self, similar: Collection[str]) -> str:
+        """Return a note with a query that finds some of the `similar` packages; empty if there is none."""
+        for package in self._packages:
+            name = package.short_name
+            if "*" not in name and any(name.lower() in description.lower().rpartition("/")[2] for description in similar):
+                pattern = shlex.quote(f"*{name}*")
+                return f"only whole names match; --package {pattern} also finds similar ones, of any version"
+        return ""
 
-    def _list_hits(self, sbom: Mapping[str, Any]) -> Iterator[Hit]:
+    def _rule_for(self, document: Mapping[str, Any]) -> SbomRule:
+        """Return a rule with the entries of the values that may occur in the document."""
+        if len(self._packages) <= _FEW_VALUES:
+            return replace(self._rule, denied=tuple(entry for package in self._packages for entry in package.entries))
+        # A rule without entries would accept package URLs that cannot be read, so one value always stays.
+        return replace(self._rule, denied=self._entries_for(document) or self._packages[0].entries)
+
+    def _entries_for(self, content: object) -> tuple[DeniedPackage, ...]:
+        """Return the entries that may match a document or a component, judging by its words."""
+        words = words_in(msgspec.json.encode(content).decode())
+        packages = (package for word in sorted(words & self._by_word.keys()) for package in self._by_word[word])
+        return tuple(entry for package in packages for entry in package.entries_among(words))
+
+    def _list_hits(self, rule: SbomRule, sbom: Mapping[str, Any], candidates: Iterable[Component]) -> Iterator[Hit]:
         # Some SBOM tools only guess the group of a Java archive. The matchers need to know whether this SBOM's tool does.
-        knows_groups = generators.knows_groups(sbom)
-        # One matcher for all entries finds a hit. The matchers of single entries then tell which entry caused it.
-        all_entries = DeniedPackages(self._rule.denied, knows_groups=knows_groups)
-        matcher_by_entry = {entry.text: DeniedPackages([entry], knows_groups=knows_groups) for entry in self._rule.denied}
-        for component in self._candidate_components(sbom):
-            hit_text = next(all_entries.hits(component), "")
-            if hit_text:
-                yield Hit(hit_text, deny_entry=_first_matching_entry(matcher_by_entry, component))
+        try:
+            knows_groups = generators.knows_groups(sbom)
+        except Refused:
+            knows_groups = False
+        for component in candidates:
+            entries = rule.denied
+            if len(self._packages) > _FEW_VALUES:
+                entries = self._entries_for((component.name, component.purls, component.source))
+            if hit_text := next(DeniedPackages(entries, knows_groups=knows_groups).hits(component), ""):
+                matching = (
+                    entry for entry in entries if any(DeniedPackages([entry], knows_groups=knows_groups).hits(component))
+                )
+                yield Hit(hit_text, deny_entry=next(matching).text)
 
-
-def _first_matching_entry(matcher_by_entry: Mapping[str, DeniedPackages], component: Component) -> str:
-    for entry, matcher in matcher_by_entry.items():
-        if any(matcher.hits(component)):
-            return entry
-    return ""
-
-
-def _denied_packages(value: str) -> list[DeniedPackage]:
-    """Return the entries for a value. A plain name expands to every package type, with any namespace or none.
-
-    Raises:
-        Invalid: The value can never match a package.
-    """
-    if value.lower().startswith("pkg:"):
-        return _entries_of_url(value)
-    if _VULNERABILITY.fullmatch(value):
-        raise _invalid_package("names a vulnerability", "a package, or the flag --vulnerability", value)
-    name = package_urls.with_slashes(value)
-    if not _is_plain_name(name):
-        raise _invalid_package("is invalid", _NAME_OR_URL, value)
-    names = [name] if name.startswith("@") else [name, f"*/{name}"]  # `@` starts the scope of an npm package
-    urls = [f"{type_prefix}/{pattern}" for type_prefix in sorted(package_urls.REGISTERED_PREFIXES) for pattern in names]
-    return [DeniedPackage.parse(url, "--package") for url in urls if package_urls.parse_purl(url)]
-
-
-def _is_plain_name(name: str) -> bool:
-    """Whether a value is the name of a single package, without a version or qualifiers."""
-    as_url = package_urls.parse_purl(f"pkg:generic/{name}")
-    if as_url is None or as_url.version or as_url.details:
-        return False
-    if len(name.split()) != 1 or "?" in name:
-        return False
-    return not entry_mistakes.is_more_than_a_name(name)
-
-
-def _entries_of_url(value: str) -> list[DeniedPackage]:
-    """Return the entry for a package URL. If it lacks its namespace, add an entry for every namespace."""
-    entry = DeniedPackage.parse(value, "--package")
-    if entry_mistakes.has_mistaken_type(entry):
-        raise _invalid_package("has an unknown type", "a type such as maven, npm, pypi or deb, or only the name", value)
-    if entry_mistakes.has_version_in_name(entry):
-        raise _invalid_package("is invalid", "one package, with @ before its version: pkg:npm/lodash@<4.17.21", value)
-    if entry.versions.mistake not in {None, RangeMistake.UNORDERED}:
-        raise _invalid_package("has unclear versions", f"a range such as @{entry.versions.correction}", value)
-    if entry_mistakes.lacks_namespace(entry):
-        return [entry, DeniedPackage.parse(entry_mistakes.in_any_namespace(entry), "--package")]
-    return [entry]
-
-
-def _invalid_package(problem: str, expected: str, value: str) -> Invalid:
-    return Invalid(Code.INVALID_USAGE, problem, field="--package", expected=expected, found=value)
+    def _similar(self, document: Mapping[str, Any]) -> tuple[str, ...]:
+        """Return the packages with the same name in another version or type, and then those with a similar name."""
+        by_name: dict[str, Component] = {}
+        for component in listed.components(document):
+            short_name = go_versions.split_path(package_urls.with_slashes(component.name)).base.rpartition("/")[2]
+            if not component.name.startswith(("/", ".")):  # a file
+                by_name.setdefault(without_separators(short_name), component)
+        names = sorted(by_name.keys() & self._short_names)
+        for wanted in sorted(self._short_names) if len(self._packages) <= _FEW_VALUES else ():
+            if len(wanted) >= _MIN_CONTAINED_LENGTH:
+                names += sorted((name for name in by_name if wanted in name), key=len)
+            names += difflib.get_close_matches(wanted, by_name, cutoff=_MIN_SIMILARITY)
+        return tuple(str(by_name[name]).partition("?")[0] for name in dict.fromkeys(names))[:_MAX_SIMILAR]
 
 
 class LicenseQuery(SbomQuery):
@@ -202,11 +216,13 @@ class LicenseQuery(SbomQuery):
                 return None
         return inconclusive_reason("the SBOM states no licence of any package")
 
-    def _list_hits(self, sbom: Mapping[str, Any]) -> Iterator[Hit]:
-        evaluation = LicenseEvaluation(self._rule.licences)
+    def _candidates(self, rule: SbomRule, sbom: Mapping[str, Any]) -> Iterator[Component]:
         # SPDX lists files with their licences apart from the packages. `bomFormat` marks CycloneDX, which does not.
-        files = () if "bomFormat" in sbom else spdx.files(sbom, "the SBOM")
-        for component in chain(self._candidate_components(sbom), files):
+        return chain(super()._candidates(rule, sbom), () if "bomFormat" in sbom else spdx.files(sbom, "the SBOM"))
+
+    def _list_hits(self, rule: SbomRule, sbom: Mapping[str, Any], candidates: Iterable[Component]) -> Iterator[Hit]:  # noqa: ARG002 - inherited
+        evaluation = LicenseEvaluation(rule.licences)
+        for component in candidates:
             for licence in component.licences:
                 if denied := evaluation.problem(licence):
                     yield Hit(f"{denied} ({component})")

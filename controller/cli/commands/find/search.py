@@ -21,7 +21,8 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.commands.find.collection import DocumentCollection, SearchTools
 from controller.cli.commands.find.coverage import WHOLE_IMAGE, ImageManifests, SearchedImage, UnknownPart, assess_coverage
-from controller.cli.commands.find.queries import Query
+from controller.cli.commands.find.image_query import ImageQuery
+from controller.cli.commands.find.queries import Query, SignerQuery
 from controller.cli.commands.find.targets import SearchTarget
 from controller.gate.pipeline.digests import DigestResolver
 from controller.gate.pipeline.evidence import EvidenceStore
@@ -37,19 +38,36 @@ _TIMED_OUT: Final = Reason(Code.DEADLINE, "no answer within --timeout")
 class ImageSearch:
     """Answers a query for images. `time_limit` (seconds) applies per image."""
 
-    def __init__(self, query: Query, source: Source, settings: Settings, time_limit: float, *, unverified: bool) -> None:
+    def __init__(
+        self, query: Query | ImageQuery, source: Source, settings: Settings, time_limit: float, *, unverified: bool
+    ) -> None:
+        self._query = query
         self._source = source
         self._settings = settings
         self._time_limit = time_limit
         # The lambdas stand in for the webhook's metrics, which a command does not record.
         self._digests = DigestResolver(settings, time.time, lambda _cache, _result: None)
         evidence = EvidenceStore(settings, time.time, lambda _cache, _result: None, lambda _step, _seconds: None)
-        self._tools = SearchTools(query, unverified, settings.limits, evidence, Verification(settings, time.time))
+        document_query = SignerQuery(()) if isinstance(query, ImageQuery) else query  # `--image` reads no documents
+        self._tools = SearchTools(document_query, unverified, settings.limits, evidence, Verification(settings, time.time))
         self._searches: dict[object, asyncio.Task[SearchedImage]] = {}
         self._rate_limited: dict[str, Reason] = {}
 
     async def answer(self, target: SearchTarget) -> SearchedImage:
         """Search the image of a target. An error makes the image unknown."""
+        if not isinstance(self._query, ImageQuery):
+            return await self._search_documents(target)
+        by_names = self._query.read_names(target)
+        if not self._query.digests or by_names.has_hit:
+            return by_names
+        try:
+            reference = Reference.parse(target.image)
+        except Invalid:
+            return by_names
+        image = await self._search_registry(target, reference)
+        return replace(image, documents=by_names.documents + image.documents, unknown=by_names.unknown + image.unknown)
+
+    async def _search_documents(self, target: SearchTarget) -> SearchedImage:
         try:
             reference = Reference.parse(target.image)
         except Invalid as error:
@@ -62,11 +80,13 @@ class ImageSearch:
         policy_problems += [
             replace(reason, message=f"policy {policy.id}: {reason.message}") for policy, reason in target.policies.uncertain
         ]
-        unsearched = SearchedImage(reference.digest)
         has_trusted_signer = any(policy.authorities for policy in target.policies.evaluated)
         if not has_trusted_signer and not self._tools.reads_unverified:
-            return _with_unknown(unsearched, policy_problems or [_NO_POLICY])
+            return _with_unknown(SearchedImage(reference.digest), policy_problems or [_NO_POLICY])
+        return _with_unknown(await self._search_registry(target, reference), policy_problems)
 
+    async def _search_registry(self, target: SearchTarget, reference: Reference) -> SearchedImage:
+        unsearched = SearchedImage(reference.digest)
         registry = reference.repository.registry
         # The registry has reported its rate limit. If we asked it again, we would use up the quota that nodes pull with.
         if registry in self._rate_limited:
@@ -80,7 +100,7 @@ class ImageSearch:
         for _, reason in image.unknown:
             if reason.code is Code.RATE_LIMITED:
                 self._rate_limited[registry] = reason
-        return _with_unknown(image, policy_problems)
+        return image
 
     async def _search_running(self, target: SearchTarget, reference: Reference, caller: Caller) -> SearchedImage:
         """Search the image of a target, and then check that answer against the digest that the kubelet has reported.
@@ -169,6 +189,8 @@ class ImageSearch:
         self, target: SearchTarget, reference: Reference, manifests: ImageManifests, caller: Caller
     ) -> SearchedImage:
         """Collect the documents of an image until the deadline, and decide which platforms they cover."""
+        if isinstance(self._query, ImageQuery):
+            return self._query.read_manifests(manifests)
         collection = DocumentCollection(self._tools, manifests, self._settings.origin(reference), target.policies, caller)
         try:
             async with asyncio.timeout_at(caller.deadline):

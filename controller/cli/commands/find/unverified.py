@@ -87,13 +87,11 @@ def read_layer(
         if not is_envelope:
             yield layer.attached_to, SearchedDocument(problem=error.reason)
         return
-    # BuildKit may add SBOMs of build stages. Their packages are not in the image.
     has_buildkit_layout = layer.is_statement and bool(layer.predicate_type)
-    if has_buildkit_layout and buildkit.is_sbom_of_stage(stated_type, predicate, is_first=layer.is_first_of_type):
-        return
+    is_stage = has_buildkit_layout and buildkit.is_sbom_of_stage(stated_type, predicate, is_first=layer.is_first_of_type)
     for digest in described_digests:
         if document := _read_predicate(query, stated_type, predicate, digest):
-            yield digest, document
+            yield digest, document.of_build_stage() if is_stage else document
 
 
 def _read_predicate(query: PredicateQuery, stated_type: str, predicate: Any, digest: Digest) -> SearchedDocument | None:

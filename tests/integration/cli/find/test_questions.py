@@ -66,11 +66,11 @@ async def test_packages_and_licences(scene: SearchScene, question: tuple[str, ..
 
 
 async def test_a_search_without_a_match_says_how_to_widen_it(scene: SearchScene) -> None:
-    scene.image("bare")
+    scene.image("web", LOG4J)
 
     ran = await scene.find("--package", "log4j")
 
-    assert ran.lines[0] == "No image could be searched completely."
+    assert ran.lines[0] == "Nothing found in 1 of 1 image."
     assert "--package '*log4j*'" in ran.lines[-1]
 
 
@@ -143,7 +143,7 @@ async def test_a_signer_by_fingerprint_or_by_the_claim_of_a_certificate(scene: S
 @pytest.mark.parametrize(
     "wrong",
     [
-        ("--package", "log4j-core@<2.17.1"),
+        ("--package", "log4j-core@"),
         ("--package", "pkg:npm/lodash@<"),
         ("--package", "log4j-core:2.14.1"),
         ("--package", " "),
