@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from controller.base.model.reference import Reference
 from controller.base.settings import Settings
@@ -18,6 +19,7 @@ from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from tests.support.builders.policies import exception, policy_document, snapshot_of, spec
 from tests.support.builders.reviews import pod, review
+from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import RunningGate, authority, codes, local, policy, snapshot
 from tests.support.drivers.webhook import Webhook
 from tests.support.signers.keys import signing_key
@@ -87,6 +89,19 @@ async def test_applying_the_original_name_again_keeps_the_digest(webhook: Webhoo
     assert (await webhook.mutate(update)).patch[-1]["value"] == running
     other = review(pod(f"{registry.host}/other/web:1"), operation="UPDATE", old=pod(running))
     assert not (await webhook.mutate(other)).patch
+
+
+async def test_tree_and_find_trust_the_signers_of_the_original_name(registry: EmbeddedRegistry, tmp_path: Path) -> None:
+    copy = str(copied(registry, "1", signed=True).reference)
+    config, policies, images = (tmp_path / name for name in ("settings.yaml", "policy.yaml", "images.txt"))
+    policies.write_text(yaml.safe_dump(corp(registry)), encoding="utf-8")
+    images.write_text(copy, encoding="utf-8")
+    for is_on in (False, True):
+        values = {"remap": settings(registry).remap, "matchOriginalNames": is_on}
+        config.write_text(yaml.safe_dump({"registries": {registry.host: {"insecure": True}}, **values}), encoding="utf-8")
+        tree = await sigward("tree", copy, "--policy", policies, "--config", config)
+        found = await sigward("find", "--signer", "release", "-f", images, "--policy", policies, "--config", config)
+        assert ("release" in tree.out, "Found in 1 of 1" in found.out) == (is_on, is_on), tree.out + found.out + found.err
 
 
 COPY, ORIGINAL = Reference.parse("mirror.example/shop/web:1"), Reference.parse("origin.example/shop/web:1")

@@ -253,6 +253,19 @@ class TestExtension:
             assert codes(refused) == ["Unauthorized"]
             assert report.verdict is Verdict.ALLOW
 
+    async def test_the_extension_of_a_complete_mirror_replaces_that_of_the_registry(
+        self, registry: EmbeddedRegistry
+    ) -> None:
+        name = f"{registry.host}/shop/web:1.4"
+        async with ExtensionRegistry() as mirror:
+            copy = ImageBuilder(mirror).image("cache/shop/web", "1.4")
+            mirror.add(copy, by(openpgp_key(), copy, name))
+            settings = gates.local(registry.host, mirror.host)
+            complete = {"mirrors": (f"{mirror.host}/cache",), "mirrors_complete": True}
+            settings.registries[registry.host] = settings.registries[registry.host].model_copy(update=complete)
+            assert (await evaluate_image(settings, Reference.parse(name))).verdict is Verdict.ALLOW
+        assert not registry.requests
+
     @pytest.mark.parametrize(("member", "value"), [("type", "other"), ("schemaVersion", 1)])
     async def test_entries_of_other_kinds_are_skipped(self, member: str, value: object) -> None:
         async with ExtensionRegistry() as registry:

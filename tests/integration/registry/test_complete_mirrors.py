@@ -99,6 +99,18 @@ async def test_evidence_is_not_absent_while_a_complete_mirror_fails(
     assert (await evaluate("registry.invalid/web:1", SIGNED, registries)).verdict is Verdict.ALLOW
 
 
+async def test_a_failing_mirror_does_not_turn_a_refusal_into_an_outage(
+    origin: FaultyRegistry, mirror: FaultyRegistry
+) -> None:
+    mirror.inject(faults.content(b"not a manifest"), Kind.MANIFEST)
+    image = ImageBuilder(mirror).image("web", "1")
+    own = {"mirrors": [mirror.host, origin.host], "mirrorsComplete": True}
+    config = {"name": "user", "config": {"validations": [{"expression": "true"}]}}
+    registries = {"registry.invalid": own, origin.host: {}, mirror.host: {}}
+    report = await evaluate(f"registry.invalid/web@{image.digest}", config, registries)
+    assert (report.verdict, report.undecided) == (Verdict.DENY, False)
+
+
 async def test_the_printed_settings_admit_a_copy_with_its_signature(origin: FaultyRegistry, mirror: FaultyRegistry) -> None:
     copy = ImageBuilder(mirror).image("team/ledger", "1")
     Signer(mirror).sign(copy, RELEASE, docker_reference=f"{origin.host}/vendor/ledger")
