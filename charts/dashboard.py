@@ -48,7 +48,7 @@ def _quantile(share: float) -> Series:
 _PANELS: Final = (
     _stat("Replicas ready", f"sum((sigward_ready == 1) {_REPLICAS}) or vector(0)"),
     _stat("Policies in force", 'max(sigward_policies{state="ready"})'),
-    _stat("Invalid policies", 'max(sigward_policies{state="broken"})'),
+    _stat("Broken policies", 'max(sigward_policies{state="broken"})'),
     _stat("Certificate expires in", "min(sigward_certificate_expiry_timestamp_seconds > 0) - time()", "s"),
     _stat("Age of the policies", "max(sigward_policy_age_seconds)", "s"),
     _stat("Active operators", "sum(sigward_leader) or vector(0)"),

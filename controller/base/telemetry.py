@@ -126,7 +126,12 @@ class Telemetry:
         )
 
     def _add_policies(self, registry: CollectorRegistry) -> None:
-        self.policies = Gauge("sigward_policies", "Policies of the current snapshot.", ("state",), registry=registry)
+        self.policies = Gauge(
+            "sigward_policies",
+            "Policies in force. `broken` policies are invalid, or have a key or trusted root that cannot be used.",
+            ("state",),
+            registry=registry,
+        )
         self.snapshot_number = Gauge("sigward_policy_snapshot_number", "Number of the current snapshot.", registry=registry)
         self.snapshot_hash = Gauge(
             "sigward_policy_snapshot_hash",
@@ -223,6 +228,21 @@ class Telemetry:
             ("webhook", "what", "repair"),
             registry=registry,
         )
+        self.webhook_unreachable = Gauge(
+            "sigward_webhook_unreachable",
+            "1 while the API server gets no answer from the webhook, with the likely cause; 0 after a passed check.",
+            ("cause",),
+            registry=registry,
+        )
+        self.replicas = Gauge(
+            "sigward_replicas", "Replicas of the webhook's Deployment (wanted, ready).", ("state",), registry=registry
+        )
+        self.missing_replicas = Gauge(
+            "sigward_replicas_missing",
+            "Replicas that do not exist or are not ready, with the reason that Kubernetes gives for the first of them.",
+            ("reason",),
+            registry=registry,
+        )
         self.certificates_issued = Counter(
             "sigward_certificates_issued", "Issued CAs and serving certificates.", ("certificate",), registry=registry
         )
@@ -285,7 +305,8 @@ class Telemetry:
         """Clear the metrics that only a leader updates. Their last values would cause false alerts."""
         for gauge in (self.not_after, self.key_expiry, self.running_images, self.webhook_gaps, self.webhook_repairs):
             gauge.clear()
-        self.second_opinions.clear()
+        for gauge in (self.second_opinions, self.webhook_unreachable, self.replicas, self.missing_replicas):
+            gauge.clear()
         for gauge_without_labels in (
             self.exceptions_open,
             self.failing_workloads,
@@ -339,7 +360,7 @@ class Telemetry:
         self.rate_limit.labels(registry, login, part).set(value)
 
     def set_policies(self, number: int, fingerprint: str, ready: int, broken: int) -> None:
-        """Export the policies in force: `ready` policies are valid, and `broken` policies deny all matching images."""
+        """Export the policies in force: `ready` policies work as written, and `broken` policies do not."""
         self.policies.labels("ready").set(ready)
         self.policies.labels("broken").set(broken)
         self.snapshot_number.set(number)

@@ -29,6 +29,7 @@ from controller.policy.compile import compile_policies
 from controller.policy.compile.cache import CompilationCache
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.kms import kms_documents
+from controller.policy.compile.readiness import first_fault
 from controller.registry.auth.credentials import Anonymous, Credentials, DockerConfigFile
 from controller.registry.client import RegistryClient
 from controller.registry.http.addresses import SystemResolver
@@ -226,7 +227,7 @@ class Engine:
         tuf_roots = (RootSource(name, source.url, source.root) for name, source in snapshot.tuf_repositories.items())
         self._roots.set_refreshed(snapshot.built_in_roots, tuf_roots)
         self._kms_keys.set_refreshed(snapshot.kms_keys)
-        broken = len([policy for policy in snapshot.policies if policy.invalid_reason])
+        broken = len([policy for policy in snapshot.policies if first_fault(policy)])
         ready = len(snapshot.policies) - broken
         self._telemetry.set_policies(snapshot.number, snapshot.fingerprint, ready, broken)
         fields = {"number": snapshot.number, "fingerprint": snapshot.fingerprint, "ready": ready, "broken": broken}

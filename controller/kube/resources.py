@@ -77,6 +77,7 @@ SECRETS: Final = ApiResource("", "v1", "secrets", "Secret", namespaced=True)
 CONFIG_MAPS: Final = ApiResource("", "v1", "configmaps", "ConfigMap", namespaced=True)
 SERVICE_ACCOUNTS: Final = ApiResource("", "v1", "serviceaccounts", "ServiceAccount", namespaced=True)
 PODS: Final = ApiResource("", "v1", "pods", "Pod", namespaced=True)
+DEPLOYMENTS: Final = ApiResource("apps", "v1", "deployments", "Deployment", namespaced=True)
 LEASES: Final = ApiResource("coordination.k8s.io", "v1", "leases", "Lease", namespaced=True)
 EVENTS: Final = ApiResource("events.k8s.io", "v1", "events", "Event", namespaced=True)
 _ADMISSION: Final = "admissionregistration.k8s.io"

@@ -47,6 +47,8 @@ from controller.operator.status.lint_conditions import LintConditions
 from controller.operator.status.named_requests import NamedRequests
 from controller.operator.status.writer import StatusWriter
 from controller.operator.webhooks.first_install import OpenStart
+from controller.operator.webhooks.reachability import Reachability
+from controller.operator.webhooks.replicas import ReplicaWatch
 from controller.operator.webhooks.watcher import WebhookWatch
 from controller.policy.api.field_types import API_VERSION
 from controller.policy.api.files import Document
@@ -99,7 +101,7 @@ class Leader:
         self._set_up_statuses()
 
     def _set_up_webhook_tasks(self, options: OperatorOptions) -> None:
-        """Create the certificate issuer, the watch of the webhook configurations, and the installation check."""
+        """Create the certificate issuer, the watches of the webhook's configurations and replicas, and its checks."""
         client, places, settings = self._client, self._places, self._settings
         self._issuer = CertificateIssuer(
             client, self._writer, places, settings, self._telemetry, self._warn_of_secret, self._clock
@@ -119,8 +121,19 @@ class Leader:
         )
         # Checks that the API server reaches the webhook. A first installation enforces nothing until then.
         self._installation_check: OpenStart | None = None
+        self._reachability: Reachability | None = None
         if options.checks_installation:
             self._installation_check = OpenStart(client, places.namespace, places.webhooks)
+            self._reachability = Reachability(
+                client,
+                places.namespace,
+                settings.limits.webhook_grace,
+                self._telemetry,
+                warn=partial(self._warn_of_check, reason="WebhookUnreachable"),
+                changed=self._status_changed.set,
+            )
+        # The chart gives the Service and the Deployment of the replicas the same name.
+        self._replicas = ReplicaWatch(client, places.namespace, places.service, settings.limits, self._telemetry)
 
     def _set_up_warnings(self) -> None:
         """Create the senders of Events and of notifications."""
@@ -176,7 +189,7 @@ class Leader:
         )
         if settings.reverification.enabled:
             # `sigward recheck` requests a round by annotating the Lease. At every renewal, the election passes the
-            # annotations to `process_annotations`, which starts the round and removes the annotation when it is over.
+            # annotations to `process_annotations`, which starts the round and replaces the annotation by its result.
             rechecks = Rechecks(engine.gate.expire, self._reverification.next_round)
             election.edit_annotations = rechecks.process_annotations
         self._workloads = WorkloadPublisher(
@@ -223,6 +236,9 @@ class Leader:
                         warn=self._warn_of_check,
                     )
                     group.create_task(run_with_restarts("installation check", check), name="installation check")
+                if self._reachability is not None:
+                    group.create_task(run_with_restarts("reachability", self._reachability.run), name="reachability")
+                group.create_task(run_with_restarts("replicas", self._replicas.run), name="replicas")
                 if self._notifier is not None:
                     group.create_task(run_with_restarts("notifications", self._notifier.run), name="notifications")
 
@@ -297,6 +313,7 @@ class Leader:
                 return None
             return self._engine.mirrored(document.name, root)  # the root as last fetched from the TUF repository
 
+        outage = self._reachability.outage if self._reachability else None
         return State(
             snapshot=snapshot,
             now=now,
@@ -306,6 +323,7 @@ class Leader:
             outages=self._reverification.outages,
             bypass=self._webhooks.bypass,  # why the API server does not send all Pods to the webhook, or None
             missing_requests=self._signing_requests.missing,
+            unreachable=outage.cause if outage else "",
         )
 
     def _warn_of_secret(self, namespace: str, name: str, reason: str, text: str) -> None:
@@ -319,10 +337,10 @@ class Leader:
         regarding = Regarding(resource.api_version, resource.kind, self._places.webhooks)
         self._record_event(regarding, "WebhookWeakened", text, action="Webhooks")
 
-    def _warn_of_check(self, text: str) -> None:
+    def _warn_of_check(self, text: str, reason: str = "InstallationCheckFailed") -> None:
         _LOG.error("%s", text)
         regarding = Regarding(VALIDATING_WEBHOOKS.api_version, VALIDATING_WEBHOOKS.kind, self._places.webhooks)
-        self._record_event(regarding, "InstallationCheckFailed", text, action="Webhooks")
+        self._record_event(regarding, reason, text, action="Webhooks")
 
     def _warn_of_status(self, document: Document, reason: str, text: str) -> None:
         name = f"{document.namespace}/{document.name}" if document.namespace else document.name

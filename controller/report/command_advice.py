@@ -90,7 +90,7 @@ def _unmatched_step(expected: str) -> Step:
 def cluster_step(code: Code) -> Step:
     """Return the next step if the Kubernetes API server did not answer a command, or rejected it."""
     if code is Code.UNAUTHORIZED:
-        return Step("log in to the cluster, or ask for the permission to read this", "kubectl auth whoami")
+        return Step("log in to the cluster, or ask for the missing permission", "kubectl auth whoami")
     if code is Code.UNREACHABLE:
         return Step(
             "check whether the cluster answers with this kubeconfig (--kubeconfig, $KUBECONFIG)", "kubectl get --raw /readyz"

@@ -61,6 +61,19 @@ class Running(Shape, frozen=True):
     next: str
 
 
+class Replicas(Shape, frozen=True):
+    """The number of replicas that the webhook's Deployment asks for, and of those that are ready.
+
+    `why` and `next` are the reason why the Deployment cannot create a Pod, and the next step; otherwise empty. The reason
+    for a Pod that exists is in `pods`.
+    """
+
+    wanted: int
+    ready: int
+    why: str
+    next: str
+
+
 class LetPast(Shape, frozen=True):
     """A difference between a webhook configuration and the Helm chart that lets requests bypass the webhook.
 
@@ -191,6 +204,7 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     - `unknown`: reasons why the status is incomplete. They prevent the exit status 0, even if no problem was found.
     - `warnings`: risks that do not change the exit status.
     - `signing`: null without the signing service.
+    - `replicas`: null if the status of the webhook's Deployment is unknown.
     """
 
     version: Version
@@ -208,6 +222,7 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     unknown: list[str]
     warnings: list[str]
     signing: SigningService | None
+    replicas: Replicas | None
 
 
 class HistoryEntry(Shape, frozen=True):

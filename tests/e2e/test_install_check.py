@@ -227,7 +227,9 @@ def test_a_binding_with_another_name_is_reported_while_it_opens(release: Fresh, 
         cluster.kubectl(*bind, "all", "--clusterrole=cluster-admin", f"--serviceaccount={name}:{name}-start-open")
         cluster.catch_up()
         until(lambda: operator.metric(gap) != 1, "the end of the drift", operator.log)
-        until(lambda: ready() == ["True"], "a ready policy", operator.log)
+        until(lambda: "WebhookUnreachable" in str(cluster.get("ctp", "corp")["status"]), "no replica answers", operator.log)
+        with release.replica():
+            until(lambda: ready() == ["True"], "a ready policy", operator.log)
     assert_closed(shop)
     assert status(release)["letPast"] == []
 

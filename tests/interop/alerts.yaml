@@ -318,3 +318,48 @@ tests:
       - {series: 'sigward_notifications_total{instance="o", outcome="failed"}', values: '0+1x120'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname=~"SigwardWorkloadsFailing|SigwardNotificationsFail", alertstate="firing"})', eval_time: 50m, exp_samples: [{labels: '{}', value: 2}]}
+
+  - name: the API server stops reaching the webhook, and the cause changes
+    interval: 30s
+    input_series:
+      - {series: 'sigward_webhook_unreachable{instance="o", cause=""}', values: '0x9 stale'}
+      - {series: 'sigward_webhook_unreachable{instance="o", cause="no endpoint"}', values: '_x10 1x1 stale'}
+      - {series: 'sigward_webhook_unreachable{instance="o", cause="the port is blocked"}', values: '_x12 1x20'}
+    alert_rule_test:
+      - {eval_time: 6m, alertname: SigwardWebhookUnreachable}
+      - eval_time: 7m
+        alertname: SigwardWebhookUnreachable
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: The API server gets no answer from Sigward's webhook.
+              description: >-
+                With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces. With Ignore, images start unchecked.
+                Likely cause: the port is blocked.
+
+  - name: a single call of the webhook fails, and later all do
+    interval: 30s
+    input_series:
+      - series: 'apiserver_admission_webhook_rejection_count{name="validate.sigward.dev", error_type="calling_webhook_error"}'
+        values: '1x9 2x19 3+1x20'
+      - {series: 'apiserver_admission_webhook_rejection_count{name="validate.sigward.dev", error_type="no_error"}', values: '0+9x50'}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: SigwardWebhookCallsFail}
+      - {eval_time: 8m, alertname: SigwardWebhookCallsFail}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardWebhookCallsFail", alertstate="firing"})', eval_time: 19m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: a replica is replaced, and later two cannot be created
+    interval: 30s
+    input_series:
+      - {series: 'sigward_replicas_missing{instance="o", reason="Pending"}', values: '1x3 stale'}
+      - {series: 'sigward_replicas_missing{instance="o", reason="FailedCreate"}', values: '_x10 2x20'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SigwardReplicasMissing}
+      - eval_time: 9m
+        alertname: SigwardReplicasMissing
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: 2 replicas of Sigward are missing (FailedCreate).
+              description: If the last replica is lost, no Pod starts. kubectl sigward status prints the whole reason.

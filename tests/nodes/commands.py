@@ -78,8 +78,8 @@ class Shell:
         return done.stdout.strip()
 
     @contextmanager
-    def server(self, name: str, *arguments: str | Path) -> Iterator[str]:
-        """Run a program until the block ends. Yields the first line of its output."""
+    def server(self, name: str, *arguments: str | Path, greets: bool = True) -> Iterator[str]:
+        """Run a program until the block ends. Yields the first line of its output, if it `greets` with one."""
         with subprocess.Popen(
             [*self.prefix, program(name), *arguments],
             env=self.environment,
@@ -90,7 +90,7 @@ class Shell:
         ) as process:
             try:
                 assert process.stdout is not None
-                yield process.stdout.readline().strip()
+                yield process.stdout.readline().strip() if greets else ""
             finally:
                 # The prefix passes no signal on. It ends with its child.
                 for pid in (self.prefix and children(process.pid)) or [process.pid]:

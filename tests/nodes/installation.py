@@ -65,12 +65,13 @@ class Installation:
         Raises:
             CommandError: Its exit status is not 0.
         """
-        done = self._status()
+        done = self.attempt_status()
         if done.returncode != 0:
             raise CommandError(done.stdout + done.stderr)
         return done.stdout
 
-    def _status(self, *options: str) -> subprocess.CompletedProcess[str]:
+    def attempt_status(self, *options: str) -> subprocess.CompletedProcess[str]:
+        """Run `sigward status`, and return its result even if it fails."""
         shell, config = self.cluster.shell, self.cluster.folder / "proxy.conf"
         with self.cluster.proxy("--port=0") as address:
             config.write_text(kubeconfig({"server": f"http://{address}"}, {}, current=True))
@@ -79,7 +80,7 @@ class Installation:
 
     def failing(self, namespace: str) -> list[Object]:
         """Return the rows of `sigward status --failing`."""
-        listed = json.loads(self._status("--failing", namespace, "--output=json").stdout or "{}")
+        listed = json.loads(self.attempt_status("--failing", namespace, "--output=json").stdout or "{}")
         return list(listed.get("images", ()))
 
     def warnings(self) -> list[str]:

@@ -19,6 +19,32 @@ groups:
         annotations:
           summary: Replica {{ $labels.pod }} is not ready.
           description: GET /readyz on its metrics port returns the reason.
+      - alert: SigwardReplicasMissing
+        expr: sum(sigward_replicas_missing) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $value }} replicas of Sigward are missing{{ range query "sigward_replicas_missing" }} ({{ .Labels.reason }}){{ end }}.
+          description: If the last replica is lost, no Pod starts. kubectl sigward status prints the whole reason.
+      - alert: SigwardWebhookUnreachable
+        expr: max(sigward_webhook_unreachable) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The API server gets no answer from Sigward's webhook.
+          description: >-
+            With webhook.failurePolicy Fail, no Pod starts outside the excluded namespaces. With Ignore, images start unchecked.
+            {{- range query "sigward_webhook_unreachable > 0" }} Likely cause: {{ .Labels.cause }}.{{ end }}
+      - alert: SigwardWebhookCallsFail
+        # A metric of the API server. It needs no operator, and covers each of several API servers. A single failure leaves the range before `for` ends.
+        expr: >-
+          sum(rate(apiserver_admission_webhook_rejection_count{name="validate.sigward.dev",error_type="calling_webhook_error"}[2m])) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: The API server refuses requests, because its calls of Sigward's webhook fail.
+          description: kubectl sigward status names the likely cause. If it finds none, only some API servers or replicas are affected.
       - alert: SigwardNotJudging
         expr: sum by (code) (rate(sigward_admission_errors_total{code=~"Deadline|Busy|Internal|PoliciesUnknown"}[5m])) > 0.01
         for: 5m
@@ -78,7 +104,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: A policy is invalid and denies all images that it matches.
+          summary: A policy is invalid, or one of its keys or trusted roots cannot be used.
           description: kubectl get clustertrustpolicies,trustpolicies -A shows the policy that is not Ready. Its conditions contain the reason.
       - alert: SigwardReplicasDisagree
         # If namespaces often change, replicas differ at every scrape. The hash of a replica that receives no changes stays the same.

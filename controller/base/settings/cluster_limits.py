@@ -71,8 +71,8 @@ class ClusterLimits(SettingsPart):
     webhook_grace: Seconds = Field(
         default=60.0,
         description=(
-            "Time for which a webhook configuration may differ from the chart, as during an upgrade, before an Event "
-            "reports it."
+            "Time for which a webhook configuration may differ from the chart, or the webhook may be unreachable, as "
+            "during an upgrade, before an Event reports it."
         ),
     )
     history_repositories: int = Field(default=100, description="Repositories in the signer history of a namespace.")

@@ -10,10 +10,10 @@ from controller.base.settings import Limits
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_all
-from controller.kube.resources import ApiResource, checked_name
+from controller.kube.pod_health import ReplicaCount, count_replicas
+from controller.kube.resources import checked_name
 from controller.operator.webhooks.drift import VALIDATING_WEBHOOK
 
-_DEPLOYMENTS: Final = ApiResource("apps", "v1", "deployments", "Deployment", namespaced=True)
 SIGWARD_LABEL: Final = "app.kubernetes.io/name=sigward"
 COMPONENT_LABEL: Final = "app.kubernetes.io/component"
 REPLICA_LABELS: Final = f"{SIGWARD_LABEL},{COMPONENT_LABEL}=webhook"
@@ -22,11 +22,15 @@ _MAX_LISTED_NAMESPACES: Final = 4
 
 
 class Installation(Struct, frozen=True):
-    """The names of an installation's objects. `tls_secret` holds the serving certificate."""
+    """The names of an installation's objects. `tls_secret` holds the serving certificate.
+
+    `replicas` is None if their number is unknown.
+    """
 
     namespace: str
     name: str = "sigward"
     tls_secret: str = "sigward-tls"  # noqa: S105 - a name
+    replicas: ReplicaCount | None = None
 
 
 async def find_installation(
@@ -41,7 +45,7 @@ async def find_installation(
     Raises:
         Undecided: The Deployments may not be read, or it is unknown which of them is Sigward.
     """
-    path = _DEPLOYMENTS.path(checked_name(namespace) if namespace else "")
+    path = resources.DEPLOYMENTS.path(checked_name(namespace) if namespace else "")
     query = {"labelSelector": REPLICA_LABELS, "limit": str(limits.cluster_page)}
     listing = (await client.get(path, query, limit=limits.cluster_list_bytes)).json()
     deployments = {str(item["metadata"].get("namespace")): item for item in listing.get("items") or ()}
@@ -56,7 +60,8 @@ async def find_installation(
 
     metadata = deployment["metadata"]
     name = str(metadata["name"])
-    return Installation(str(metadata.get("namespace")), name, _tls_secret_name(deployment, default=f"{name}-tls"))
+    tls_secret = _tls_secret_name(deployment, default=f"{name}-tls")
+    return Installation(str(metadata.get("namespace")), name, tls_secret, count_replicas(deployment))
 
 
 async def _choose_called_deployment(

@@ -27,7 +27,7 @@ from controller.cli.cluster.installation import (
 from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_all
-from controller.kube.pod_health import NotReady, not_ready
+from controller.kube.pod_health import NotReady, ReplicaCount, not_ready
 from controller.kube.policies import SIGWARD_RESOURCES
 from controller.kube.resources import ApiResource, checked_name
 from controller.operator.reverification import failing_workloads
@@ -128,6 +128,7 @@ class Overview:
         reverifies: False if the settings of the installation turn re-verification off.
         resources: Policies, exceptions and trusted roots.
         pods: The Pods of the replicas and of the operator.
+        replica_count: The replicas that the Deployment asks for and has; None if that is unknown.
         leader: The Pod that holds the operator's Lease.
         certificate: The label of the certificate that was read: "serving certificate", "authority in caBundle", or empty.
         expires: When that certificate expires (POSIX seconds); None if no certificate was read.
@@ -144,6 +145,7 @@ class Overview:
     reverifies: bool = True
     resources: list[ResourceState] = field(default_factory=list)
     pods: list[PodState] = field(default_factory=list)
+    replica_count: ReplicaCount | None = None
     leader: str = ""
     certificate: str = ""
     expires: float | None = None
@@ -165,6 +167,8 @@ class Overview:
         if self.is_installed is False or self.drift or self.failure is not None:
             return False
         if not all(state.healthy for state in self.resources) or not all(pod.ready for pod in self.replicas):
+            return False
+        if self.replica_count is not None and self.replica_count.missing:
             return False
         if self.workloads is not None and any(count.cannot_start for count in self.workloads.counts.values()):
             return False
@@ -208,6 +212,7 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
     if installation is None:
         return overview
     overview.namespace = installation.namespace
+    overview.replica_count = installation.replicas
 
     with overview.part("pods"):
         path, query = resources.PODS.path(installation.namespace), {"labelSelector": SIGWARD_LABEL}

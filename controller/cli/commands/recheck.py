@@ -1,11 +1,12 @@
 """`sigward recheck`: ask the operator to verify the running images now, and wait for the end of its round.
 
-The request is an annotation on the operator's Lease. The operator removes it when it has evaluated the running images, so
-this command waits until the annotation is gone.
+The request is an annotation on the operator's Lease. The operator replaces it by the result when it has evaluated the
+running images, so this command waits until the annotation is gone.
 """
 
 import argparse
 import asyncio
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import API_SERVER, Code, Invalid, Undecided
@@ -16,9 +17,11 @@ from controller.cli.cluster import connection as live_cluster
 from controller.cli.inputs import options
 from controller.cli.output.tree import write
 from controller.cli.output.waiting import waiting_notice
+from controller.report.sanitize import clean
 
 if TYPE_CHECKING:
     from controller.kube.client import ClusterClient
+    from controller.operator.reverification.recheck import RecheckResult
 
 _EXAMPLES: Final = """\
   kubectl sigward recheck registry.example.com/shop/web        after you have signed an image, or attested a new scan
@@ -27,8 +30,17 @@ _EXAMPLES: Final = """\
 The operator fetches the evidence anew, and evaluates all running images. `sigward status --failing` shows the result.
 You need the rights to get and patch the operator's Lease. The caches of the webhook's replicas do not change.
 
-exit status: 0 done, or requested with --wait 0; 2 wrong usage or input; 3 not done in time, or the cluster refused
+exit status: 0 done, or requested with --wait 0; 2 wrong usage or input;
+3 an image could not be verified with fresh evidence, it was not done in time, or the cluster refused
 """
+_VERDICTS: Final = "(result: kubectl sigward status --failing)"
+_CHECK_OPERATOR: Final = (
+    "run `kubectl sigward status`: the operator must run, in this version and with reverification.enabled"
+)
+_ADVICE_AFTER_PATCH: Final = {
+    Code.UNAUTHORIZED: "log in to the cluster, or ask for the permission to patch the operator's Lease",
+    Code.NOT_FOUND: _CHECK_OPERATOR,
+}
 _DEFAULT_WAIT: Final = 300.0
 POLL: Final = 0.5
 """Seconds between two looks at the request."""
@@ -60,49 +72,74 @@ def run(arguments: argparse.Namespace) -> int:
     """
     repository = Reference.parse(arguments.image).repository if arguments.image else None
     with waiting_notice("the operator"):
-        asyncio.run(_recheck(repository, arguments))
-    state = "has verified the running images again" if arguments.wait else "is asked to verify the running images again"
-    write(f"The operator {state} (result: kubectl sigward status --failing)")
-    return exit_codes.PASS
+        result = asyncio.run(_recheck(repository, arguments))
+    if not arguments.wait:
+        write(f"The operator is asked to verify the running images again {_VERDICTS}")
+        return exit_codes.PASS
+    if result is None:
+        write(f"The operator has finished a round, but has not reported whether it could fetch the evidence {_VERDICTS}")
+        return exit_codes.PASS
+    write("\n".join(_describe(result, repository)))
+    return exit_codes.PASS if result.is_complete and not result.not_fresh else exit_codes.UNDECIDED
 
 
-async def _recheck(repository: Repository | None, arguments: argparse.Namespace) -> None:
+def _describe(result: "RecheckResult", repository: Repository | None) -> Iterator[str]:
+    total = result.fresh + result.not_fresh
+    images = f"running images of {repository}" if repository else "running images"
+    if result.not_fresh:
+        yield f"The operator could not verify {result.not_fresh} of {total} {images} with fresh evidence:"
+        yield from (f"  {clean(image)}: {clean(why)}" for image, why in result.examples.items())
+        if result.not_fresh > len(result.examples):
+            yield f"  and {result.not_fresh - len(result.examples)} more"
+        yield "Correct the cause, and run this command again. kubectl sigward status names the unavailable registries."
+    elif total:
+        yield f"The operator has verified the {images} again: {total} with fresh evidence {_VERDICTS}"
+    else:
+        yield f"The operator has found no {images} that a policy matches"
+    if not result.is_complete:
+        yield "The operator has left out workloads: it may not list their kind, or there are more than limits.scannedPods."
+
+
+async def _recheck(repository: Repository | None, arguments: argparse.Namespace) -> "RecheckResult | None":
     async with await live_cluster.connect(Limits(), arguments) as client:
         # These modules need the optional dependencies of the extra `cluster`. `connect` has checked that they are installed.
         from controller.cli.cluster.installation import find_installation  # noqa: PLC0415 - an extra, checked by `connect`
         from controller.kube.resources import LEASES  # noqa: PLC0415 - an extra
-        from controller.operator.reverification.recheck import annotation  # noqa: PLC0415 - an extra
+        from controller.operator.reverification import recheck  # noqa: PLC0415 - an extra
 
         installation = await find_installation(client, Limits(), arguments.namespace)
         if installation is None:
             raise Invalid(Code.INVALID_USAGE, "Sigward was not found", expected="its namespace in --namespace, or none")
         lease_path = LEASES.path(installation.namespace, f"{installation.name}-operator")
-        name, value = annotation(repository)
-        await _annotate(client, lease_path, name, value)
-        if arguments.wait:
-            await _wait_until_removed(client, lease_path, name, arguments.wait)
+        name, value = recheck.request_annotation(repository)
+        await _annotate(client, lease_path, {name: value, recheck.result_name(name): None})
+        if not arguments.wait:
+            return None
+        return recheck.read_result(await _wait_until_removed(client, lease_path, name, arguments.wait), name)
 
 
-async def _annotate(client: "ClusterClient", lease_path: str, name: str, value: str) -> None:
-    change = {"metadata": {"annotations": {name: value}}}
+async def _annotate(client: "ClusterClient", lease_path: str, annotations: Mapping[str, str | None]) -> None:
+    """Write annotations. None removes one."""
+    change = {"metadata": {"annotations": annotations}}
     try:
         # `json()` is called only because it raises `Undecided` if the API server has answered with an error.
         (await client.request("PATCH", lease_path, change, content_type="application/merge-patch+json")).json()
     except Undecided as error:
         reason = error.reason
         expected = "a running operator, and the right to patch its Lease"
-        raise Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found) from None
+        failure = Undecided(reason.code, reason.message, source=API_SERVER, expected=expected, found=reason.found)
+        raise failure.advising(_ADVICE_AFTER_PATCH.get(reason.code, "")) from None
 
 
-async def _wait_until_removed(client: "ClusterClient", lease_path: str, name: str, seconds: float) -> None:
+async def _wait_until_removed(client: "ClusterClient", lease_path: str, name: str, seconds: float) -> Mapping[str, str]:
+    """Return the annotations of the Lease as soon as the request has left them."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + seconds
     while True:
         lease = (await client.get(lease_path)).json()
-        annotations = lease["metadata"].get("annotations") or {}
+        annotations: Mapping[str, str] = lease["metadata"].get("annotations") or {}
         if name not in annotations:
-            return
+            return annotations
         if loop.time() >= deadline:
-            advice = "run `kubectl sigward status`: the operator must run, in this version and with reverification.enabled"
-            raise Undecided(Code.DEADLINE, "the operator has not finished; the request remains").advising(advice)
+            raise Undecided(Code.DEADLINE, "the operator has not finished; the request remains").advising(_CHECK_OPERATOR)
         await asyncio.sleep(POLL)

@@ -11,6 +11,7 @@ import select
 import socket
 import subprocess
 import sys
+import threading
 from pathlib import Path
 from typing import Any, Final
 
@@ -48,6 +49,8 @@ class WorkerConnection:
             raise
         finally:
             worker_end.close()
+        # An idle worker ends by itself, and stays a zombie until its parent has waited for it.
+        threading.Thread(target=self._process.wait, name="statement worker's end", daemon=True).start()
 
     def is_ready(self) -> bool:
         """Whether the worker has finished its start, and has not ended since. This does not wait."""

@@ -36,6 +36,7 @@ from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.new_failures import NewFailures
 from controller.operator.reverification.pod_evaluator import PodEvaluator
 from controller.operator.reverification.policy_reports import ReportResult, Reports
+from controller.operator.reverification.recheck import Recheck
 from controller.operator.reverification.registry_probes import RegistryProbes
 from controller.operator.reverification.results import Tally
 from controller.operator.reverification.retries import PodRetries
@@ -128,7 +129,8 @@ class Reverification:
         self._slow_namespaces: set[str] = set()  # had a timeout in this round, so their further Pods get a short timeout
         self._round_due = True  # set by a request, by the schedule or after an error; cleared when a round begins
         self._woken = asyncio.Event()  # wakes `_wait_for_work` for a requested round or a changed Pod
-        self._awaiting_round: list[asyncio.Event] = []  # the events that `next_round` has returned
+        self._awaiting_round: list[Recheck] = []  # requests for the next round
+        self._served_by_round: list[Recheck] = []  # requests for the present round; kept if it fails
         self._round_finished = float("-inf")  # monotonic seconds
         self._round_started = float("-inf")  # POSIX seconds
         self._round_fingerprint = ""  # of the policies of the last finished round
@@ -142,12 +144,10 @@ class Reverification:
         if current is not None and current.fingerprint != self._round_fingerprint:
             self._request_round()
 
-    def next_round(self) -> asyncio.Event:
-        """Verify all Pods soon. Return an event that is set at the end of a round that begins after this call."""
-        ended = asyncio.Event()
-        self._awaiting_round.append(ended)
+    def next_round(self, request: Recheck) -> None:
+        """Verify all Pods soon. The request gets the reports of a round that begins after this call."""
+        self._awaiting_round.append(request)
         self._request_round()
-        return ended
 
     async def run(self) -> None:
         """Verify Pods until cancelled."""
@@ -260,7 +260,10 @@ class Reverification:
         self._round_due = False
         started = time.monotonic()
         tally = Tally(snapshot)
-        waiter_count = len(self._awaiting_round)  # later callers of `next_round` wait for the following round
+        self._served_by_round += self._awaiting_round
+        self._awaiting_round.clear()
+        for request in self._served_by_round:
+            request.begin()
         self._round_started = self._clock()
         self._slow_namespaces.clear()
         self._retries.clear()
@@ -276,8 +279,8 @@ class Reverification:
         fields = {"images": len(tally.verdicts()), "failing": len(tally.failing()), "seconds": round(seconds, 3)}
         _LOG.info("running images were verified again", extra={"fields": fields})
         self._publish(namespaces=None)
-        for _ in range(waiter_count):
-            self._awaiting_round.pop(0).set()
+        while self._served_by_round:
+            self._served_by_round.pop().finish(is_complete=tally.is_complete)
         self.policies_changed()  # if they changed during the round, some Pods were verified by the old policies
 
     async def _list_and_verify(self, tally: Tally) -> None:
@@ -348,7 +351,7 @@ class Reverification:
         return undecided
 
     async def _record(self, pod: Pod, reports: Sequence[Report], tally: Tally) -> None:
-        """Pass the reports of a Pod to the tally, the second opinions, the probes and the signer history."""
+        """Pass the reports of a Pod to the tally, the second opinions, the probes, rechecks and the signer history."""
         may_fail = any(report.enforced is Verdict.DENY or report.undecided for report in reports)
         is_reported = may_fail or any(report.policies for report in reports)
         # Finding the workload, such as the Deployment of a ReplicaSet, may take a request. So it is skipped for a Pod that
@@ -358,6 +361,8 @@ class Reverification:
         if self._opinions is not None:
             self._opinions.add(pod.key, workload or pod.owner, reports)
         self._probes.add(pod, reports)
+        for request in self._served_by_round:
+            request.add(reports)
         if self._history is not None:
             self._history.add(pod, reports)
 

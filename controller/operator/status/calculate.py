@@ -13,17 +13,17 @@ from msgspec import Struct
 
 from controller.base.errors import Reason
 from controller.base.model.validity import format_time
-from controller.base.model.verified import HasTrustedKeys, Incomplete, TrustedKey
+from controller.base.model.verified import HasTrustedKeys, TrustedKey
 from controller.kube.events import Regarding
 from controller.operator.webhooks.watcher import Bypass
 from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
 from controller.policy.api.status import EXPIRING, READY, REGISTRY_UNAVAILABLE, WARNING
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot, TrustException
 from controller.policy.compile.effect import Effect
+from controller.policy.compile.readiness import first_fault
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.lint.conflicts import has_effect
 from controller.report.status_models import FailingImage
-from controller.verify.authorities.unavailable import DisabledAuthority
 from controller.verify.roots import TrustedRoot
 
 NOT_CHECKED: Final = "NotChecked"
@@ -98,6 +98,7 @@ class State:
         outages: The unavailable registries by policy.
         bypass: Why the API server does not send all Pods to the webhook; None if it does.
         missing_requests: The exceptions that name a missing SigningRequest.
+        unreachable: The likely cause if the API server gets no answer from the webhook; otherwise empty.
         compiled: `snapshot.policies` by ID, so that the status of each of up to ten thousand policies needs no search.
     """
 
@@ -109,6 +110,7 @@ class State:
     outages: Mapping[PolicyId, Sequence[str]]
     bypass: Bypass | None
     missing_requests: Collection[str]
+    unreachable: str = ""
     compiled: Mapping[PolicyId, CompiledPolicy] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -169,22 +171,16 @@ def _policy_status(document: Document, state: State) -> dict[str, Any]:
 def _ready_condition(policy: CompiledPolicy, state: State) -> dict[str, Any]:
     """Return the condition `Ready` of a policy. Of several problems, it names the first."""
     ready = _condition(READY, "True", "InForce", "; ".join(map(str, policy.warnings)))
-    verifiers = [authority.verifier for authority in policy.authorities]
-    incomplete = next((verifier for verifier in verifiers if isinstance(verifier, Incomplete)), None)
-    disabled = next((verifier for verifier in verifiers if isinstance(verifier, DisabledAuthority)), None)
-    if policy.invalid_reason is not None:
-        message = f"the policy is invalid, and refuses the images that it matches: {policy.invalid_reason}"
-        ready = _condition(READY, "False", str(policy.invalid_reason.code), message)
-    elif incomplete is not None:
-        reason = incomplete.undecided().reason
-        ready = _condition(READY, "False", str(reason.code), f"authority {incomplete.name} is undecided: {reason}")
-    elif disabled is not None:
-        ready = _condition(READY, "False", "KeyDisabled", f"authority {disabled.name} trusts only {disabled.description}")
+    if fault := first_fault(policy):
+        ready = _condition(READY, "False", fault.reason, fault.message)
     elif state.bypass is not None:
         message = (
             f"the policy is valid, but the API server skips the webhook: {state.bypass.why}. Run kubectl sigward status"
         )
         ready = _condition(READY, "False" if state.bypass.is_total else "Unknown", NOT_CHECKED, message)
+    elif state.unreachable:
+        message = f"the policy is valid, but the API server gets no answer from the webhook: {state.unreachable}"
+        ready = _condition(READY, "False", "WebhookUnreachable", message)
     return ready
 
 

@@ -58,10 +58,14 @@ _OTHER_CAUSE: Final = "the connection breaks. Check webhook.clientCaConfigMap, a
 
 
 class Failure(Struct, frozen=True):
-    """A failed check: the likely cause with the next step, and the answer of the API server."""
+    """A failed check: the likely cause with the next step, and the answer of the API server.
+
+    `was_called` is False if the API server did not try to call the webhook.
+    """
 
     cause: str
     found: str
+    was_called: bool = True
 
     def __str__(self) -> str:
         return f"{self.cause} (found: {self.found})"
@@ -78,7 +82,7 @@ async def check_webhook(client: ClusterClient, namespace: str) -> Failure | None
     message = answer.message()
     if answer.ok:
         cause = "the webhook configuration is missing or was edited. Run helm upgrade, or sync the chart"
-        return Failure(cause, "an invalid policy was accepted")
+        return Failure(cause, "an invalid policy was accepted", was_called=False)
     if message.startswith(f'admission webhook "{POLICY_WEBHOOK}" denied the request'):
         if "not evaluated:" in message:  # a replica that fails with an internal error also denies, with these words
             return Failure("a replica answers with an error. Read its log", message)

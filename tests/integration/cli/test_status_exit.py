@@ -8,7 +8,7 @@ import pytest
 
 from controller.operator.reverification import failing_workloads
 from tests.support.builders import policies
-from tests.support.drivers.cluster import NAMESPACE, put_installation, replica_pod
+from tests.support.drivers.cluster import NAMESPACE, put_installation, replica_deployment, replica_pod
 from tests.support.drivers.commandline import sigward
 from tests.support.scenes.status import seen
 from tests.support.servers.apiserver import ApiServer
@@ -102,6 +102,20 @@ async def test_a_replica_that_is_not_ready_has_a_reason(api: ApiServer, status: 
         done = await sigward(command, "-n", NAMESPACE)
         text = " ".join(done.out.split())
         assert (done.code, why in text, step in text) == (1, True, True), done.out + done.err
+
+
+async def test_replicas_that_do_not_exist_are_a_problem(api: ApiServer) -> None:
+    quota = "failed quota: small: must specify limits.cpu"
+    api.put("deployments", replica_deployment(wanted=3, ready=1, failure=quota))
+    done = await sigward("status")
+    assert (done.code, done.lines[-1]) == (1, "needs attention: replicas missing (2)")
+    assert ("1 of 3 replicas are ready" in done.out, f"FailedCreate: {quota}" in done.out) == (True, True)
+    shown = (await sigward("status", "-o", "json")).document["replicas"]
+    assert (shown["wanted"], shown["ready"], shown["why"]) == (3, 1, f"FailedCreate: {quota}")
+
+    api.put("deployments", replica_deployment(wanted=1, ready=1, failure=quota))  # a rollout is stuck
+    done = await sigward("status")
+    assert (done.code, "no new replica can be created" in done.out) == (0, True)
 
 
 async def test_the_check_needs_no_right_to_list_pods(api: ApiServer) -> None:

@@ -17,6 +17,7 @@ from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
 RELEASE = signing_key("release")
@@ -51,11 +52,43 @@ async def test_a_new_signature_counts_at_once(
         await until(lambda: denied() == 2)
         for image in (web, job):
             Signer(registry).sign(image, RELEASE)
-        assert ((await sigward("recheck", web.reference, *cluster)).code, denied()) == (0, 1)
+        ran = await sigward("recheck", web.reference, *cluster)
+        assert (ran.code, denied(), f"of {web.repository} again: 1 with fresh evidence" in ran.out) == (0, 1, True)
         assert ((await sigward("recheck", *cluster)).code, denied()) == (0, 0)
 
         await registry.stop()  # the earlier evidence remains for an outage
-        assert ((await sigward("recheck", *cluster)).code, denied()) == (0, 0)
+        ran = await sigward("recheck", *cluster)
+        assert (ran.code, denied(), "has verified" in ran.out) == (3, 0, False)
+        assert "could not verify 2 of 2 running images with fresh evidence" in ran.out
+        assert f"{web.repository}@{web.digest}: its registry is unavailable, so earlier evidence was used" in ran.out
+        assert len(lease(api)["metadata"]["annotations"]) == 1, "results do not accumulate"
+
+
+async def test_only_the_named_repository_decides_the_exit_status(
+    api: ApiServer, tmp_path: Path, faulty_registry: FaultyRegistry, images: ImageBuilder, settings: Settings
+) -> None:
+    web, lost = images.image("shop/web", "1"), ImageBuilder(faulty_registry).image("shop/lost", "1")
+    api.put("pods", running_pod("web", str(web.pinned), str(lost.pinned)))
+    await faulty_registry.stop()
+    both = local(web.repository.registry, lost.repository.registry, limits=QUICK, reverification=settings.reverification)
+    cluster = ("--kubeconfig", api.kubeconfig(tmp_path / "user"))
+    async with operating(api, tmp_path, both):
+        await until(lambda: lease(api))
+        ran = await sigward("recheck", *cluster)
+        assert (ran.code, "could not verify 1 of 2" in ran.out, "shop/lost@" in ran.out) == (3, True, True), ran.out
+        assert (await sigward("recheck", web.reference, *cluster)).code == 0
+        ran = await sigward("recheck", f"{web.repository}b", *cluster)
+        assert ran.lines == [f"The operator has found no running images of {web.repository}b that a policy matches"]
+
+        api.faults["cronjobs"] = 403
+        ran = await sigward("recheck", web.reference, *cluster)
+        assert (ran.code, "has left out workloads" in ran.out) == (3, True)
+
+
+async def test_a_refused_request_names_the_missing_permission(api: ApiServer, tmp_path: Path, settings: Settings) -> None:
+    api.faults["leases"] = 403
+    ran = await sigward("recheck", "--kubeconfig", api.kubeconfig(tmp_path / "user"))
+    assert (ran.code, "ask for the permission to patch the operator's Lease" in " ".join(ran.err.split())) == (3, True)
 
 
 async def test_a_request_waits_for_an_operator(api: ApiServer, tmp_path: Path, settings: Settings) -> None:
@@ -67,8 +100,9 @@ async def test_a_request_waits_for_an_operator(api: ApiServer, tmp_path: Path, s
     api.put("leases", {"metadata": metadata, "spec": {}})
     ran = await sigward("recheck", "--wait", "1ms", *cluster)
     assert (ran.code, "next: run `kubectl sigward status`" in ran.err) == (3, True)
+    kept = ["other", "recheck-result.sigward.dev"]
     async with operating(api, tmp_path, settings):
-        await until(lambda: lease(api)["metadata"]["annotations"] == {"other": "stays"})
+        await until(lambda: [name.partition("/")[0] for name in lease(api)["metadata"]["annotations"]] == kept)
 
 
 async def test_an_annotation_during_a_renewal_does_not_end_the_lead(

@@ -117,6 +117,12 @@ async def test_a_killed_worker_changes_no_answer(scene: Scene) -> None:
     assert scene.workers == [worker], "it is not started again at once"
 
 
+async def test_a_worker_that_has_ended_is_collected_without_a_further_statement(scene: Scene) -> None:
+    worker = await scene.start_worker()
+    os.kill(worker.pid, signal.SIGTERM)  # `Popen.poll` and `Popen.terminate` would collect it themselves
+    await until(lambda: worker.returncode is not None)
+
+
 @pytest.mark.slow
 async def test_a_hanging_worker_is_killed_and_replaced(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "_ANSWER_SECONDS", 1)

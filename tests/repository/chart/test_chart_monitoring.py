@@ -8,6 +8,7 @@ from pathlib import Path
 import yaml
 
 from controller.base.telemetry import Telemetry
+from controller.operator.webhooks import reachability
 from tests.support.drivers import chart
 
 ROOT = Path(__file__).parents[3]
@@ -30,7 +31,7 @@ def alerts() -> Iterator[dict[str, str]]:
 def test_alerts_use_existing_metrics() -> None:
     for rule in alerts():
         asked = set(METRIC.findall(rule["expr"]))
-        assert asked, rule["alert"]
+        assert asked or "apiserver_" in rule["expr"], rule["alert"]
         assert asked <= exposed(), rule["alert"]
 
 
@@ -53,6 +54,16 @@ def test_dashboard_panels_do_not_overlap() -> None:
 def test_the_troubleshooting_page_lists_each_alert() -> None:
     guide = (ROOT / "docs/guides/operations/troubleshooting.md").read_text(encoding="utf-8")
     assert {rule["alert"] for rule in alerts()} == set(re.findall(r"\bSigward[A-Z][A-Za-z]+", guide))
+
+
+def test_an_unreachable_webhook_is_an_alert_within_five_minutes() -> None:
+    (rule,) = (rule for rule in alerts() if rule["alert"] == "SigwardWebhookUnreachable")
+    longest_call, scrape, evaluation = (
+        34,
+        30,
+        60,
+    )  # seconds: the API server's limit, and the defaults of chart and Prometheus
+    assert reachability.PAUSE + longest_call + scrape + evaluation + 60 * int(rule["for"].removesuffix("m")) <= 300
 
 
 def test_a_disabled_operator_is_not_reported_as_absent() -> None:

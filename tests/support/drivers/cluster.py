@@ -5,11 +5,14 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any, Final
 
+from aiohttp import web
+
 from controller.base.settings import Limits, Settings
 from controller.base.structs import replace
 from controller.kube.options import ClusterOptions
 from controller.operator.options import OperatorOptions
 from controller.operator.process import OperatorProcess
+from controller.operator.webhooks.check import POLICY_WEBHOOK
 from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, RenderedWebhooks
 from controller.webhook.process import Replica
 from tests.support.builders.reviews import pod_spec
@@ -47,6 +50,26 @@ def put_installation(api: ApiServer) -> None:
     api.put("pods", replica_pod("sigward-1"))
 
 
+def replica_deployment(wanted: int, ready: int, failure: str = "") -> dict[str, Any]:
+    """The Deployment of the webhook. `failure` is the reason why its controller cannot create a Pod."""
+    condition = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": failure}
+    status = {"observedGeneration": 1, "readyReplicas": ready, "conditions": [condition] if failure else []}
+    return {"metadata": {"name": "sigward", "namespace": NAMESPACE}, "spec": {"replicas": wanted}, "status": status}
+
+
+def answer_checks(api: ApiServer, error: str = "") -> None:
+    """Answer the installation check as an API server does if a replica denies it, or if the call ends with `error`."""
+    denial = f'admission webhook "{POLICY_WEBHOOK}" denied the request: invalid key'
+    message = f'Internal error occurred: failed calling webhook "{POLICY_WEBHOOK}": {error}' if error else denial
+    code = 500 if error else 400
+
+    def answer(request: web.Request, _: object) -> web.Response | None:
+        status = {"kind": "Status", "message": message, "code": code}
+        return web.json_response(status, status=code) if request.method == "POST" else None
+
+    api.faults["trustpolicies"] = answer
+
+
 def running_pod(name: str, *images: str, owner: str = "web-1", **metadata: Any) -> dict[str, Any]:
     """A pod of a ReplicaSet."""
     reference = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": owner, "uid": f"uid-{owner}", "controller": True}
@@ -70,11 +93,13 @@ async def operating(
     settings: Settings | None = None,
     *,
     expected: RenderedWebhooks = MINIMAL_WEBHOOKS,
+    checks: bool = False,
     **more: Any,
 ) -> AsyncIterator[OperatorProcess]:
-    """Run an operator until the block ends."""
+    """Run an operator until the block ends. With `checks`, it sends the installation check."""
     within = ClusterOptions(api.kubeconfig(folder, NAMESPACE), NAMESPACE, "sigward-tls")
     options = OperatorOptions(within, "sigward-operator", "sigward", "sigward-ca", "sigward", "127.0.0.1", 0, expected)
+    options = replace(options, checks_installation=checks)
     async with OperatorProcess(settings or Settings(limits=QUICK), options, **more) as running:
         yield running
 

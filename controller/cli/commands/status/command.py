@@ -34,7 +34,7 @@ The output has:
   - each policy with its mode, and how many running images pass and fail
   - how many workloads Enforce would refuse, and how many cannot start
   - trusted roots and exceptions
-  - the replicas, and why any is not ready; the leading operator; when the webhook's certificate expires
+  - the replicas, and why any is missing or not ready; the leading operator; when the webhook's certificate expires
   - whether the API server reaches the webhook and trusts it, by a dry run
   - differences from the chart that let the webhook check less, each with a kubectl command that restores the chart's
     value (copy it as one line)

@@ -61,7 +61,16 @@ def build_status(
         signing=signing,
         unknown=unknown_reasons,
         warnings=doubts.warnings(overview),
+        replicas=_describe_replicas(overview),
     )
+
+
+def _describe_replicas(overview: "Overview") -> status_models.Replicas | None:
+    count = overview.replica_count
+    if count is None:
+        return None
+    why, step = (count.problem.why, count.problem.next) if count.problem else ("", "")
+    return status_models.Replicas(wanted=count.wanted, ready=count.ready, why=why, next=step)
 
 
 def _with_cluster_flags(drift: list[status_models.LetPast], kubectl_prefix: str) -> list[status_models.LetPast]:

@@ -39,7 +39,14 @@ def unknown_reasons(overview: "Overview") -> list[str]:
 
 def warnings(overview: "Overview") -> list[str]:
     """Return warnings about a setup that is risky, but may be intended."""
-    return [*_shared_node_warnings(overview), *(overview.workloads.notices if overview.workloads else ())]
+    notices = overview.workloads.notices if overview.workloads else ()
+    return [*_shared_node_warnings(overview), *_stuck_rollout_warnings(overview), *notices]
+
+
+def _stuck_rollout_warnings(overview: "Overview") -> list[str]:
+    """Warn if no Pod can be created while the old replicas still answer. Missing replicas are a problem, not a warning."""
+    count = overview.replica_count
+    return [f"no new replica can be created: {count.problem.why}"] if count and count.problem and not count.missing else []
 
 
 def _shared_node_warnings(overview: "Overview") -> list[str]:

@@ -76,9 +76,19 @@ def _installation_branch(document: status_models.Status) -> Branch:
     elif check:
         why = (Field("why", check.cause), Field("found", check.found))
         children.append(Branch("the installation check failed", Mark.BAD, why))
+    if document.replicas:
+        children.append(_replicas_branch(document.replicas))
     children += map(_pod_branch, document.pods)
     children += (Branch(text, Mark.WARN) for text in document.warnings)
     return Branch(f"Sigward in namespace {document.namespace}", Mark.NONE, tuple(fields), tuple(children))
+
+
+def _replicas_branch(replicas: status_models.Replicas) -> Branch:
+    title = f"{replicas.ready} of {replicas.wanted} replicas are ready"
+    if replicas.ready >= replicas.wanted:
+        return Branch(title, Mark.GOOD if replicas.ready else Mark.WARN)
+    fields = (Field("why", replicas.why), Field("next", replicas.next, no_wrap=True)) if replicas.why else ()
+    return Branch(title, Mark.BAD, fields)
 
 
 def _pod_branch(pod: status_models.Running) -> Branch:
@@ -152,12 +162,15 @@ def _exit_summary(document: status_models.Status, *, blocked_workloads: int) -> 
         resource for resource in document.resources if resource.ready != "True" and not _is_unused(resource)
     ]
     has_failed_check = document.check is not None and not document.check.passed
+    unready_replicas = sum(not pod.ready for pod in replicas)
+    lacking_replicas = document.replicas.wanted - document.replicas.ready if document.replicas else 0
     problem_counts = {
         "resources not ready, or without a current status": len(unready_resources),
         "workloads that cannot start": blocked_workloads,
         "policies with an unavailable registry": sum(bool(resource.outage) for resource in document.resources),
         "failed installation check": 1 if has_failed_check else 0,
-        "replicas not ready": sum(not pod.ready for pod in replicas),
+        "replicas not ready": unready_replicas,
+        "replicas missing": max(lacking_replicas - unready_replicas, 0),
         "webhooks that do not receive everything": len(document.let_past),
         "different sets of policies in the replicas": len(snapshots) if len(snapshots) > 1 else 0,
         **signing_overview.problems(document.signing),
