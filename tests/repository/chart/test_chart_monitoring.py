@@ -62,7 +62,7 @@ def test_an_unreachable_webhook_is_an_alert_within_five_minutes() -> None:
         34,
         30,
         60,
-    )  # seconds: the API server's limit, and the defaults of chart and Prometheus
+    )  # seconds: the API server's limit, and two defaults
     assert reachability.PAUSE + longest_call + scrape + evaluation + 60 * int(rule["for"].removesuffix("m")) <= 300
 
 

@@ -1,0 +1,330 @@
+"""Every alert fires after its real cause, and not before. Real replicas and operators supply the metrics."""
+
+import datetime as dt
+import re
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import AsyncExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from controller.base.model.validity import format_time
+from controller.base.net.self_signed import self_signed
+from controller.base.settings import SecondOpinion, Settings, parse
+from controller.base.settings.operator import CertificateSettings, ReverificationSettings
+from controller.gate.pipeline.gate import Gate
+from controller.operator.process import OperatorProcess
+from controller.tools.demo import payloads
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
+from controller.tools.demo.signer import Signer
+from tests.interop.alert_replay import RULES, Replay
+from tests.interop.test_alerts import promtool as promtool  # noqa: PLC0414 - a fixture
+from tests.support.builders.evidence import statement
+from tests.support.builders.reviews import pod, review
+from tests.support.drivers.cluster import CTP, QUICK, VALIDATING, operating, put_installation, running_pod
+from tests.support.drivers.gates import authority, local, policy
+from tests.support.drivers.webhook import Webhook
+from tests.support.drivers.webhook_in_cluster import holding, named, put, until, webhook_in_cluster
+from tests.support.scenes.notifications import Receiver
+from tests.support.scenes.trusted_root_refresh import Cluster, cluster, mirror  # noqa: F401 - fixtures
+from tests.support.servers import faults
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.key_services import AWS_KEY, key_services
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.forgery import forged, signatures_unchecked
+from tests.support.signers.keyless import trust_root_of, trusting
+from tests.support.signers.keys import signing_key
+from tests.support.signers.sigstore import PrivateSigstore
+
+pytestmark = pytest.mark.interop
+
+KEY = signing_key("release")
+CORP = policy(authorities=[authority("release", KEY)])
+LIMITS = QUICK.model_copy(update={"lame_duck": 0})
+DAY = 86400
+
+
+@dataclass
+class Site:
+    """A cluster with the policy `corp`, in which a cause starts its processes. They end with the test."""
+
+    api: ApiServer
+    registry: FaultyRegistry
+    folder: Path
+    replay: Replay
+    stack: AsyncExitStack
+    monkeypatch: pytest.MonkeyPatch
+
+    def settings(self, **changes: Any) -> Settings:
+        quickly = ReverificationSettings(delay=0.05, follow=0.05)
+        return local(self.registry.host, **{"limits": LIMITS, "reverification": quickly, **changes})
+
+    async def replica(self, api: ApiServer | None = None, *, ready: bool = True, **changes: Any) -> Webhook:
+        name = f"replica-{len(self.replay.processes)}"
+        starting = webhook_in_cluster(api or self.api, self.folder / name, self.settings(**changes), ready=ready)
+        webhook = await self.stack.enter_async_context(starting)
+        self.replay.processes[name] = webhook.app.telemetry
+        return webhook
+
+    async def operator(self, **changes: Any) -> OperatorProcess:
+        operator = await self.stack.enter_async_context(operating(self.api, self.folder, self.settings(**changes)))
+        self.replay.processes["operator"] = operator.telemetry
+        await until(operator.election.held)
+        return operator
+
+    def image(self, name: str, *, signed: bool = True) -> Image:
+        image = ImageBuilder(self.registry).image(f"shop/{name}", "1", content=name.encode())
+        if signed:
+            Signer(self.registry).sign(image, KEY)
+        return image
+
+    async def working_replica(self, **changes: Any) -> Webhook:
+        """Start a replica, let it admit an image, and see that the alert is quiet."""
+        webhook = await self.replica(**changes)
+        assert await admits(webhook, self.image("good"))
+        await self.replay.is_quiet()
+        return webhook
+
+    async def working_operator(self, **changes: Any) -> OperatorProcess:
+        operator = await self.operator(**changes)
+        await until(lambda: operator.telemetry.registry.get_sample_value("sigward_reverification_timestamp_seconds"))
+        await self.replay.is_quiet()
+        return operator
+
+
+async def admits(webhook: Webhook, image: Image, **query: str) -> bool:
+    return (await webhook.validate(review(pod(str(image.pinned))), **query)).allowed
+
+
+Cause = Callable[[Site], Awaitable[None]]
+CAUSES: list[tuple[str, Cause]] = []
+
+
+def cause_of(*alerts: str) -> Callable[[Cause], Cause]:
+    def register(cause: Cause) -> Cause:
+        CAUSES.extend((alert, cause) for alert in alerts)
+        return cause
+
+    return register
+
+
+@cause_of("SigwardDown")
+async def the_last_replica_is_lost(site: Site) -> None:
+    await site.operator()
+    await site.working_replica()
+    del site.replay.processes["replica-1"]
+
+
+@cause_of("SigwardReplicaNotReady", "SigwardNotJudging")
+async def a_new_replica_may_not_list_the_policies(site: Site) -> None:
+    await site.working_replica()
+    site.api.faults[CTP] = 403
+    assert not await admits(await site.replica(ready=False), site.image("web"))
+
+
+@cause_of("SigwardInternalError")
+async def the_gate_has_a_bug(site: Site) -> None:
+    webhook = await site.working_replica()
+    site.monkeypatch.setattr(Gate, "evaluate", None)
+    assert not await admits(webhook, site.image("web"))
+
+
+@cause_of("SigwardUndecided")
+async def the_registry_is_down(site: Site) -> None:
+    webhook, image = await site.working_replica(), site.image("web")
+    await site.registry.stop()
+    assert not await admits(webhook, image)
+
+
+@cause_of("SigwardRefusals", "SigwardUnusualChange")
+async def an_unsigned_release_is_deployed(site: Site) -> None:
+    webhook, image = await site.working_replica(), site.image("web", signed=False)
+    for _ in range(30):
+        assert not await admits(webhook, image)
+
+
+@cause_of("SigwardSlow")
+async def the_registry_is_slow(site: Site) -> None:
+    webhook, image = await site.working_replica(), site.image("web")
+    site.registry.inject(faults.slow(30))
+    await admits(webhook, image, timeout="6s")
+
+
+@cause_of("SigwardNoPolicies")
+async def the_policy_is_deleted(site: Site) -> None:
+    await site.working_replica()
+    site.api.delete(CTP, "corp")
+
+
+@cause_of("SigwardPolicyBroken")
+async def the_policy_becomes_invalid(site: Site) -> None:
+    await site.working_replica()
+    put(site.api, policy(authorities=[{"name": "release", "keys": [{"pem": "no key"}]}]))
+
+
+@cause_of("SigwardPolicyBroken")
+async def the_secret_with_the_key_is_deleted(site: Site) -> None:
+    keys = [{"secretKeyRef": {"namespace": "shop", "name": "keys", "key": "pub"}}]
+    put(site.api, holding("keys", "shop", {"pub": KEY.public_pem.encode()}))
+    put(site.api, policy(authorities=[{"name": "release", "keys": keys}]))
+    await site.working_replica()
+    site.api.delete("secrets", "keys", "shop")
+
+
+@cause_of("SigwardReplicasDisagree")
+async def a_replica_receives_no_changes(site: Site) -> None:
+    lagging = await site.stack.enter_async_context(ApiServer())
+    put(lagging, named("shop"))
+    lagging.put(CTP, site.api.all(CTP)[0])
+    await site.replica(lagging)
+    await site.working_replica()
+    put(site.api, policy(authorities=[authority("next", signing_key("next"))]))
+
+
+@cause_of("SigwardPoliciesOld")
+async def the_api_server_is_down(site: Site) -> None:
+    site.api.bookmarks = 0.1
+    await site.working_replica()
+    await site.api.stop()
+
+
+@cause_of("SigwardListingLong")
+async def a_tenant_creates_many_policies(site: Site) -> None:
+    await site.working_replica(limits=LIMITS.model_copy(update={"cluster_list_bytes": 20_000}))
+    for number in range(25):
+        put(site.api, policy(f"p{number}", kind="TrustPolicy", namespace="shop", authorities=[authority("release", KEY)]))
+
+
+@cause_of("SigwardReloadFailing")
+async def the_certificate_file_is_damaged(site: Site) -> None:
+    webhook = await site.working_replica()
+    webhook.certificate.write_text("no certificate")
+
+
+@cause_of("SigwardCertificateExpires")
+async def the_certificate_is_not_renewed(site: Site) -> None:
+    webhook = await site.replica()
+    self_signed(["127.0.0.1"], dt.timedelta(days=15)).write(webhook.folder)
+    await site.replay.is_quiet()
+    self_signed(["127.0.0.1"], dt.timedelta(days=13)).write(webhook.folder)
+
+
+@cause_of("SigwardAuthorityExpires")
+async def the_ca_is_about_to_expire(site: Site) -> None:
+    await site.working_replica()
+    await site.operator(certificates=CertificateSettings(authority_lifetime=29 * DAY, propagation=0))
+
+
+@cause_of("SigwardKeyExpires")
+async def a_key_is_about_to_expire(site: Site) -> None:
+    def valid_for(days: int) -> dict[str, Any]:
+        key = {"pem": KEY.public_pem, "notAfter": format_time(time.time() + days * DAY)}
+        return policy(authorities=[{"name": "release", "keys": [key]}])
+
+    put(site.api, valid_for(15))
+    await site.working_operator()
+    put(site.api, valid_for(13))
+
+
+@cause_of("SigwardKmsKeyStale")
+async def the_key_service_is_down(site: Site) -> None:
+    services = await site.stack.enter_async_context(key_services(site.folder, site.monkeypatch))
+    settings = parse({**services.settings, "kms": {"refresh": "1s"}})
+    documents = {"corp": policy(authorities=[{"name": "release", "keys": [{"kms": f"awskms:///{AWS_KEY}"}]}])}
+    webhook = await site.stack.enter_async_context(Webhook(site.folder / "replica", documents, settings))
+    site.replay.processes["replica"] = webhook.app.telemetry
+    await until(lambda: not webhook.app.not_ready())
+    await site.replay.is_quiet()
+    services.failure = 503
+
+
+@cause_of("SigwardVerifiersDisagree")
+async def sigward_accepts_a_forged_signature(site: Site) -> None:
+    sigstore, image = PrivateSigstore(), site.image("web", signed=False)
+    put(site.api, trust_root_of(sigstore), policy(authorities=[trusting()]))
+    await site.working_operator(second_opinion=SecondOpinion.REPORT)
+    site.stack.enter_context(signatures_unchecked())
+    bundle = forged(sigstore, statement(COSIGN_SIGN, None, image.digest))
+    Signer(site.registry).refer(image, SIGSTORE_BUNDLE, payloads.encode(bundle), {})
+    site.api.put("pods", running_pod("web", str(image.pinned)))
+
+
+@cause_of("SigwardOperatorAbsent")
+async def the_operator_may_not_renew_its_lease(site: Site) -> None:
+    await site.working_operator(limits=LIMITS.model_copy(update={"lease_renew_deadline": 3.0}))
+    site.api.faults["leases"] = 403
+
+
+@cause_of("SigwardWebhookWeakened")
+async def the_webhook_configuration_is_deleted(site: Site) -> None:
+    await site.working_operator()
+    site.api.delete(VALIDATING, "sigward")
+
+
+@cause_of("SigwardOperatorCannotWrite")
+async def the_operator_may_not_write_a_status(site: Site) -> None:
+    await site.working_operator()
+    site.api.faults[CTP] = lambda _, where: 403 if where.subresource == "status" else None
+    put(site.api, policy("second", authorities=[authority("release", KEY)]))
+
+
+@cause_of("SigwardWorkloadsFailing")
+async def the_key_of_a_running_image_is_withdrawn(site: Site) -> None:
+    site.api.put("pods", running_pod("web", str(site.image("web").pinned)))
+    await site.working_operator()
+    put(site.api, policy(authorities=[authority("next", signing_key("next"))]))
+
+
+@cause_of("SigwardNotificationsFail")
+async def the_receiver_rejects_a_notification(site: Site) -> None:
+    receiver = await site.stack.enter_async_context(Receiver(site.folder / "receiver"))
+    webhook = await site.working_replica(notifications=receiver.settings)
+    receiver.answers = [400]
+    assert not await admits(webhook, site.image("web", signed=False))
+
+
+@pytest.fixture
+async def site(
+    alert: str,
+    promtool: str,
+    api: ApiServer,
+    faulty_registry: FaultyRegistry,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> AsyncIterator[Site]:
+    put_installation(api)
+    put(api, named("shop"), CORP)
+    async with AsyncExitStack() as stack:
+        yield Site(api, faulty_registry, tmp_path, Replay(promtool, tmp_path, alert), stack, monkeypatch)
+
+
+@pytest.mark.parametrize(("alert", "cause"), CAUSES, ids=lambda value: getattr(value, "__name__", value))
+async def test_the_cause_fires_the_alert(site: Site, cause: Cause) -> None:
+    await cause(site)
+    await site.replay.fires()
+
+
+async def test_a_broken_mirror_fires_the_alert_for_stale_roots(
+    promtool: str,
+    cluster: Cluster,  # noqa: F811 - the fixture
+    tmp_path: Path,
+) -> None:
+    async with cluster.webhook() as webhook:
+        replay = Replay(promtool, tmp_path, "SigwardRootsStale", {"replica": webhook.app.telemetry})
+        await cluster.mirror.next_refresh()
+        await replay.is_quiet()
+        cluster.mirror.broken = True
+        failing = ("sigward_trusted_root_refresh_failing", {"root": "public-good"})
+        await until(lambda: webhook.app.telemetry.registry.get_sample_value(*failing))
+        cluster.clock.pass_(DAY)
+        await replay.fires()
+
+
+def test_every_alert_has_a_test_of_its_cause() -> None:
+    on_nodes = (Path(__file__).parents[1] / "nodes" / "test_alerts.py").read_text(encoding="utf-8")
+    tested = {alert for alert, _ in CAUSES} | {"SigwardRootsStale", *re.findall(r'"(Sigward\w+)"', on_nodes)}
+    assert tested == RULES.keys()
