@@ -9,6 +9,7 @@ from typing import Any, Final, TextIO
 
 import msgspec
 
+from controller.base.json_text import escape_controls
 from controller.base.model.validity import format_time
 
 REQUEST_UID: Final[ContextVar[str]] = ContextVar("request_uid", default="")
@@ -34,7 +35,7 @@ class JsonFormatter(logging.Formatter):
             line.update(fields)
         if record.exc_info:
             line["traceback"] = self.formatException(record.exc_info)
-        return json.dumps(line, default=str, ensure_ascii=False)
+        return escape_controls(json.dumps(line, default=str, ensure_ascii=False))
 
 
 def log_to(stream: TextIO, level: int = logging.INFO) -> None:
@@ -62,5 +63,5 @@ class AuditLog:
     def write(self, record: Mapping[str, Any]) -> None:
         """Write `record` after the time and the name of the logger."""
         line = {"time": format_time(self._clock(), "milliseconds"), "logger": "sigward.audit", **record}
-        self._stream.write(self._encoder.encode(line).decode() + "\n")
+        self._stream.write(escape_controls(self._encoder.encode(line).decode()) + "\n")
         self._stream.flush()

@@ -39,6 +39,8 @@ from controller.base.structs import replace
 from controller.registry.discovery import OnListed, OnListing
 from controller.registry.document_layers import document_layers
 from controller.registry.document_listings import ManifestListing, gap_for_unread, list_document_referrers, unread_entries
+from controller.registry.evidence_kinds import kinds_in_layer
+from controller.registry.evidence_manifests import artifact_type_of
 from controller.registry.gaps import gap_for_error, gap_for_manifest
 from controller.registry.holder_signatures import (
     HolderSignatures,
@@ -50,6 +52,7 @@ from controller.registry.manifests import over_limit
 from controller.registry.nested_indexes import nested_indexes
 from controller.registry.rounds import next_round, remaining_gaps
 from controller.verify.formats import buildkit
+from controller.verify.formats.stored_documents import describe_unknown
 
 
 class DocumentQuery(NamedTuple):
@@ -77,7 +80,7 @@ class _InspectedEntry(Struct, frozen=True):
         entry: The entry of the listing.
         gaps: The problems with the manifest or with the signatures of its holder.
         documents: The documents to fetch in step 3; None if there is nothing to fetch.
-        unsigned_documents: The documents that are not fetched because their holder has no signature.
+        unsigned_documents: The documents that are not fetched because their holder has no signature or an unknown type.
         signature_digests: The digests of the entries that may be signatures of the holder.
     """
 
@@ -278,6 +281,9 @@ class DocumentSearch:
             return _InspectedEntry(entry, gaps=(gap_for_manifest(entry, error),))
         layers = document_layers(manifest)
         attached_to = buildkit.platform_digest(entry.descriptor) if place.is_in_index else self._query.digest
+        if not layers and not place.is_in_index and not any(kinds_in_layer(layer.media_type) for layer in manifest.layers):
+            unknown = describe_unknown(origin.repository, manifest.digest, artifact_type_of(manifest))
+            return _InspectedEntry(entry, unsigned_documents=(unknown,))
         if not layers or attached_to is None:
             return _InspectedEntry(entry)
 

@@ -68,7 +68,9 @@ _SIGN_WITH_INSTANCE: Final = Step(
     COSIGN_SIGN,
 )
 _SIGN_WITH_TIME: Final = Step(
-    "sign again with a timestamp (cosign 2: --timestamp-server-url) that the policy trusts", COSIGN_SIGN
+    "sign again, with a trusted timestamp",
+    COSIGN_SIGN,
+    "the signing config needs a timestamp authority; cosign 2: --timestamp-server-url",
 )
 _SIGN_WITHOUT_PLUGIN: Final = Step("sign again, without the plugin that adds this header", "notation sign IMAGE")
 SIGN_AS_IDENTITY: Final = Step(
@@ -126,7 +128,10 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     Code.OPINION_DISAGREES: Step(
         "tell the platform team: it may be forged. If it is yours, sign again", "cosign sign IMAGE"
     ),
-    Code.OPINION_UNSUPPORTED: Step("sign again as a bundle with a log entry, as cosign 3 does", "cosign sign IMAGE"),
+    Code.OPINION_UNSUPPORTED: Step(
+        "sign again as a bundle with a log entry of kind hashedrekord (Rekor 1 also: dsse), "
+        "or ask the platform team to set secondOpinion: Report"
+    ),
     Code.OUTSIDE_VALIDITY: SIGN_IN_PIPELINE,
     Code.SCT_MISSING: SIGN_IN_PIPELINE,
     Code.SCT_INVALID: _SIGN_WITH_INSTANCE,
@@ -155,7 +160,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     Code.TOO_NEW: Step(
         "deploy again at that time, or an older release now; for an urgent fix, ask the platform team for a TrustException"
     ),
-    Code.WRONG_CONFIG: Step("build the image again with the labels and the user that the rule requires (LABEL, USER)"),
+    Code.WRONG_CONFIG: Step("build the image again, with a configuration that the rule accepts"),
     Code.WRONG_BUILDER: _USE_ACCEPTED_BUILDER,
     Code.WRONG_BUILD_TYPE: Step(
         "build with a build type that the policy accepts, and attest the provenance", ATTEST_NEW_IMAGE

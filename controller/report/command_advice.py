@@ -24,6 +24,8 @@ _VARIABLE_STEPS: Final[Mapping[str, Step]] = {
     "object": Step("the rule reads the workload: check its manifest with -f"),
     "request": Step("the rule reads the admission request: check the workload with kubectl apply --dry-run=server"),
 }
+_RAISE_TIMEOUT: Final = Step("raise --timeout, or check that the registry answers")
+"""Unlike in a replica, no lookup continues after a command has ended."""
 # The keys are the words with which registry/transport.py begins `expected`.
 _REGISTRY_FLAGS: Final[Mapping[str, str]] = {
     "TLS": "if {host} has no TLS, add --insecure-registry {host}",
@@ -64,7 +66,8 @@ def command_line_step(
         return Step(
             f"ask {permitted_user[0]} to run this command, or pass policies that contain the key itself with --policy"
         )
-    return next_step(code, kind, expected, found, authorities, predicate_type=predicate_type)
+    step = next_step(code, kind, expected, found, authorities, predicate_type=predicate_type)
+    return _RAISE_TIMEOUT if code is Code.DEADLINE else step
 
 
 def _registry_flag_step(expected: str) -> Step | None:
@@ -91,6 +94,8 @@ def cluster_step(code: Code) -> Step:
     """Return the next step if the Kubernetes API server did not answer a command, or rejected it."""
     if code is Code.UNAUTHORIZED:
         return Step("log in to the cluster, or ask for the missing permission", "kubectl auth whoami")
+    if code is Code.NOT_FOUND:
+        return Step("check --context and --namespace, and whether Sigward is installed", "kubectl sigward status")
     if code is Code.UNREACHABLE:
         return Step(
             "check whether the cluster answers with this kubeconfig (--kubeconfig, $KUBECONFIG)", "kubectl get --raw /readyz"

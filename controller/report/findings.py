@@ -49,6 +49,11 @@ _UNDECIDED_CODES: Final = frozenset(
 _CODES_WITH_SPECIFIC_ADVICE: Final = frozenset({Code.NOT_INSTALLED, Code.INTERNAL, Code.REVOKED, Code.EXCEPTED})
 """An invalid policy usually gets the advice "correct this policy". With these codes, it keeps the advice of the code."""
 
+_CODES_OF_ANOTHER_INSTANCE: Final = frozenset(
+    {Code.LOG_REQUIRED, Code.LOG_UNTRUSTED, Code.CERTIFICATE_UNTRUSTED, Code.TIMESTAMP_UNTRUSTED, Code.TIME_NOT_PROVEN}
+)
+"""The codes for evidence from another Sigstore instance. Its reason has `advice` if that instance is a known one."""
+
 OUTCOME_MESSAGES: Final = frozenset({"missing", NOT_MET})
 """Messages that only repeat that a requirement did not pass. `expected` and `found` of the reason have the details."""
 _LONG_DIGEST: Final = re.compile(r"(?<!key:)(?<!x509:)\b(sha(?:256|512):[0-9a-f]{12})[0-9a-f]{52,}\b")
@@ -193,7 +198,8 @@ def leading_finding(report: Report) -> Finding | None:
     """Return the finding that supplies the next step; None for an image without a denial or a warning.
 
     A fault of the image itself, such as a denied package, comes first. It needs a new build, so signing or attesting the
-    present image for the other findings would be wasted.
+    present image for the other findings would be wasted. Evidence from another Sigstore instance comes before missing
+    evidence: if that instance is private, signing as the policy asks would publish the signer's identity.
     """
     if report.verdict not in {Verdict.DENY, Verdict.WARN}:
         return None
@@ -201,6 +207,10 @@ def leading_finding(report: Report) -> Finding | None:
     for finding in causes:
         if finding.reason.code in IMAGE_FAULTS:
             return finding
+    if causes and causes[0].reason.code is Code.NO_EVIDENCE:
+        for finding in causes:
+            if finding.reason.code in _CODES_OF_ANOTHER_INSTANCE and finding.reason.cause and finding.reason.cause.advice:
+                return finding
     return causes[0] if causes else None
 
 

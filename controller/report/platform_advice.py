@@ -26,6 +26,7 @@ _DOCUMENTS: Final = frozenset({"sbom", "vulnerabilities"})
 _LOOK_AT_PLATFORMS: Final = (
     "this is an index: if its platforms have their own attestations, ask the platform team to set platforms: IndexOrEach"
 )
+_SIGNED_PLATFORMS: Final = "for an index with signed platforms, ask for platforms: IndexOrEach"
 _SET_PLATFORMS: Final = "ask the platform team to set platforms: IndexOrEach"
 _ONE_FOR_EACH: Final = "with one document for each platform, created from its own digest"
 _MAY_BE_INDEX: Final = "for an index, one for each platform's digest; sigward explain prints the command"
@@ -47,6 +48,7 @@ class PlatformSituation(Struct, frozen=True):
         platforms_setting: The policy's field `platforms`; None unless the image is known to be an index.
         is_single_platform: Whether the image is known not to be an index.
         ignores_platforms: Whether the index lacks attestations, and `platforms: Index` ignores those of its platforms.
+        may_have_signed_platforms: The same for signatures. The manifest is not read for them, so it may be no index.
     """
 
     platform_image: str = ""
@@ -56,18 +58,21 @@ class PlatformSituation(Struct, frozen=True):
     platforms_setting: Platforms | None = None
     is_single_platform: bool = False
     ignores_platforms: bool = False
+    may_have_signed_platforms: bool = False
 
     @classmethod
     def of(cls, report: Report, result: RequirementResult) -> Self:
         """Return the situation of a requirement in a report."""
         reference, digest, coverage = report.reference, result.platform_digest, result.coverage
-        is_missing = result.outcome is Outcome.MISSING and result.kind != "signature"
+        is_missing = result.outcome is Outcome.MISSING
         # `advice` is set if the document exists, but the index or manifest that holds it is unsigned. Then a signature is
         # needed, and attesting the document again is the wrong step.
         needs_signature = result.reason is not None and bool(result.reason.advice)
         can_attest = StoredAs.ATTESTATION in result.demand.stored_as and not needs_signature
         is_index = coverage.platforms is not None
         has_shared_document = is_index and coverage.is_shared and result.outcome is Outcome.FAILED
+        is_signature = result.kind == "signature"
+        may_be_index_alone = not coverage.is_single and coverage.platforms in {None, Platforms.INDEX}
         platform_image = ""
         if reference and digest and not has_shared_document:
             platform_image = f"{reference.repository}@{digest}"
@@ -78,7 +83,8 @@ class PlatformSituation(Struct, frozen=True):
             has_shared_document=has_shared_document,
             platforms_setting=coverage.platforms,
             is_single_platform=coverage.is_single,
-            ignores_platforms=is_missing and can_attest and coverage.platforms is Platforms.INDEX,
+            ignores_platforms=is_missing and not is_signature and can_attest and coverage.platforms is Platforms.INDEX,
+            may_have_signed_platforms=is_missing and is_signature and not result.checks and may_be_index_alone,
         )
 
     def adapt(self, step: Step) -> Step:
@@ -87,6 +93,8 @@ class PlatformSituation(Struct, frozen=True):
             return self._for_document(step)
         if self.ignores_platforms:
             return step.adding(_LOOK_AT_PLATFORMS)
+        if self.may_have_signed_platforms:
+            return step.adding(_SIGNED_PLATFORMS)
         # A command without an image, or a `sigward` command, is the same for every platform.
         if "IMAGE" not in step.command or step.command.startswith("sigward "):
             return step

@@ -225,7 +225,7 @@ def _for_statement(code: Code, step: Step, kind: str, expected: str, found: str,
             text += _OR_TRUST_SIGNER
         return Step(text, COSIGN_ATTEST)
     if step.command.startswith(("cosign sign ", "notation sign ")):
-        return Step(step.text.replace("sign ", "attest ", 1), COSIGN_ATTEST)
+        return Step(step.text.replace("sign ", "attest ", 1), COSIGN_ATTEST, step.more)
     return step
 
 
@@ -266,5 +266,5 @@ def _with_arguments(step: Step, kind: str, signer_flags: str, predicate_type: st
     type_name = cosign_type(predicate_type) if predicate_type else defaults.type
     command = step.command.replace("--key KEY ", signer_flags).replace("FILE", defaults.file).replace("TYPE", type_name)
     if type_name == ALIASES["slsaprovenance1"]:
-        return replace(step, command=command, more=_KEEP_TYPE_URI)
+        return replace(step, command=command).adding(_KEEP_TYPE_URI)
     return replace(step, command=command)

@@ -23,13 +23,14 @@ from controller.report.copy_advice import copy_hint
 from controller.report.document_commands import with_creation
 from controller.report.new_image import has_image_fault, needs_new_image
 from controller.report.platform_advice import PlatformSituation
+from controller.report.sigstore_instance import NO_SIGNING_CONFIG, TIMESTAMP_SERVER, for_instance
 from controller.report.storage_advice import demand_of, for_storage, with_stored_as_hint
 
 _MIRROR_HINT: Final = (
     "for a mirrored image, copy its signatures too (referrers: oras cp -r, tags: crane copy), or ask for the setting remap"
 )
 _MIRROR_HINT_FOR_SIGNED_NAME: Final = "for a mirrored image, ask for the setting remap: its signatures name the original"
-_SIGN_NAME_FLAGS: Final = "--new-bundle-format=false --use-signing-config=false"
+_SIGN_NAME_FLAGS: Final = f"--new-bundle-format=false {NO_SIGNING_CONFIG}"
 """The flags with which cosign 3 signs the name of the image, as cosign 2 does by default."""
 _OLD_COSIGN: Final = "cosign before 2.6 signs the name without the flags that are set to false"
 """Follows a command with `_SIGN_NAME_FLAGS`: users of an older cosign can leave these flags out."""
@@ -46,7 +47,6 @@ _TRUST_ISSUER: Final = Step(
 )
 _COSIGN_FORMATS: Final = frozenset({Format.BUNDLE, Format.COSIGN_SIGNATURE, Format.COSIGN_ATTESTATION})
 _NOTATION_TIMESTAMP_FLAGS: Final = "--timestamp-url URL --timestamp-root-cert FILE"
-_COSIGN_TIMESTAMP_FLAGS: Final = "--timestamp-server-url URL"
 
 
 class Situation(Struct, frozen=True):
@@ -91,9 +91,9 @@ class Situation(Struct, frozen=True):
         is_untrusted = reason is not None and reason.code is Code.CERTIFICATE_UNTRUSTED
         return cls(
             platform=PlatformSituation.of(report, result),
-            # "storedAs" in `found` means that the image has a document, but unsigned or stored in a way that the policy does
-            # not accept. Then the user must correct that document, and not copy evidence.
-            may_be_copy=is_missing and not has_evidence and "storedAs" not in found,
+            # After "only", `found` names a document that does not count. The user must correct that document, and not copy
+            # evidence.
+            may_be_copy=is_missing and not has_evidence and not found.startswith("only "),
             needs_removal=result.needs_removal and not is_in_index,  # a part of a signed index cannot be removed
             failing_statements=tuple(dict.fromkeys(check.failing for check in result.checks if check.failing)),
             needs_new_image=needs_new_image(report, result),
@@ -120,6 +120,7 @@ class Situation(Struct, frozen=True):
         if self.demand.needs_name and step.command.startswith("cosign sign "):
             command = step.command.replace("cosign sign ", f"cosign sign {_SIGN_NAME_FLAGS} ", 1)
             step = replace(step, command=command).adding(_OLD_COSIGN)
+        step = for_instance(step, self.demand.trust_roots)
         if removal := self._removal_advice(step):
             return step.adding(removal)
         if self.copy_hint:
@@ -163,7 +164,7 @@ class Situation(Struct, frozen=True):
         needs_cosign = self.is_cosign_evidence or self.demand.needs_name
         if needs_cosign and step.command.startswith("notation sign "):
             command = step.command.replace("notation sign ", f"cosign sign {WITH_CERTIFICATE} ")
-            step = replace(step, command=command.replace(_NOTATION_TIMESTAMP_FLAGS, _COSIGN_TIMESTAMP_FLAGS))
+            step = replace(step, command=command.replace(_NOTATION_TIMESTAMP_FLAGS, TIMESTAMP_SERVER))
         # A command names the present image by the placeholder IMAGE. `command_for` replaces it with the placeholder for the
         # next build, and returns a command without IMAGE unchanged.
         command = step.command_for(NEW_IMAGE)

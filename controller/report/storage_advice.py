@@ -19,14 +19,22 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.evidence import Format
 from controller.base.structs import replace
 from controller.gate.decision.report import Demand, RequirementResult
+from controller.policy.api.predicate_types import ALIASES, SPDX
 from controller.report.advice import NEW_IMAGE, Step
 
 _NEEDED_STORED_AS: Final = re.compile(r"counts only with storedAs: (SignedIndex|SignedManifest)")
 _SIGNED_OBJECTS: Final = {"SignedIndex": "the index", "SignedManifest": "the manifest of this document"}
 _IN_INDEX: Final = (
-    "build the image again with a correct document in its index (docker buildx build --sbom=true --provenance=true), "
+    "build the image again with a correct document in its index{options}, "
     "and sign the index as a signer that the policy trusts"
 )
+_BUILDX_OPTIONS: Final = {
+    SPDX: "--sbom=true",
+    # By default the provenance names no builder, and `--provenance=true` does not change that.
+    ALIASES["slsaprovenance02"]: "--provenance=builder-id=URL",
+    ALIASES["slsaprovenance1"]: "--provenance=builder-id=URL",
+}
+"""The option of `docker buildx build` that writes a document, by its predicate type."""
 _AS_REFERRER: Final = (
     "create the document from {image}, attach it there (oras attach --artifact-type {media_type}), "
     "and sign the digest that oras prints as a signer that the policy trusts"
@@ -71,12 +79,18 @@ def for_storage(step: Step, demand: Demand, *, is_single: bool) -> Step:
         text = _AS_REFERRER.format(image=image, media_type=_media_type(demand))
         more = "" if is_single else _FOR_EACH_PLATFORM
     else:
-        text, more = _IN_INDEX, ""
+        text, more = _IN_INDEX.format(options=_buildx_options(demand)), ""
     if needs_new_image:
         correction = _IMAGE_CORRECTION.match(step.text)
         text = f"{correction[0] if correction else 'correct the image'}; then {text}"
     alternative = _ASK_PLATFORM_TEAM.search(step.text)
     return Step(f"{text}, or {alternative[0]}" if alternative else text, more=more)
+
+
+def _buildx_options(demand: Demand) -> str:
+    """Return a remark with the option for the required document; empty if BuildKit does not write such a document."""
+    options = [_BUILDX_OPTIONS[required] for required in demand.predicate_types if required in _BUILDX_OPTIONS]
+    return f" (docker buildx build {options[0]})" if options else ""
 
 
 def _media_type(demand: Demand) -> str:

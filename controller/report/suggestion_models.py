@@ -15,7 +15,10 @@ LevelState = Literal["Reached", "NotReached", "Unknown"]
 
 
 class Share(Struct, frozen=True):
-    """The number of images in a registry or namespace, of those with verified evidence, and of those not fully read."""
+    """The number of images in a registry or namespace, of those with verified evidence, and of those not fully read.
+
+    `unverified` counts the images that have evidence, but no signature that verifies with the given keys and roots.
+    """
 
     name: str
     images: int
@@ -23,6 +26,7 @@ class Share(Struct, frozen=True):
     sbom: int
     provenance: int
     unread: int
+    unverified: int
 
 
 class FoundSigner(Struct, frozen=True, rename="camel"):

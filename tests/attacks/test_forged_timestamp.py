@@ -4,6 +4,7 @@ CVE-2025-52556, CVE-2026-39984).
 
 import hashlib
 import json
+from typing import Any
 
 import pytest
 from cryptography import x509
@@ -187,13 +188,17 @@ def test_unusual_valid_tokens_are_accepted(stamp_spec: TimestampSpec) -> None:
 
 def test_a_certificate_for_more_than_timestamps_is_rejected() -> None:
     """RFC 3161 section 2.3: the extended key usage must be critical, and list no further purpose."""
-    for changes in ({"usages_critical": False}, {"usages": (TIME_STAMPING, CODE_SIGNING)}):
+    causes: dict[str, Any] = {
+        "as critical": {"usages_critical": False},
+        "timestamps alone": {"usages": (TIME_STAMPING, CODE_SIGNING)},
+    }
+    for cause, changes in causes.items():
         sigstore = PrivateSigstore()
         sigstore.tsa = TimestampAuthority("loose tsa", **changes)
         with pytest.raises(Refused) as caught:
             sigstore.authority().verify(bundle_evidence(sigstore.sign_statement(["hashedrekord 2"], stamps=1)), IMAGE, NOW)
         assert caught.value.reason.code is Code.CERTIFICATE_INVALID
-        assert "timestamps alone" in caught.value.reason.message
+        assert cause in caught.value.reason.message
 
 
 def test_an_authority_with_an_expired_certificate_is_rejected() -> None:

@@ -248,3 +248,11 @@
   test: tests/integration/cli/find/test_incident.py::test_a_package_of_a_build_stage_matches
 - reason: find reported the absence of values that name no package.
   test: tests/integration/cli/find/test_incident.py::test_a_value_that_names_no_package_shows_the_right_form
+- reason: With 1 of 3 replicas, status exited with 0.
+  test: tests/integration/cli/test_status_exit.py::test_replicas_that_do_not_exist_are_a_problem
+- reason: recheck exited with 0 although it could fetch no evidence.
+  test: tests/integration/operator/test_recheck.py::test_a_new_signature_counts_at_once
+- reason: A policy without its key counted as ready in sigward_policies.
+  test: tests/interop/test_alert_causes.py::test_the_cause_fires_the_alert
+- reason: A changed file with an SSH signature by a trusted key had the code WrongKey.
+  test: tests/integration/cli/test_verify_file.py::test_a_hardware_key_signs_its_application_and_counter

@@ -51,6 +51,7 @@ class UnusedDocument(Struct, frozen=True):
         repository: The repository of its holder.
         holder: The index or manifest whose signature would cover it.
         is_unsigned: Whether signatures of the holder were searched, and none was found.
+        unknown_type: The artifact type of a referrer, if Sigward does not know it as a type of evidence or document.
     """
 
     place: DocumentPlace
@@ -58,3 +59,4 @@ class UnusedDocument(Struct, frozen=True):
     repository: Repository
     holder: Digest
     is_unsigned: bool = False
+    unknown_type: str = ""

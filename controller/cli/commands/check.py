@@ -8,9 +8,10 @@ The class `OpenStart` represents such an installation: it makes the dry run, and
 import argparse
 import asyncio
 import sys
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
-from controller.base.errors import Undecided
+from controller.base.errors import API_SERVER, Code, Undecided
 from controller.base.settings import Limits
 from controller.cli import exit_codes
 from controller.cli.cluster import connection as live_cluster
@@ -96,10 +97,13 @@ async def _check_once(installation: "OpenStart") -> str | None:
 
 async def _is_rolling_out(installation: "OpenStart") -> bool:
     """Whether a rollout of the webhook's Deployment is unfinished."""
-    from controller.kube.resources import ApiResource  # noqa: PLC0415 - an extra
+    from controller.kube.resources import DEPLOYMENTS  # noqa: PLC0415 - an extra
 
-    deployments = ApiResource("apps", "v1", "deployments", "Deployment", namespaced=True)
-    deployment = (await installation.client.get(deployments.path(installation.namespace, installation.name))).json()
+    answer = await installation.client.get(DEPLOYMENTS.path(installation.namespace, installation.name))
+    if answer.status == HTTPStatus.NOT_FOUND:
+        expected = f"the Deployment {installation.name} (--webhooks) in namespace {installation.namespace}"
+        raise Undecided(Code.NOT_FOUND, "Sigward was not found", source=API_SERVER, expected=expected)
+    deployment = answer.json()
     status = deployment.get("status") or {}
     generation = deployment["metadata"].get("generation")
     if generation == 1:  # the Deployment was never changed, so it has no earlier replicas

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from itertools import groupby
 from typing import Final, Literal
 
-from controller.base.errors import Code, Undecided
+from controller.base.errors import API_SERVER, Code, Undecided
 from controller.base.model.reference import Reference
 from controller.base.model.validity import format_time
 from controller.cli import exit_codes
@@ -80,9 +80,9 @@ async def _read_histories(arguments: argparse.Namespace) -> Mapping[str, History
                 return await read_histories(client, limits, arguments.namespace)
         except Undecided as error:
             expected = _EXPECTED_BY_ERROR.get(error.reason.code, "")
-            raise Undecided(
-                error.reason.code, "the history could not be read", expected=expected, found=str(error)
-            ) from None
+            code = error.reason.code
+            message = "Sigward was not found" if code is Code.NOT_FOUND else "the history could not be read"
+            raise Undecided(code, message, source=API_SERVER, expected=expected, found=str(error)) from None
 
 
 def _entries(histories: Mapping[str, HistorySpec | None], repository: str | None) -> Iterator[HistoryEntry]:

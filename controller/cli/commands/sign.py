@@ -80,7 +80,9 @@ async def _create_request(arguments: argparse.Namespace, spec: Object) -> int:
             raise Invalid(Code.INVALID_USAGE, f"the request was not created: {answer.message()}")
         request = ParsedRequest.read(answer.json())
         note(f"created SigningRequest {request.namespace}/{request.name}")
-        note(f"to approve (add --key for a key): {request.command}")
+        # Only the service can write the command: it depends on the Signer's trusted roots.
+        query = f"kubectl get signingrequest -n {request.namespace} {request.name} -o jsonpath='{{.status.command}}'"
+        note(f"to approve, run the command that this prints (add --key for a key): {query}")
         if arguments.wait:
             is_signed = await _wait_for_signature(client, REQUESTS.path(request.namespace, request.name), request)
             if not is_signed:

@@ -9,6 +9,7 @@ from typing import Final, Literal
 import msgspec
 
 from controller.base import errors
+from controller.base.json_text import escape_controls
 from controller.gate.decision import report as gate_report
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
@@ -40,7 +41,7 @@ _EXIT_CODES: dict[output_models.Result, output_models.ExitCode] = {"Pass": 0, "U
 
 def encode(document: output_schema.Document) -> str:
     """Return a document as indented JSON."""
-    return msgspec.json.format(msgspec.json.encode(document), indent=2).decode()
+    return escape_controls(msgspec.json.format(msgspec.json.encode(document), indent=2).decode())
 
 
 def result(report: gate_report.Report) -> output_models.Result:

@@ -46,6 +46,8 @@ def _summary(document: Suggestion) -> str:
         parts = [f"none of {total.images} images could be read"]
     elif total.unread:
         parts.append(f"{total.unread} not fully read")
+    if total.unverified:
+        parts.append(f"{total.unverified} with evidence that does not verify (add --key or --trusted-root)")
     if document.unexpected_signers:
         parts.append("WARNING: images of a known publisher have another signer")
     return "; ".join(parts)
@@ -114,19 +116,20 @@ def _evidence_table(heading: str, shares: Sequence[Share]) -> Table:
     rows = []
     for share in shares:
         counts = (_count_with_percentage(count, share) for count in (share.signed, share.sbom, share.provenance))
-        rows.append((share.name, share.images, *counts, share.unread))
-    return Table(f"Images by {heading.lower()}", (heading, "Images", "Signed", "SBOM", "Provenance", "Not read"), rows)
+        rows.append((share.name, share.images, *counts, share.unread, share.unverified))
+    columns = (heading, "Images", "Signed", "SBOM", "Provenance", "Not read", "Unverified")
+    return Table(f"Images by {heading.lower()}", columns, rows)
 
 
 def _count_with_percentage(count: int, share: Share) -> str:
     """Return a number with its percentage, such as `3 (30%)`.
 
-    `share` has the totals of a registry or namespace. Its unread images may have the evidence too, so the result is then
-    `3 (at least 30%)`. The result is `unknown` if no image was fully read and no evidence was found.
+    `share` has the totals of a registry or namespace. Its unread and unverified images may have the evidence too, so the
+    result is then `3 (at least 30%)`. The result is `unknown` if no image was fully read and no evidence was found.
     """
     if share.unread == share.images and not count:
         return "unknown"
-    bound = "at least " if share.unread and count < share.images else ""
+    bound = "at least " if (share.unread or share.unverified) and count < share.images else ""
     return f"{count} ({bound}{100 * count // share.images}%)"
 
 

@@ -169,6 +169,7 @@ class Demand(Struct, frozen=True, gc=False):
         annotations: The annotations that a signature must have.
         needs_name: Whether a signature must name the repository of the image.
         stored_as: The accepted ways to store a document.
+        trust_roots: The names of its authorities' trusted roots; "" for an authority without one.
     """
 
     signers: tuple[str, ...] = ()
@@ -176,6 +177,7 @@ class Demand(Struct, frozen=True, gc=False):
     annotations: tuple[tuple[str, str], ...] = ()
     needs_name: bool = False
     stored_as: frozenset[StoredAs] = frozenset({StoredAs.ATTESTATION})
+    trust_roots: tuple[str, ...] = ()
 
 
 class RequirementResult(Struct, frozen=True, gc=False):

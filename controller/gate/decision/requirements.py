@@ -216,9 +216,11 @@ def _required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement)
     if not isinstance(rule, CompiledSignature | CompiledAttestation):
         return Demand()
     signers = tuple(policy.authorities[index].verifier.description for index in rule.of)
+    roots = tuple(policy.authorities[index].trust_root for index in rule.of)
     if isinstance(rule, CompiledSignature):
-        return Demand(signers, annotations=tuple(rule.annotations.items()), needs_name=rule.needs_repository_name)
-    return Demand(signers, rule.predicate_types, stored_as=rule.stored_as)
+        annotations = tuple(rule.annotations.items())
+        return Demand(signers, annotations=annotations, needs_name=rule.needs_repository_name, trust_roots=roots)
+    return Demand(signers, rule.predicate_types, stored_as=rule.stored_as, trust_roots=roots)
 
 
 def result_without_evidence(

@@ -8,8 +8,9 @@ This module changes only the text of a reason, and never an outcome.
 """
 
 from controller.base.errors import Code, Reason
-from controller.base.model.document_places import DocumentPlace, UnusedDocument
+from controller.base.model.document_places import DocumentPlace, StoredAs, UnusedDocument
 from controller.base.structs import replace
+from controller.gate.decision import reasons
 from controller.gate.decision.findings import Findings
 from controller.policy.api.predicate_types import OPENVEX, matches_type
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
@@ -38,7 +39,18 @@ def mention_unused_documents(reason: Reason, rule: CompiledAttestation, findings
         reason = _append_found(
             reason, f"a document in {_describe_holder(example)}, which counts only with storedAs: {example.place.stored_as}"
         )
-    return reason
+    return reason if documents else _mention_unknown_types(reason, rule, findings)
+
+
+def _mention_unknown_types(reason: Reason, rule: CompiledAttestation, findings: Findings) -> Reason:
+    """Name the referrers that may be the required document, but have a type that Sigward does not read."""
+    referrers = {document.holder: document.unknown_type for document in findings.unused_documents if document.unknown_type}
+    if not referrers:
+        return reason
+    names = reasons.shorten([f"{digest.short} of type {artifact_type}" for digest, artifact_type in referrers.items()])
+    if StoredAs.SIGNED_MANIFEST in rule.stored_as:
+        return _append_found(reason, f"referrer {names}, which is not the type of a document that Sigward reads")
+    return _append_found(reason, f"referrer {names}, which is not the type of an attestation")
 
 
 def _may_have_required_type(rule: CompiledAttestation, document: UnusedDocument) -> bool:

@@ -23,6 +23,7 @@ from controller.base.model.reference import Digest, Repository
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problems
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.policy.api import rules
 from controller.policy.api.authorities import Authority
 from controller.policy.api.field_types import NewSigners, OnUnavailable, Platforms
@@ -208,7 +209,8 @@ def _compile_authorities(authorities: Sequence[Authority], context: AuthorityCon
     for index, authority in enumerate(authorities):
         compiled = _compile_authority(authority, f"spec.authorities[{index}]", context)
         if compiled is not None:
-            compiled_authorities.append(compiled)
+            trust_root = authority.keyless.trust_root if authority.keyless else authority.trust_root
+            compiled_authorities.append(replace(compiled, trust_root=trust_root or ""))
     return tuple(compiled_authorities)
 
 

@@ -34,6 +34,7 @@ class CompiledAuthority(Struct, frozen=True):
         uses: The kinds of evidence that it can verify.
         may_warn: Whether a signature that it accepts may still cause a warning, as with `insecureAnySubject`.
         signers_are_keys: Whether its signers are identified only by their public keys, and not by certificates.
+        trust_root: The name of its trusted root, for advice; empty if it has none.
     """
 
     verifier: EvidenceVerifier
@@ -41,6 +42,7 @@ class CompiledAuthority(Struct, frozen=True):
     uses: frozenset[EvidenceKind] = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.ATTESTATIONS})
     may_warn: bool = True
     signers_are_keys: bool = False
+    trust_root: str = ""
 
 
 class CompiledSignature(Struct, frozen=True):

@@ -29,6 +29,17 @@ from controller.policy.predicates.validations import CompiledValidation, PathHas
 
 _DOCUMENT_NAME: Final = "image configuration"
 _VIOLATED: Final = "the image's configuration violates a rule of the policy"
+_CHANGES: Final = {
+    "config.labels": "the labels (LABEL)",
+    "config.user": "the user (USER)",
+    "config.created": "a creation time",
+}
+_FIXED_TIMES_END: Final = 315_619_200
+"""2 January 1980. Reproducible builds state a fixed time before it: 1970 by ko, Jib and Bazel, and 1980 by Buildpacks."""
+_FIXED_TIME: Final = (
+    "it states {time}, as reproducible builds do, so building alone does not change it: set the time in the build tool "
+    "(often SOURCE_DATE_EPOCH), or ask the platform team to limit the age of the signature instead"
+)
 _MAX_USER_LENGTH: Final = 64
 _LABEL_BYTES: Final = 160
 """The memory that Python needs for a label in addition to the characters of its name and value."""
@@ -171,6 +182,8 @@ class ConfigRules(Struct, frozen=True):
         for rule in self.validations:
             problem = _check_config_rule(rule, values, budget)
             if problem:
+                if problem.code is Code.WRONG_CONFIG:
+                    problem = replace(problem, advice=_advice(rule, config))
                 break
         reads_now = any("now" in rule.expression.variables for rule in self.validations)
         valid_until = now + limits.expression_now if reads_now else math.inf
@@ -189,6 +202,18 @@ def _check_config_rule(rule: CompiledValidation, values: Mapping[str, Any], budg
     if is_false or is_error_of_image:
         return replace(problem, code=Code.WRONG_CONFIG)
     return problem
+
+
+def _advice(rule: CompiledValidation, config: ImageConfig) -> str:
+    """Return how to change the members that a violated rule reads; empty if it reads none."""
+    variables = rule.expression.variables
+    changes = [change for variable, change in _CHANGES.items() if variable in variables]
+    if not changes:
+        return ""
+    advice = f"build the image again with {' and '.join(changes)} that the rule requires"
+    if "config.created" in variables and config.created and config.created.nanoseconds < _FIXED_TIMES_END * SECOND:
+        return f"{advice}; {_FIXED_TIME.format(time=format_time(config.created.nanoseconds // SECOND))}"
+    return advice
 
 
 def _hash(*parts: object) -> str:

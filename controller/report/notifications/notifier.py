@@ -24,6 +24,7 @@ from yarl import URL
 from controller import __version__
 from controller.base.concurrency.rate_limit import FairRateLimit
 from controller.base.errors import Code, Invalid
+from controller.base.json_text import escape_controls
 from controller.base.model.validity import format_time
 from controller.base.net.proxies import Proxies
 from controller.base.net.tls import client_context
@@ -100,7 +101,8 @@ class Notifier:
         if not rate_limit.take(str(document.get("namespace") or "")):
             self._telemetry.count_notification("dropped")
             return
-        body = msgspec.json.encode({"version": 1, "kind": kind, "time": format_time(self._clock()), **document})
+        encoded = msgspec.json.encode({"version": 1, "kind": kind, "time": format_time(self._clock()), **document})
+        body = escape_controls(encoded.decode()).encode()
         try:
             self._queue.put_nowait(body)
         except asyncio.QueueFull:

@@ -4,6 +4,7 @@
 signature has a *namespace*, such as `git` or `file`, which keeps it from being reused for another purpose.
 """
 
+import base64
 import hashlib
 import re
 from datetime import UTC, datetime
@@ -14,7 +15,8 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_ssh_public_key
 
-from controller.base.errors import Code, Invalid, Refused
+from controller.base.errors import Code, Invalid, Reason, Refused
+from controller.base.model.evidence import Material
 from controller.base.model.validity import Window
 from controller.base.parsing.strict_json import decode64
 from controller.base.structs import replace
@@ -35,6 +37,7 @@ _SIGNER_LINE: Final = re.compile(
 )
 """A line of `allowed_signers`, such as `ann@example.com namespaces="git" ssh-ed25519 AAAA`: principals, options, key."""
 _OPTION: Final = re.compile(r'(?:[^,"]|"[^"]*")+')  # the text up to a comma outside quotes
+_CHANGED: Final = Reason(Code.SIGNATURE_INVALID, "the content has changed since it was signed, or the signature is damaged")
 _KNOWN_OPTIONS: Final = frozenset({"cert-authority", "namespaces", "valid-after", "valid-before"})
 
 
@@ -70,7 +73,20 @@ def read(content: bytes, armored: bytes, namespace: str) -> Piece:
         key_fields, _ = _read_strings(public_key, count=4 if is_ecdsa else 3)
         application = key_fields[-1]
         message = hashlib.sha256(application).digest() + flags_and_counter + hashlib.sha256(message).digest()
-    return replace(wrap_signature(message, signature), is_ssh=True)
+    piece = wrap_signature(message, signature, Material(key_hint=_key_hint(public_key)))
+    return replace(piece, is_ssh=True, hints=(_CHANGED,))
+
+
+def _key_hint(public_key: bytes) -> str:
+    """Return the fingerprint of the key in a signature, so that an error can tell a changed file from an untrusted key."""
+    (key_type,), _ = _read_strings(public_key, count=1)
+    if key_type == b"ssh-dss":  # no such key is trusted, and the library warns of it
+        return ""
+    try:
+        key = load_ssh_public_key(key_type + b" " + base64.b64encode(public_key))
+    except (ValueError, UnsupportedAlgorithm):
+        return ""
+    return hashlib.sha256(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)).hexdigest()
 
 
 def _decode_armor(armored: bytes) -> bytes:

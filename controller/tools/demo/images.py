@@ -109,10 +109,12 @@ class ImageBuilder:
         content: bytes = b"",
         platform: Platform = AMD64,
         config: Mapping[str, Any] | None = None,
+        created: str = _EPOCH,
     ) -> Image:
         """Push an image. Its digest depends only on the arguments.
 
-        `config` has the members of `config` in the image configuration, such as `User` and `Labels`.
+        `config` has the members of `config` in the image configuration, such as `User` and `Labels`. `created` is a time
+        in RFC 3339.
         """
         # Without content, the name serves as content, so that different images have different digests.
         seed = content or f"{path}:{tag}".encode()
@@ -120,7 +122,7 @@ class ImageBuilder:
         manifest = {
             "schemaVersion": 2,
             "mediaType": self._types.manifest,
-            "config": self._push_blob(path, self._types.config, _config(layer, platform, config or {})),
+            "config": self._push_blob(path, self._types.config, _config(layer, platform, config or {}, created)),
             "layers": [self._push_blob(path, self._types.layer, layer)],
         }
         return self._push_manifest(path, manifest, tag=tag)
@@ -201,14 +203,14 @@ def _layer(content: bytes, platform: Platform) -> bytes:
     return gzip.compress(unpacked.getvalue(), mtime=0)
 
 
-def _config(layer: bytes, platform: Platform, config_members: Mapping[str, Any]) -> bytes:
+def _config(layer: bytes, platform: Platform, config_members: Mapping[str, Any], created: str) -> bytes:
     """Return the image configuration (OCI image specification). A diff ID is the digest of the unpacked layer."""
     diff_id = f"sha256:{hashlib.sha256(gzip.decompress(layer)).hexdigest()}"
     config: dict[str, Any] = {
-        "created": _EPOCH,
+        "created": created,
         **platform.document(),
         "config": {"Entrypoint": ["/srv/content"], **config_members},
         "rootfs": {"type": "layers", "diff_ids": [diff_id]},
-        "history": [{"created": _EPOCH, "created_by": "sigward demo"}],
+        "history": [{"created": created, "created_by": "sigward demo"}],
     }
     return json.dumps(config).encode()

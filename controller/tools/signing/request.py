@@ -15,6 +15,8 @@ from controller.base.errors import Code, Invalid
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.parsing.field_errors import InvalidFields, Problem, problems_of
 from controller.policy.api.signing import Phase, SigningRequestSpec
+from controller.policy.compile.compiled import CompiledPolicy
+from controller.report.sigstore_instance import with_own_instance
 
 APPROVES: Final = "sigward.dev/request"
 """The signed annotation with the UID of the request that a signature approves."""
@@ -106,10 +108,10 @@ class ParsedRequest(Struct, frozen=True):
         """The image by its digest."""
         return f"{self.repository}@{self.digest}"
 
-    @property
-    def command(self) -> str:
-        """The command that approves this request."""
-        return f"cosign sign -a {APPROVES}={self.uid} {self.image}"
+    def command(self, policy: CompiledPolicy) -> str:
+        """Return the command that approves this request, for the Sigstore instance of the Signer's `policy`."""
+        roots = [authority.trust_root for authority in policy.authorities]
+        return with_own_instance(f"cosign sign -a {APPROVES}={self.uid} {self.image}", roots)
 
 
 def fulcio_identity(user: str) -> str:

@@ -79,10 +79,10 @@ class StatusChanges:
         self._fields.update(fields)
 
     def set_request_fields(self, request: ParsedRequest) -> None:
-        """Set the fields that follow from the request itself, such as the digest and the command for approvers."""
+        """Set the fields that follow from the request itself, such as the digest."""
         self.set(digest=str(request.digest), requester=request.requester, policyVersion=request.policy_version)
         # A stored `expiresAt` is kept: an earlier attempt may have shortened it to the end of the Signer's approvalLifetime.
-        self.set(expiresAt=self.get("expiresAt") or format_time(request.expires), command=request.command)
+        self.set(expiresAt=self.get("expiresAt") or format_time(request.expires))
 
     def set_progress(self, progress: ApprovalProgress) -> None:
         """Set the fields `approvals`, `ignored` and `missing`.

@@ -125,6 +125,7 @@ class Workflow:
             # Two requests for an image would overwrite each other's update of its tags.
             async with asyncio.timeout(seconds), self._image_locks.setdefault(request.image, asyncio.Lock()):
                 signer = await self._read_signer(request)
+                status.set(command=request.command(signer.policy))
                 request = feasibility.check_and_limit_expiry(request, signer)
                 status.set(expiresAt=format_time(request.expires))
                 async with self._connect_registry(signer, request.repository) as pusher:

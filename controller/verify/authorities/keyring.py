@@ -113,7 +113,7 @@ class KeyRing:
             raise _invalid(field, "keys that can be read in two ways")
         # `problem` says why a key cannot be used. One certificate with a usable primary key is enough.
         if all(certificate.primary.problem for certificate in certificates):
-            raise Invalid(Code.INVALID_KEY, f"{certificates[0].name} {certificates[0].primary.problem}", field=field)
+            raise Invalid(Code.INVALID_KEY, _describe_unusable(certificates), field=field)
         return cls(library, certificates, library_certificates)
 
     def verify(self, message: bytes, now: float, skew: float) -> VerifiedMessage:
@@ -192,6 +192,14 @@ class KeyRing:
             is_valid = state.key.verifies(signature, content)
         if not is_valid:
             raise _invalid_signature(signer, "a signature over other content, by another key, or older than its key")
+
+
+def _describe_unusable(certificates: Sequence[OpenPgpCertificate]) -> str:
+    """Name each kind of problem, with the keys that have it. Any of the keys may be the signer's."""
+    by_problem: dict[str, list[OpenPgpCertificate]] = {}
+    for certificate in certificates:
+        by_problem.setdefault(certificate.primary.problem, []).append(certificate)
+    return ". ".join(f"{list_names(affected)} {problem}" for problem, affected in by_problem.items())
 
 
 def _hash_key_ring(certificates: Sequence[OpenPgpCertificate], library_certificates: Mapping[str, "Cert"]) -> str:

@@ -43,6 +43,10 @@ from controller.base.structs import replace
 from controller.verify.formats import buildkit, statement, statement_head
 from controller.verify.signed_content import SignedContent
 
+_NAME_THE_IMAGE: Final = (
+    "write the statement with the image as its subject; with BuildKit, name the image (--tag), or add oci-artifact=true to "
+    "--output. Then sign the new index or manifest"
+)
 _OPENVEX_TYPE_PREFIX: Final = "https://openvex.dev/ns"
 
 
@@ -218,13 +222,15 @@ def _check_statement_subjects(parsed: statement.Statement, holder: Holder) -> No
         if subject.is_about(holder.subject):
             return
     digests = [f"{algorithm}:{value}" for subject in parsed.subjects for algorithm, value in subject.digests.items()]
-    raise _wrong_subject("statement", holder, digests[0] if digests else "no subject", parsed.predicate_type)
+    if not digests:
+        raise _no_subject("statement", holder, parsed.predicate_type).advising(_NAME_THE_IMAGE)
+    raise _wrong_subject("statement", holder, digests[0], parsed.predicate_type)
 
 
 def _read_plain_document(payload: bytes, holder: Holder, limits: Limits) -> SignedContent:
     """Read an SBOM or a scan that is not wrapped in a statement. Its manifest must state the type and the subject."""
     if holder.manifest_subject is None:
-        raise _wrong_subject("manifest", holder, "no subject", holder.predicate_type)
+        raise _no_subject("manifest", holder, holder.predicate_type)
     try:
         predicate = read_object(payload, "the document", limit=limits.attestation_bytes, fold_names=False)
     except Refused as error:
@@ -283,6 +289,11 @@ def _document_fact(
         payload_sha256=sha256,
         signed_name=name,
     )
+
+
+def _no_subject(what: str, holder: Holder, predicate_type: str) -> Refused:
+    message = f"the {what} has no subject"
+    return Refused(Code.WRONG_DIGEST, message, expected=str(holder.subject), predicate_type=predicate_type)
 
 
 def _wrong_subject(what: str, holder: Holder, found: str, predicate_type: str) -> Refused:

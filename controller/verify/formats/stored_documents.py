@@ -28,6 +28,10 @@ from controller.verify.formats import statement, statement_head
 
 _ENVELOPE_MEMBER: Final = b'"payloadType"'
 
+_UNKNOWN_REFERRERS: Final = 4
+_TYPE_LENGTH: Final = 100
+"""These two limit what a message says about referrers of unknown types, which everybody who may push can add."""
+
 
 def read(held: HeldDocuments, limits: Limits) -> tuple[tuple[Evidence, ...], Gap | None]:
     """Return a piece of evidence for each document and signature.
@@ -96,7 +100,23 @@ def describe_unsigned_referrers(discovery: Discovery, repository: Repository) ->
         if claimed_type:
             holders_by_type[claimed_type] = attachment.origin.manifest
     place = DocumentPlace.SIGNED_REFERRERS
-    return [UnusedDocument(place, predicate_type, repository, holder) for predicate_type, holder in holders_by_type.items()]
+    known = [UnusedDocument(place, predicate_type, repository, holder) for predicate_type, holder in holders_by_type.items()]
+    unknown = [referrer for referrer in discovery.referrers if _is_unknown_artifact(referrer.artifact_type)]
+    return known + [describe_unknown(repository, each.digest, each.artifact_type) for each in unknown[:_UNKNOWN_REFERRERS]]
+
+
+def describe_unknown(repository: Repository, referrer: Digest, artifact_type: str) -> UnusedDocument:
+    """Describe a referrer whose type says nothing to Sigward. It may be the document that a user expects to count."""
+    return UnusedDocument(
+        DocumentPlace.SIGNED_REFERRERS, "", repository, referrer, unknown_type=artifact_type[:_TYPE_LENGTH]
+    )
+
+
+def _is_unknown_artifact(artifact_type: str) -> bool:
+    if artifact_type.startswith(media_types.BUNDLE_PREFIX) or media_types.IN_TOTO_NAMED.fullmatch(artifact_type):
+        return False
+    known = (media_types.DOCUMENTS, media_types.SIGNED_ARTIFACTS, media_types.UNSPECIFIC_ARTIFACTS)
+    return not any(artifact_type in types for types in known)
 
 
 def _distinct_signatures(held: HeldDocuments, limits: Limits) -> list[Evidence]:

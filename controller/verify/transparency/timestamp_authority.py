@@ -134,12 +134,15 @@ def _check_signer(stamp: TimestampToken, authority: RootAuthority, chain: Chain)
         encodings.add(stamp.signed_as_stored)
     if not any(_has_valid_signature(stamp, signed, signer) for signed in encodings):
         raise _invalid("is not signed by the authority", signer.subject)
-    if signer.usages != frozenset({TIME_STAMPING}) or not signer.usages_critical:
+    if signer.usages != frozenset({TIME_STAMPING}):
         raise Refused(
             Code.CERTIFICATE_INVALID,
             "the certificate of the timestamp authority is not for timestamps alone (RFC 3161 section 2.3)",
             found=", ".join(sorted(signer.usages or ())),
         )
+    if not signer.usages_critical:
+        message = "the certificate of the timestamp authority does not mark its purpose as critical (RFC 3161 section 2.3)"
+        raise Refused(Code.CERTIFICATE_INVALID, message, found=signer.subject)
     certificate_chain.check(chain, TIME_STAMPING, "a timestamp authority")
     time = Time(stamp.time, f"timestamp by {authority.uri or signer.subject}"[:120])
     period = Period(authority.window, f"timestamp authority {authority.uri or signer.subject}")

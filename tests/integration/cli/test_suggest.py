@@ -67,6 +67,16 @@ async def test_copied_and_self_certified_signatures_name_no_signer(world: Sugges
     assert [each["state"] for each in found["images"]] == ["Unverified", "Unverified"]
 
 
+async def test_an_image_with_an_unknown_key_is_not_called_unsigned(world: SuggestScene) -> None:
+    Signer(world.registry).sign(world.image(), RELEASE)
+    world.image()
+    found = (await world.suggest("-o", "json")).document
+    assert (found["total"]["signed"], found["total"]["unverified"]) == (0, 1)
+    assert found["steps"][0]["next"].startswith("add --key")
+    ran = await world.suggest()
+    assert ("0 (at least 0%)" in ran.err, "sign an image" in ran.err, "1 with evidence" in ran.err) == (True, False, True)
+
+
 @pytest.mark.parametrize("rival", [UNTRUSTED, at("pull/7/merge")])
 async def test_a_rival_does_not_win_by_signing_more_images(world: SuggestScene, rival: Identity) -> None:
     both, only_rival = world.image(CI, rival), world.image(rival)

@@ -109,7 +109,7 @@ def test_a_hardware_key_signs_its_application_and_counter() -> None:
     Path("allowed").write_text(f"ann {kind.decode()} {b64(public)}\n")
     assert outcome_of("tool --signature tool.sig --allowed-signers allowed") == "Pass"
     change("tool", CONTENT, b"changed")
-    assert outcome_of("tool --signature tool.sig --allowed-signers allowed") == "WrongKey"
+    assert outcome_of("tool --signature tool.sig --allowed-signers allowed") == "SignatureInvalid"
 
 
 def protobuf(fields: dict[int, int | bytes]) -> bytes:

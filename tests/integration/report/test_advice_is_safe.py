@@ -166,7 +166,7 @@ async def test_a_quorum_of_identities_signs_without_a_key(scenario: Scenario) ->
     first = scenario.spec["authorities"][0]
     scenario.spec["authorities"].append({**trusting(subject={"exact": "ann@acme.example"}), "name": "ann"})
     scenario.require(signature={"of": [first["name"], "ann"], "threshold": 2})
-    assert ": cosign sign IMAGE" in (await scenario.ask()).text
+    assert f": {keyless.SIGN}" in (await scenario.ask()).text
 
 
 @pytest.mark.parametrize("label", ["https://sigstore.dev/cosign/sign/v1", "https://example.com/other"])

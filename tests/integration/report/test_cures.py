@@ -22,6 +22,7 @@ from tests.support.tables.advice.scenario import OTHER, AdviceRow, Scenario
 
 REPETITION = re.compile(r"(?<!\S)((?:\S+ ){6}).*\1")
 """Six words that appear twice."""
+KEYLESS_COMMAND = re.compile(r"cosign (?:sign|attest) (?![^;]*--key )[^;]*")
 
 
 @pytest.fixture
@@ -46,6 +47,9 @@ async def test_following_the_advice_gets_the_image_admitted(row: AdviceRow, scen
     assert row.reported in refusal.codes, refusal
     assert [part for part in row.says if part not in refusal.text] == [], refusal.text
     assert REPETITION.findall(refusal.text) == []
+    if any(document["kind"] == "TrustRoot" for document in scenario.documents):
+        for command in KEYLESS_COMMAND.findall(refusal.text):
+            assert "--signing-config" in command or "--fulcio-url" in command, "it would use the public Sigstore"
     cured = await scenario.ask()
     assert (cured.admitted, cured.text) == (True, "")
 

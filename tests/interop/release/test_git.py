@@ -49,7 +49,7 @@ def test_ssh_signatures(kind: str, hash_name: str) -> None:
     assert verdicts("--allowed-signers ann.allowed") == {"Pass"}
     assert verdicts("--allowed-signers bob.allowed") == {"WrongKey"}
     tamper()
-    assert verdicts("--allowed-signers ann.allowed") == {"WrongKey"}
+    assert verdicts("--allowed-signers ann.allowed") == {"SignatureInvalid"}
 
 
 def test_x509_signatures(gpg: Gpg, ca: OpensslCa) -> None:

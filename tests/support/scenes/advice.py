@@ -10,7 +10,16 @@ from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.lookaside import LookasideServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.pki import Responder
-from tests.support.tables.advice import attestations, certificates, conditions, inputs, keyless, services, signatures
+from tests.support.tables.advice import (
+    attestations,
+    certificates,
+    conditions,
+    documents,
+    inputs,
+    keyless,
+    services,
+    signatures,
+)
 from tests.support.tables.advice.scenario import Scenario
 
 
@@ -24,5 +33,5 @@ def next_build(scenario: Scenario) -> Image:
     return scenario.images.image("shop/web", "2", content=b"the next build")
 
 
-_MODULES = (signatures, keyless, certificates, attestations, conditions, services, inputs)
+_MODULES = (signatures, keyless, certificates, attestations, documents, conditions, services, inputs)
 ROWS = [row for module in _MODULES for row in module.TABLE.rows]

@@ -24,6 +24,7 @@ from controller.report import suggestion_models as models
 from controller.report import unmatched_warning
 from controller.report.output_models import LeftOut
 
+_NAME_SIGNER: Final = "add --key or --trusted-root for the unverified images"
 # The advice for an image that could not be read, by the code of the error.
 _ADVICE_BY_CODE: Final = {
     Code.ADDRESS_NOT_ALLOWED: "add --private-registry {registry}, or without TLS --insecure-registry {registry}",
@@ -153,7 +154,12 @@ def _count_evidence(name: str, images: Sequence[ObservedImage]) -> models.Share:
         sbom=_count_having(images, *SBOM),
         provenance=_count_having(images, *PROVENANCE),
         unread=sum(1 for image in images if image.problem),
+        unverified=_count_unverified(images),
     )
+
+
+def _count_unverified(images: Sequence[ObservedImage]) -> int:
+    return sum(1 for image in images if _signing_state(image) == "Unverified")
 
 
 def _count_having(images: Sequence[ObservedImage], *types: str) -> int:
@@ -205,19 +211,18 @@ def _levels(images: Sequence[ObservedImage]) -> list[models.Level]:
     """Return the five levels. `missing` is the number of further images that must meet the goal of a level."""
     total = len(images)
     signed = _count_having(images, SIGNATURE)
+    sign_first = "sign an image: cosign sign --key KEY"
+    sign_all = "sign in every build pipeline, and sign copies of vendors' images"
+    if _count_unverified(images):  # these images may be signed already
+        sign_first, sign_all = _NAME_SIGNER, f"{_NAME_SIGNER}; then {sign_all}"
     return [
-        models.Level(1, "Some images are signed", missing=0 if signed else 1, next="sign an image: cosign sign"),
-        models.Level(
-            2,
-            "All images are signed",
-            missing=total - signed,
-            next="sign in every build pipeline, and sign copies of vendors' images",
-        ),
+        models.Level(1, "Some images are signed", missing=0 if signed else 1, next=sign_first),
+        models.Level(2, "All images are signed", missing=total - signed, next=sign_all),
         models.Level(
             3,
             "All have an SBOM",
             missing=total - _count_having(images, *SBOM),
-            next="attest an SBOM: cosign attest --type cyclonedx",
+            next="attest an SBOM: cosign attest --key KEY --type cyclonedx",
         ),
         models.Level(
             4,
@@ -229,7 +234,7 @@ def _levels(images: Sequence[ObservedImage]) -> list[models.Level]:
             5,
             "All have a scan",
             missing=total - _count_having(images, VULN),
-            next="attest a vulnerability scan regularly: cosign attest --type vuln",
+            next="attest a vulnerability scan regularly: cosign attest --key KEY --type vuln",
         ),
     ]
 

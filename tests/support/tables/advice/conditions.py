@@ -71,3 +71,23 @@ def image_without_user(scenario: Scenario) -> Iterator[None]:
     scenario.spec = {"require": [{"name": "rule", "config": {"validations": [{"expression": "config.user == '1000'"}]}}]}
     yield
     scenario.image = scenario.images.image("shop/web", "1", config={"User": "1000"})
+
+
+def _build_with_age_limit(scenario: Scenario, created: float) -> None:
+    rule = {"expression": "now - config.created < duration('240h')"}
+    scenario.spec = {"require": [{"name": "rule", "config": {"validations": [rule]}}]}
+    scenario.image = scenario.images.image("shop/web", "1", created=format_time(created))
+
+
+@TABLE.row(Code.WRONG_CONFIG, "again with a creation time that the rule requires; details")
+def old_image(scenario: Scenario) -> Iterator[None]:
+    _build_with_age_limit(scenario, scenario.now - 11 * DAY)
+    yield
+    _build_with_age_limit(scenario, scenario.now)
+
+
+@TABLE.row(Code.WRONG_CONFIG, "it states 1970-01-01T00:00:00Z", "building alone does not change it", "SOURCE_DATE_EPOCH")
+def reproducible_build(scenario: Scenario) -> Iterator[None]:
+    _build_with_age_limit(scenario, 0)
+    yield
+    _build_with_age_limit(scenario, scenario.now - DAY)

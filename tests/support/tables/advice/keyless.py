@@ -22,7 +22,8 @@ from tests.support.signers.timestamps import TimestampSpec
 from tests.support.tables.advice.scenario import Scenario, Table
 
 TABLE: Final = Table()
-AGAIN: Final = "sign again, in the pipeline that the policy trusts: cosign sign IMAGE"
+SIGN: Final = "cosign sign --signing-config FILE --trusted-root FILE IMAGE"
+AGAIN: Final = f"sign again, in the pipeline that the policy trusts: {SIGN}"
 AS_IDENTITY: Final = "sign as the identity that the policy names"
 INSTANCE: Final = "with the Sigstore instance of the policy's trustRoot"
 
@@ -99,6 +100,34 @@ def no_bundle_for_the_second_opinion(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
+def _log_as_cosign_3_in_rekor_2(scenario: Scenario) -> Pipeline:
+    ci = Pipeline(scenario)
+    scenario.settings["secondOpinion"] = "Require"
+    ci.sign(logs=("dsse 2",), stamps=1)
+    return ci
+
+
+@TABLE.row(Code.OPINION_UNSUPPORTED, "a log entry of kind dsse 0.0.2", "of kind hashedrekord")
+def another_kind_of_log_entry(scenario: Scenario) -> Iterator[None]:
+    ci = _log_as_cosign_3_in_rekor_2(scenario)
+    yield
+    ci.sign(logs=("hashedrekord 2",), stamps=1)
+
+
+@TABLE.row(Code.OPINION_UNSUPPORTED, "to set secondOpinion: Report")
+def second_opinion_only_reports(scenario: Scenario) -> Iterator[None]:
+    _log_as_cosign_3_in_rekor_2(scenario)
+    yield
+    scenario.settings["secondOpinion"] = "Report"
+
+
+@TABLE.row(Code.NO_EVIDENCE, AS_IDENTITY, SIGN)
+def unsigned_under_a_private_root(scenario: Scenario) -> Iterator[None]:
+    ci = Pipeline(scenario)
+    yield
+    ci.sign()
+
+
 @TABLE.row(Code.OPINION_DISAGREES, "but sigstore-python does not", "tell the platform team")
 def fault_in_the_verifier(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
@@ -133,7 +162,7 @@ def another_certificate_log(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.LOG_REQUIRED, "with an upload to the transparency log: cosign sign IMAGE")
+@TABLE.row(Code.LOG_REQUIRED, f"with an upload to the transparency log: {SIGN}")
 def not_uploaded(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(logs=())
@@ -225,7 +254,7 @@ def another_branch(scenario: Scenario) -> Iterator[None]:
     ci.sign()
 
 
-@TABLE.row(Code.TIME_NOT_PROVEN, "with a timestamp")
+@TABLE.row(Code.TIME_NOT_PROVEN, "with a trusted timestamp", SIGN, "the signing config needs a timestamp authority")
 def rekor_2_without_timestamp(scenario: Scenario) -> Iterator[None]:
     ci = Pipeline(scenario)
     ci.sign(logs=("dsse 2",))

@@ -24,6 +24,15 @@ def unsigned(scenario: Scenario) -> Iterator[None]:
     scenario.sign()
 
 
+@TABLE.row(Code.NO_EVIDENCE, "for an index with signed platforms, ask for platforms: IndexOrEach")
+def only_the_platforms_are_signed(scenario: Scenario) -> Iterator[None]:
+    scenario.image = scenario.images.index("shop/web", "1")
+    for platform in scenario.image.platforms:
+        scenario.signer.sign(platform, RELEASE)
+    yield
+    scenario.spec["platforms"] = "IndexOrEach"
+
+
 @TABLE.row(Code.NO_EVIDENCE, "copy its signatures too (referrers: oras cp -r")
 def mirrored_and_copied(scenario: Scenario) -> Iterator[None]:
     scenario.sign()

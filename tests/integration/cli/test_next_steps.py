@@ -1,0 +1,62 @@
+"""The last line of a failed command fits its cause, and no output has raw control characters."""
+
+import io
+import json
+import logging
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from controller.base.json_text import escape_controls
+from controller.base.logs import AuditLog, JsonFormatter
+from controller.tools.demo.images import ImageBuilder
+from tests.support.builders.reviews import pod
+from tests.support.drivers.commandline import sigward
+from tests.support.scenes.advice import scenario as scenario  # noqa: PLC0414 - a fixture
+from tests.support.servers import faults
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.tables.advice.scenario import Scenario
+
+CONTROLS = "\x7f\x9b\u202e\u2066\U000e0041"
+
+
+@pytest.mark.parametrize("command", [("check", "-n", "security"), ("history", "registry.example.com/billing/api")])
+async def test_a_cluster_without_sigward_is_named(api: ApiServer, tmp_path: Path, command: tuple[str, ...]) -> None:
+    api.unknown |= {"signerhistories", "trustpolicies"}
+    ran = await sigward(*command, "--kubeconfig", api.kubeconfig(tmp_path))
+    assert (ran.code, "Sigward was not found" in ran.err, "whether Sigward is installed" in ran.err) == (3, True, True)
+
+
+@pytest.mark.parametrize("command", ["record", "verify"])
+async def test_a_command_that_ends_promises_no_lookup(
+    scenario: Scenario, faulty_registry: FaultyRegistry, command: str
+) -> None:
+    image = ImageBuilder(faulty_registry).image("shop/slow", "1")
+    faulty_registry.inject(faults.hang())
+    output = ("-o", scenario.folder / "record") if command == "record" else ()
+    ran = await sigward(command, image.reference, *scenario.flags(), *output, "--timeout", "300ms")
+    text = " ".join((ran.out + ran.err).split())
+    assert (ran.code, "raise --timeout" in text, "in the background" in text) == (3, True, False), text
+
+
+async def test_json_output_escapes_controls(scenario: Scenario) -> None:
+    manifest = scenario.write("pod.yaml", pod(f"{scenario.name}{CONTROLS}é"))
+    ran = await sigward("verify", "-f", manifest, *scenario.flags(), "-o", "json")
+    assert not set(CONTROLS) & set(ran.out)
+    assert ran.document["images"][0]["image"].endswith(f"{CONTROLS}é")
+
+
+def test_logs_escape_controls() -> None:
+    audit = io.StringIO()
+    AuditLog(audit).write({"message": CONTROLS})
+    for line in (audit.getvalue().strip(), JsonFormatter().format(logging.makeLogRecord({"msg": CONTROLS}))):
+        assert (line.isprintable(), json.loads(line)["message"]) == (True, CONTROLS)
+
+
+@given(st.text())
+def test_escaping_keeps_the_value(text: str) -> None:
+    escaped = escape_controls(json.dumps(text, ensure_ascii=False))
+    assert (escaped.isprintable(), json.loads(escaped)) == (True, text)
