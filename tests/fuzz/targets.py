@@ -23,6 +23,7 @@ from controller.base.model.reference import Reference
 from controller.base.parsing import der, strict_json
 from controller.policy.predicates.sbom import go_versions, packaged_versions, versions
 from controller.policy.predicates.sbom.package_urls import parse_purl, short_names
+from controller.policy.predicates.sbom.version_ranges import VersionRange, is_empty
 from controller.tools.artifacts import authenticode, ber, cms, gitsign, openpgp, timestamps
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
 from controller.verify import certificates
@@ -341,6 +342,16 @@ def read_versions(data: bytes) -> None:
         go_versions.within(first, [("<", second)])
 
 
+def read_version_range(data: bytes) -> None:
+    """A range that cannot be read has a mistake, which `lint` reports. The input is `TYPE RANGE`."""
+    kind, _, text = data.decode(errors="replace").partition(" ")
+    found = VersionRange.parse(kind, text)
+    assert found.alternatives or found.mistake
+    for bounds in found.alternatives:
+        is_empty(kind, bounds)
+    go_versions.reaches_major(go_versions.split_path("example.com/name/v2"), found, 3)
+
+
 TARGETS: Final = {
     "der": Target(read_der, der_seeds),
     "certificate": Target(read_certificate, lambda: [_HOLDER.der, _SIGNER.der, _CA.der, _SIGSTORE.tsa.signer.der]),
@@ -397,6 +408,18 @@ TARGETS: Final = {
             "bitnami 1.2.3-4 1.2.3",
             "nuget 1.2.3.4 1.2",
             "generic 1.1.1w 1.1.1",
+        ),
+    ),
+    "version-range": Target(
+        read_version_range,
+        _texts(
+            "npm ^1.2.0 || ~0.3 || 2.x || 3.0.1 - 3.0.9",
+            "pypi ~=1.4.2,!=1.5.*,<1!2.0rc1",
+            "maven [1.0,2.0),(3.0,],[4.1]",
+            "gem ~> 7.0.4, >= 7.0.4.1",
+            "golang >=v1.2.0 and <v3.0.0+incompatible",
+            "deb >=1:2.36-9;<1:2.37",
+            "cargo 1.2-1.4",
         ),
     ),
 }
