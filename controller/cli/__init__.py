@@ -101,6 +101,7 @@ examples:
   sigward record registry.example.com/shop/web:1.4 -o tests/records/signed
   sigward test policies/                                        test the policies in this folder; needs no network
   sigward serve --policies policies/company-key --tls-cert tls.crt --tls-key tls.key
+Paths in policies/ and docs/, here and in messages, name the examples and the manual in Sigward's source.
 
 exit status: 0 passed, 1 denied or a problem was found, 2 wrong usage or input, 3 unknown (try again)
 `sigward help COMMAND` lists the arguments of a command, and `sigward version` prints the version.

@@ -96,3 +96,9 @@ def test_a_key_with_a_designated_revoker_does_not_lose_its_expiry_with_its_user_
     assert keyring_verifier(public).trusted
     with pytest.raises(Invalid, match="no valid self-signature"):
         keyring_verifier(public[: public.index(b"Vendor <") - 2])  # key servers remove unconfirmed user IDs
+
+
+def test_a_ring_without_a_usable_key_names_the_problem_of_each_key(gpg: Gpg) -> None:
+    weak, public = gpg.run("--export", gpg.key("rsa1024")), gpg.run("--export", gpg.key())
+    with pytest.raises(Invalid, match=r"is too weak.*no valid self-signature"):
+        keyring_verifier(weak + public[: public.index(b"Vendor <") - 2])
