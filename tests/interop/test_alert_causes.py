@@ -1,6 +1,7 @@
 """Every alert fires after its real cause, and not before. Real replicas and operators supply the metrics."""
 
 import datetime as dt
+import re
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack
@@ -20,7 +21,7 @@ from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
 from controller.tools.demo.signer import Signer
-from tests.interop.alert_replay import Replay
+from tests.interop.alert_replay import RULES, Replay
 from tests.interop.test_alerts import promtool as promtool  # noqa: PLC0414 - a fixture
 from tests.support.builders.evidence import statement
 from tests.support.builders.reviews import pod, review
@@ -321,3 +322,9 @@ async def test_a_broken_mirror_fires_the_alert_for_stale_roots(
         await until(lambda: webhook.app.telemetry.registry.get_sample_value(*failing))
         cluster.clock.pass_(DAY)
         await replay.fires()
+
+
+def test_every_alert_has_a_test_of_its_cause() -> None:
+    on_nodes = (Path(__file__).parents[1] / "nodes" / "test_alerts.py").read_text(encoding="utf-8")
+    tested = {alert for alert, _ in CAUSES} | {"SigwardRootsStale", *re.findall(r'"(Sigward\w+)"', on_nodes)}
+    assert tested == RULES.keys()
