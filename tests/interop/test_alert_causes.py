@@ -29,6 +29,7 @@ from tests.support.drivers.cluster import CTP, QUICK, VALIDATING, operating, put
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import holding, named, put, until, webhook_in_cluster
+from tests.support.scenes.failing_workloads import put_workload
 from tests.support.scenes.notifications import Receiver
 from tests.support.scenes.trusted_root_refresh import Cluster, cluster, mirror  # noqa: F401 - fixtures
 from tests.support.servers import faults
@@ -277,6 +278,14 @@ async def the_key_of_a_running_image_is_withdrawn(site: Site) -> None:
     site.api.put("pods", running_pod("web", str(site.image("web").pinned)))
     await site.working_operator()
     put(site.api, policy(authorities=[authority("next", signing_key("next"))]))
+
+
+@cause_of("SigwardImagesRenamed")
+async def a_webhook_rewrites_pods_to_a_mirror(site: Site) -> None:
+    put(site.api, policy(match={"images": [f"{site.registry.host}/shop/**"]}, authorities=[authority("release", KEY)]))
+    put_workload(site.api, "ReplicaSet", "web-1", site.image("web"), replicas=1)
+    await site.working_operator()
+    site.api.put("pods", running_pod("web-1-a", f"{site.registry.host}/cache/shop/web:1"))
 
 
 @cause_of("SigwardNotificationsFail")

@@ -26,6 +26,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.evaluation import running, session
+from controller.cli.evaluation.attached_sboms import mention_attached_sboms
 from controller.cli.evaluation.requested_images import RequestedImages, read_images, workload_title
 from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
 from controller.cli.inputs import left_out, options, trust_flags
@@ -327,6 +328,7 @@ async def _evaluate_request(request: EvaluationRequest, arguments: argparse.Name
     named_registries = session.registries_of(arguments.image) | request.policies.named_registries
     async with session.open_session(request.settings, arguments.timeout, named_registries) as gate_session:
         evaluated = await gate_session.evaluate(request.images.subjects, request.policies)
+        evaluated = await mention_attached_sboms(evaluated, gate_session, request.settings)
     reports = map(request.subfolders.added_to, evaluated, request.images.subjects)
     groups = []
     for workload, subjects in request.images.groups:  # there is a report for each subject, in the same order

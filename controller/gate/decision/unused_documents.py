@@ -26,7 +26,7 @@ def mention_unused_documents(reason: Reason, rule: CompiledAttestation, findings
         found = (
             f"a document in {_describe_holder(example)} without a signature, which storedAs: {example.place.stored_as} needs"
         )
-        reason = _append_found(reason, found)
+        reason = append_found(reason, found)
         if reason.code in {Code.NO_EVIDENCE, Code.WRONG_PREDICATE_TYPE}:
             what_to_sign = "the index" if example.place is DocumentPlace.SIGNED_INDEX else "its manifest"
             # The advice says "if it is yours", because everybody who may push can have stored the document.
@@ -36,7 +36,7 @@ def mention_unused_documents(reason: Reason, rule: CompiledAttestation, findings
             reason = replace(reason, advice=advice, cause=None)
     if in_unaccepted_storage:
         example = in_unaccepted_storage[0]
-        reason = _append_found(
+        reason = append_found(
             reason, f"a document in {_describe_holder(example)}, which counts only with storedAs: {example.place.stored_as}"
         )
     return reason if documents else _mention_unknown_types(reason, rule, findings)
@@ -49,8 +49,8 @@ def _mention_unknown_types(reason: Reason, rule: CompiledAttestation, findings: 
         return reason
     names = reasons.shorten([f"{digest.short} of type {artifact_type}" for digest, artifact_type in referrers.items()])
     if StoredAs.SIGNED_MANIFEST in rule.stored_as:
-        return _append_found(reason, f"referrer {names}, which is not the type of a document that Sigward reads")
-    return _append_found(reason, f"referrer {names}, which is not the type of an attestation")
+        return append_found(reason, f"referrer {names}, which is not the type of a document that Sigward reads")
+    return append_found(reason, f"referrer {names}, which is not the type of an attestation")
 
 
 def _may_have_required_type(rule: CompiledAttestation, document: UnusedDocument) -> bool:
@@ -75,7 +75,7 @@ def _describe_holder(document: UnusedDocument) -> str:
     return f"{noun} {document.holder.short}"
 
 
-def _append_found(reason: Reason, text: str) -> Reason:
+def append_found(reason: Reason, text: str) -> Reason:
     """Append a text to `reason.found`, which is the word "none" if the registry has no evidence."""
     if reason.found == "none":
         return replace(reason, found=f"only {text}")

@@ -11,14 +11,17 @@ from hypothesis import strategies as st
 
 from controller.base.json_text import escape_controls
 from controller.base.logs import AuditLog, JsonFormatter
+from controller.policy.api.predicate_types import SPDX
+from controller.registry.cosign_tags import cosign_tag
 from controller.tools.demo.images import ImageBuilder
 from tests.support.builders.reviews import pod
+from tests.support.builders.stored_documents import scanned
 from tests.support.drivers.commandline import sigward
 from tests.support.scenes.advice import scenario as scenario  # noqa: PLC0414 - a fixture
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
-from tests.support.tables.advice.scenario import Scenario
+from tests.support.tables.advice.scenario import RELEASE, Scenario
 
 CONTROLS = "\x7f\x9b\u202e\u2066\U000e0041"
 
@@ -60,3 +63,25 @@ def test_logs_escape_controls() -> None:
 def test_escaping_keeps_the_value(text: str) -> None:
     escaped = escape_controls(json.dumps(text, ensure_ascii=False))
     assert (escaped.isprintable(), json.loads(escaped)) == (True, text)
+
+
+@pytest.mark.parametrize("is_index", [False, True])
+async def test_an_sbom_in_the_tag_of_ko_is_named_and_does_not_count(scenario: Scenario, *, is_index: bool) -> None:
+    async def verify() -> tuple[int, str]:
+        ran = await sigward("verify", scenario.name, *scenario.flags())
+        return ran.code, " ".join(ran.out.replace("│", " ").split())
+
+    if is_index:
+        scenario.image = scenario.images.index("shop/web", "1")
+    scenario.require(sbom={}, onMissing="Deny")
+    assert "found none" in (await verify())[1]
+
+    scenario.images.image("shop/web", cosign_tag(scenario.image.digest, "sbom"))
+    code, text = await verify()
+    assert f"found only an SBOM in tag sha256-{scenario.image.digest.hex[:12]}….sbom, which has no signature" in text
+    assert (code, "the files of ko build --sbom-dir" in text, "IndexOrEach" in text) == (1, True, is_index), text
+
+    scenario.spec["platforms"] = "IndexOrEach"
+    for image in scenario.image.platforms or (scenario.image,):
+        scenario.signer.attest(image, RELEASE, predicate_type=SPDX, predicate=scanned("left-pad"))
+    assert (await verify())[0] == 0
