@@ -170,7 +170,7 @@ async def test_reports_have_shares_owners_and_the_next_step(world: SuggestScene)
     )
     found = json.loads(data.read_bytes())
     assert found["registries"] == [
-        {"name": world.registry.host, "images": 2, "signed": 1, "sbom": 1, "provenance": 1, "unread": 0}
+        {"name": world.registry.host, "images": 2, "signed": 1, "sbom": 1, "provenance": 1, "unread": 0, "unverified": 0}
     ]
     assert [(each["name"], each["signed"]) for each in found["namespaces"]] == [("lab", 0)]
     assert (found["level"], found["levels"][1]["missing"], found["yaml"]) == (1, 1, ran.out)
