@@ -7,6 +7,9 @@ from typing import Any
 import pytest
 import yaml
 
+from controller.policy.api.field_types import Mode
+from controller.tools.publishers.entries import read_publishers
+from controller.tools.publishers.policy import policy_of
 from tests.e2e.cluster import Cluster
 from tests.e2e.replicas import VALIDATING, Installation
 from tests.support.builders.policies import authority_for, exception, policy_document, spec
@@ -103,3 +106,9 @@ def test_an_exception_needs_both_lists_and_no_entry_beside_a_star(cluster: Clust
         done = cluster.create({**good, "spec": {**good["spec"], **change}}, "--dry-run=server")
         assert done.returncode != 0
         assert message in done.stderr
+
+
+def test_the_policies_of_all_publishers_pass_the_dry_run_of_the_server(cluster: Cluster) -> None:
+    policies = yaml.safe_dump_all(policy_of(publisher, Mode.ENFORCE) for publisher in read_publishers().values())
+    stored = cluster.kubectl("create", "--dry-run=server", "--validate=strict", "-o", "yaml", "-f", "-", stdin=policies)
+    assert stored.stdout.count("claimPatterns:") == policies.count("claimPatterns:") > 0
