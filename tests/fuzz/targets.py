@@ -348,6 +348,7 @@ def read_version_range(data: bytes) -> None:
     found = VersionRange.parse(kind, text)
     assert found.alternatives or found.mistake
     for bounds in found.alternatives:
+        assert all(versions.is_version(kind, limit) for _, limit in bounds)
         is_empty(kind, bounds)
     go_versions.reaches_major(go_versions.split_path("example.com/name/v2"), found, 3)
 

@@ -89,11 +89,11 @@ class VersionRange(Struct, frozen=True):
         """Read the part of an entry behind `@`. `kind` is the type of the package URL. It never raises."""
         if not text:
             return cls(text, ((),))
-        if ends := _ends_of_hyphen_without_spaces(kind, text):
-            # It is a range or a single version with a hyphen. In doubt a package is denied, so both count.
-            bounds = ((">=", ends[0]), ("<=", ends[1]))
-            return cls(text, ((("=", text),), bounds), RangeMistake.AMBIGUOUS, _spelling([bounds]))
         literal = _literal_bounds(kind, text)
+        if ends := _ends_of_hyphen_without_spaces(kind, text):
+            # It is a range, and may also be a single version with a hyphen. In doubt a package is denied, so both count.
+            bounds = ((">=", ends[0]), ("<=", ends[1]))
+            return cls(text, (literal, bounds) if literal else (bounds,), RangeMistake.AMBIGUOUS, _spelling([bounds]))
         try:
             return cls(text, _read(kind, " ".join(text.translate(_TYPOGRAPHIC_SIGNS).split())))
         except _NotationError as error:

@@ -101,8 +101,9 @@ def test_a_mistake_has_a_correction_without_a_mistake(kind: str, text: str, mist
     assert entry(kind, correction).versions.mistake is None
 
 
-def test_a_hyphen_without_spaces_denies_both_meanings() -> None:
-    denied = entry("npm", "4.1.0-4.1.2")
+@pytest.mark.parametrize("kind", ["npm", "generic"])
+def test_a_hyphen_without_spaces_denies_both_meanings(kind: str) -> None:
+    denied = entry(kind, "4.1.0-4.1.2")
     assert [bool(denied.match_version(one)) for one in ("4.1.0-4.1.2", "4.1.1", "4.1.3")] == [True, True, False]
 
 
