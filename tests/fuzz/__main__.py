@@ -28,6 +28,7 @@ _HANG_SECONDS: Final = 300
 
 
 def main() -> int:
+    os.environ["RUST_BACKTRACE"] = "0"  # with backtraces, each error of the OpenPGP library takes a tenth of a second
     targets = _instrumented_targets()
     parser = argparse.ArgumentParser(prog="make fuzz ARGS=…", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="TARGET", help=f"default: all ({', '.join(targets)})")

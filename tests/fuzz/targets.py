@@ -16,6 +16,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
+from pysequoia.packet import PacketPile, Tag
 
 from controller.base.errors import Refused
 from controller.base.model.image_pattern import ImagePattern
@@ -27,6 +28,7 @@ from controller.policy.predicates.sbom.version_ranges import VersionRange, is_em
 from controller.tools.artifacts import authenticode, ber, cms, gitsign, openpgp, timestamps
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
 from controller.verify import certificates
+from controller.verify.authorities import openpgp_certificate
 from controller.verify.authorities.keyring import KeyRing
 from controller.verify.authorities.openpgp import OpenPgpAuthority
 from controller.verify.authorities.x509 import X509Authority
@@ -61,6 +63,7 @@ _LOG_KINDS: Final = ("dsse", "intoto", "dsse 2", "hashedrekord 2")
 _SIGNER: Final = pki.signer(lists=("http://127.0.0.1/list.crl",))
 _CA: Final = pki.intermediate()
 _CONSTRUCTED: Final = 0x20
+_PACKET_SEPARATOR: Final = b"|signature|"
 
 
 def _encoded(*documents: object) -> list[bytes]:
@@ -157,15 +160,25 @@ def openpgp_message_seeds() -> list[bytes]:
     return [pgp.gnupg(f"{name}.sig") for name in ("bare", "zip", "zlib", "bzip2", "detached", "clear")]
 
 
-def read_openpgp_keys(data: bytes) -> None:
-    # The library refuses most damaged packets before Sigward reads them. So they are read directly, too.
-    body = data[2:]
-    signature = SignaturePacket.parse(body)
-    key = KeyPacket(body)
+def read_openpgp_packets(data: bytes) -> None:
+    """Read a key and its self-signature. In a key ring, the library refuses most damaged packets before Sigward does."""
+    key_body, _, signature_body = data.partition(_PACKET_SEPARATOR)
+    key, signature = KeyPacket(key_body), SignaturePacket.parse(signature_body)
     if signature:
         key.verifies(signature, MANIFEST)
-        assert signature.created <= signature.expires
-    KeyRing.parse(data, "keyring", LIMITS)
+        key.needs_longer_hash(signature)
+    with suppress(ValueError):  # `KeyRing.parse` translates it
+        openpgp_certificate.read([("PublicKey", key_body), ("Signature", signature_body)])
+
+
+def openpgp_packet_seeds() -> list[bytes]:
+    rings = pgp.gnupg("release.ring"), pgp.gnupg("old.ring"), pgp.ring(pgp.openpgp_key(version=6))
+    seeds = []
+    for ring in rings:
+        key, *others = PacketPile.from_bytes(ring)
+        signature = next(packet for packet in others if packet.tag == Tag.Signature)
+        seeds.append(key.body + _PACKET_SEPARATOR + signature.body)
+    return seeds
 
 
 def openpgp_key_seeds() -> list[bytes]:
@@ -361,7 +374,8 @@ TARGETS: Final = {
     "cose": _envelope_target(notation.COSE),
     "jws": _envelope_target(notation.JWS),
     "openpgp-message": Target(read_openpgp_message, openpgp_message_seeds),
-    "openpgp-keys": Target(read_openpgp_keys, openpgp_key_seeds),
+    "openpgp-keys": Target(lambda data: KeyRing.parse(data, "keyring", LIMITS), openpgp_key_seeds),
+    "openpgp-packets": Target(read_openpgp_packets, openpgp_packet_seeds),
     "bundle": Target(read_bundle, bundle_seeds),
     "log-entry": Target(read_log_entry, log_entry_seeds),
     "timestamp": Target(read_timestamp, timestamp_seeds),
