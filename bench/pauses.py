@@ -82,7 +82,7 @@ async def _nothing_stored(_key: bytes) -> None:
 
 async def _verify(engine: Engine, count: int) -> float:
     """Verify the signatures of new images. Return the longest processor time for one, with its garbage collections."""
-    key, verification, longest = SigningKey.generate(), engine.gate._images._verification, 0.0  # noqa: SLF001 - its cache
+    key, verification, longest = SigningKey.generate(), engine.gate._verification, 0.0  # noqa: SLF001 - its cache
     authorities = [evidence.keyed_verifier(key)]
     for number in range(count):
         started, digest = time.thread_time(), Digest.of(b"%d" % number)

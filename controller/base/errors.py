@@ -141,6 +141,8 @@ UNAVAILABLE: Final = frozenset({Code.UNREACHABLE, Code.RATE_LIMITED, Code.REGIST
 If `Busy` or `AddressNotAllowed` were among them, the author of a workload could cause one on purpose, and have outdated
 evidence accepted. `Unauthorized` is left out because a registry that rejects credentials is available.
 """
+UNANSWERED: Final = UNAVAILABLE | {Code.BUSY}
+"""The codes that may mean an outage. A registry that does not answer fills the queues, so that lookups end as `Busy`."""
 
 
 class Trait(Enum):

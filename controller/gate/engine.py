@@ -19,7 +19,7 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.telemetry import Telemetry
 from controller.gate.pipeline.lookups import SharedCache
-from controller.gate.pipeline.silent_registries import SilenceAwareGate
+from controller.gate.pipeline.outage import OutageGate
 from controller.gate.root_refresh.kms_keys import RefreshedKmsKeys
 from controller.gate.root_refresh.refreshed_roots import RefreshedRoots
 from controller.gate.root_refresh.source import RootSource
@@ -120,7 +120,7 @@ class Engine:
         self.source = self.source_with(self.credentials)
 
         # Evaluation.
-        self.gate = SilenceAwareGate(
+        self.gate = OutageGate(
             settings,
             clock,
             count=telemetry.count_cache_lookup,

@@ -8,7 +8,5 @@ Start with `discovery.py` for the places of evidence, and with `client.py` for a
 Terms that the whole package uses:
 - *Evidence* is the signatures and attestations that are stored beside an image.
 - A `Source` is the interface for reading manifests, blobs and referrers, from registries or from recorded answers.
-- A *lookup* is one logical question, such as "the evidence of this digest". All its requests share a deadline.
-  `current_lookup` returns the running lookup, and its `requesters` are the namespaces that wait for it.
 - `Refused` is a final error about the content. `Undecided` means that there was no usable answer, so the result is unknown.
 """

@@ -1,8 +1,5 @@
 """Download the blobs that hold signatures and attestations, within a memory budget that all lookups share.
 
-A *lookup* searches a registry for the evidence of an image. It works in *rounds*, each of which fetches a limited number of
-blobs.
-
 Small blobs are downloaded at once, without waiting for the budget. The bytes of all remaining blobs are reserved in a single
 step: two lookups that both waited for a second reservation could deadlock.
 """
@@ -88,6 +85,11 @@ class BlobDownloads:
         for key, blob in self._postponed.items():
             self._start_download(key, blob)
         await asyncio.gather(*self._downloads.values(), return_exceptions=True)
+
+    def is_finished(self, key: BlobKey) -> bool:
+        """Return whether `content` has the blob or its error."""
+        download = self._downloads.get(key)
+        return download is not None and download.done() and not download.cancelled()
 
     def content(self, key: BlobKey) -> bytes:
         """Return the content of a blob, or raise the error of its download."""

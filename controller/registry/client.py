@@ -4,8 +4,7 @@ Every public method of `RegistryClient` passes a small function (`Read`) to `_re
 the registry unless they are complete) and the login. It calls the function with a `RepositoryRequests` for this pair, which
 sends the HTTP requests. `_Counted` reports the outcome to the metrics.
 
-*Evidence* is the signatures and attestations of an image. A *lookup* is all requests for an image or its evidence, with one
-deadline. A *block* (`is_block`) is a registry's deliberate refusal to serve content, such as a vulnerable image in Harbor.
+A *block* (`is_block`) is a registry's deliberate refusal to serve content, such as a vulnerable image in Harbor.
 """
 
 import asyncio

@@ -1,20 +1,14 @@
 """Fetch the evidence for a digest from repositories, within limits. The evidence is not verified here.
 
-These are read concurrently: the cosign tags `sha256-<hex>.sig` and `.att`, the referrers, and for OpenPGP the
-signature stores beside the registry. A problem with one of them is a `Gap` and does not affect the rest.
-
-An *entry* is a layer of a cosign tag, or a referrer in a listing. A *round* (`Search`) reads the newest entries, as many as
-the limits allow. The remaining entries are a gap, too, and `rounds.py` can read them in further rounds.
+The cosign tags `sha256-<hex>.sig` and `.att`, the referrers, and for OpenPGP the signature stores beside the registry are
+read concurrently. A problem with one of them is a `Gap`, and does not affect the rest. A `Search` reads the newest entries,
+as many as the limits allow. The remaining entries are a gap, too, and `rounds.py` can read them.
 
 Annotations that describe the content of a bundle (`dev.sigstore.bundle.predicateType`) can be written by anybody who can
 push, so nothing is omitted because of them. Only the media types of manifest and layer decide.
-
-A *block* (`is_block`) is a registry's deliberate refusal to serve content. A gap *hides attestations* if a limit or a block
-has left attestations unread. This is marked because an attacker could push content that exceeds a limit, in order to hide a
-failing attestation such as a newer scan.
 """
 
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
 
@@ -23,31 +17,33 @@ from controller.base.concurrency.lookup import current_lookup
 from controller.base.errors import Code, Refused, SigwardError
 from controller.base.model import media_types
 from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, ListingEntryId, UnreadEntry
+from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import Origin
+from controller.base.model.locations import REFERRERS, Listed, OnListing, Place
 from controller.base.model.reference import Digest, Repository
-from controller.base.model.source import Descriptor, Manifest, PartialListing, SignatureStore, Source
+from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source
 from controller.base.settings import Limits
-from controller.base.structs import replace
+from controller.base.structs import replace, shared
 from controller.base.units import KIB
 from controller.registry.blob_downloads import BlobDownloads, BlobKey, blob_key
 from controller.registry.blocks import is_block
 from controller.registry.cosign_tags import cosign_tag
-from controller.registry.evidence_kinds import kinds_in_artifact, kinds_in_layer
+from controller.registry.evidence_kinds import kinds_in_layer, kinds_in_referrer
 from controller.registry.evidence_manifests import artifact_type_of, check_not_index, check_notation, check_subject
-from controller.registry.gaps import gap_for_error, gap_for_manifest, gap_for_referrers
+from controller.registry.gaps import gap_for_error, gap_for_manifest
 from controller.registry.manifests import over_limit
 from controller.registry.reading_order import reading_order
+from controller.registry.referrer_entries import list_referrer_entries, referrers_name
 from controller.registry.tasks import run_concurrently
 
-OnListed = Callable[[frozenset[Digest]], None]
-OnListing = Callable[[str, Iterable[ListingEntryId]], None]
 Findings = list[UnreadEntry | Attachment | Gap]
 """The results of a round before its blobs have arrived. An `UnreadEntry` here is a layer whose blob is being fetched."""
 
-SIGNATURE_TAG: Final = "sig"
+_SIGNATURE_TAG: Final = "sig"
 _ATTESTATION_TAG: Final = "att"
 _ENTRY_BYTES: Final = KIB
 """The memory of an unread entry without its annotations."""
+_ONLY: Final[Mapping[Place, frozenset[Place | DocumentPlace]]] = {place: frozenset({place}) for place in Place}
 
 
 async def discover(
@@ -58,7 +54,6 @@ async def discover(
     limits: Limits,
     budget: Budget | None = None,
     image_repository: Repository | None = None,
-    on_listed: OnListed | None = None,
     *,
     on_listing: OnListing | None = None,
 ) -> Discovery:
@@ -72,16 +67,13 @@ async def discover(
         limits: Counts and sizes. All repositories share `evidence_bytes_per_image`.
         budget: The payload bytes of all lookups. The reservation ends when this function returns.
         image_repository: The repository that holds the image; by default the first of `repositories`.
-        on_listed: Receives the digests of entries that may hold attestations, before their content is fetched. With
-            them, a cache learns of new attestations even if the download fails.
-        on_listing: Receives the name and the entries of each tag, listing or store that has answered completely. With them,
-            a cache learns of deleted entries.
+        on_listing: Receives each listing.
 
     Returns:
         Attachments in a stable order (repository, `.sig`, `.att`, referrers as listed), and the gaps. Errors of registries
         are gaps and are not raised.
     """
-    search = Search(source, digest, evidence_kinds, limits, budget, on_listed, on_listing)
+    search = Search(source, digest, evidence_kinds, limits, budget, on_listing)
     readers = [reader for repository in repositories for reader in search.readers(repository)]
     try:
         with current_lookup(limits.lookup_timeout) as lookup:
@@ -94,7 +86,7 @@ async def discover(
 
 
 class Search:
-    """A round. Call its `read_…` methods, then `blobs.fetch_all`, then `collect`, and finally `blobs.close`.
+    """A round. Call `read_place`; or else readers, then `blobs.fetch_all`, then `collect`, and finally `blobs.close`.
 
     The arguments are described at `discover`.
     """
@@ -106,11 +98,10 @@ class Search:
         evidence_kinds: frozenset[EvidenceKind],
         limits: Limits,
         budget: Budget | None,
-        on_listed: OnListed | None = None,
         on_listing: OnListing | None = None,
     ) -> None:
-        self._on_listed = on_listed
-        self._on_listing: OnListing = on_listing or (lambda *_: None)
+        self._on_listing: OnListing = on_listing or (lambda _: None)
+        self._so_far: Findings = []  # the findings of the entries and stores that are finished
         self._source = source
         self._digest = digest
         self._evidence_kinds = evidence_kinds
@@ -119,28 +110,55 @@ class Search:
         self._listed_referrers: list[Descriptor] = []
         self.blobs = BlobDownloads(source, digest, limits, budget)
 
+    async def read_place(self, repository: Repository, place: Place) -> Discovery:
+        """Fetch the evidence in one place, and close the search. Among the referrers, it reads all kinds of the search."""
+        try:
+            if place in REFERRERS:
+                findings = await self._read_referrers(repository)
+            elif place is Place.SIGNATURE_STORES:
+                stores = self._source.signature_stores(repository)
+                readers = [self._read_signature_store(repository, store) for store in stores]
+                findings = list(chain.from_iterable(await run_concurrently(readers)))
+            else:
+                findings = await self._read_tag(repository, place)
+            await self.blobs.fetch_all()
+            return self.collect(findings)
+        finally:
+            self.blobs.close()
+
+    def so_far(self) -> Discovery:
+        """Return what a search has fetched that is not finished. The caller must add a gap for the rest."""
+        return self.collect(
+            [
+                finding
+                for finding in self._so_far
+                if not isinstance(finding, UnreadEntry) or self.blobs.is_finished(blob_key(finding))
+            ]
+        )
+
     def readers(self, repository: Repository) -> Iterable[Coroutine[Any, Any, Findings]]:
         """Return a coroutine for each tag, listing and signature store that may hold evidence in a repository."""
-        # A tag has at most 128 characters, so cosign cannot write a tag for a sha512 digest.
-        if self._digest.algorithm == "sha256":
-            if EvidenceKind.SIGNATURES in self._evidence_kinds:
-                yield self.read_tag(repository, SIGNATURE_TAG)
-            if EvidenceKind.ATTESTATIONS in self._evidence_kinds:
-                yield self.read_tag(repository, _ATTESTATION_TAG)
+        if EvidenceKind.SIGNATURES in self._evidence_kinds:
+            yield self._read_tag(repository, Place.SIGNATURE_TAG)
+        if EvidenceKind.ATTESTATIONS in self._evidence_kinds:
+            yield self._read_tag(repository, Place.ATTESTATION_TAG)
         if EvidenceKind.SIGNATURES in self._evidence_kinds or EvidenceKind.ATTESTATIONS in self._evidence_kinds:
-            yield self.read_referrers(repository)
+            yield self._read_referrers(repository)
         if EvidenceKind.SIMPLE_SIGNING in self._evidence_kinds:
             for store in self._source.signature_stores(repository):
                 yield self._read_signature_store(repository, store)
 
-    async def read_tag(self, repository: Repository, suffix: str) -> Findings:
+    async def _read_tag(self, repository: Repository, place: Place) -> Findings:
         """Read the cosign tag with the suffix `sig` or `att`."""
+        if self._digest.algorithm != "sha256":  # a tag has at most 128 characters, so cosign cannot write one for sha512
+            return []
+        is_attestation_tag = place is Place.ATTESTATION_TAG
+        suffix = _ATTESTATION_TAG if is_attestation_tag else _SIGNATURE_TAG
         what = f"tag {self._digest.algorithm}-{self._digest.hex[:12]}….{suffix}"
-        is_attestation_tag = suffix == _ATTESTATION_TAG
         try:
             manifest = await self._source.manifest(repository, cosign_tag(self._digest, suffix))
             if manifest is None:
-                self._on_listing(suffix, ())
+                self._on_listing(Listed(repository, self._digest, suffix, {}))
                 return []
             check_not_index(manifest, what)
         except SigwardError as error:
@@ -148,12 +166,12 @@ class Search:
             # `Refused` is a final answer: the tag has no usable evidence. An empty listing tells the cache that the earlier
             # layers are deleted. That would be wrong for a manifest that is too long, which may still contain them.
             if isinstance(error, Refused) and not is_too_long:
-                self._on_listing(suffix, ())
+                self._on_listing(Listed(repository, self._digest, suffix, {}))
             may_hide_layers = is_too_long or is_block(error)
             return [gap_for_error(f"{repository} {what}", error, hides_attestations=is_attestation_tag and may_hide_layers)]
         self._round_bytes += len(manifest.raw)
         layers = _evidence_layers(repository, manifest, suffix, what)
-        self._on_listing(suffix, (layer.listed for layer in layers))
+        self._on_listing(Listed(repository, self._digest, suffix, {layer.listed.key: _ONLY[place] for layer in layers}))
         if is_attestation_tag:
             limit_name, limit = "limits.attestationsPerImage", self._limits.attestations_per_image
         else:
@@ -180,36 +198,25 @@ class Search:
                 findings.append(attachment)
         except SigwardError as error:
             return [gap_for_error(store.name, error)]
-        self._on_listing(store.name, listing)
+        entries = {listed.key: _ONLY[Place.SIGNATURE_STORES] for listed in listing}
+        self._on_listing(Listed(repository, self._digest, store.name, entries))
+        self._so_far += findings
         return findings
 
-    async def read_referrers(self, repository: Repository) -> Findings:
+    async def _read_referrers(self, repository: Repository) -> Findings:
         """Read the listing of the referrers, and the manifests that may hold evidence."""
-        what = f"referrers of {self._digest.short}"
-        findings: Findings = []
-        try:
-            listing = await self._source.referrers(repository, self._digest)
-        except SigwardError as error:
-            findings.append(gap_for_referrers(f"{repository} {what}", error))
-            listing = error.listed if isinstance(error, PartialListing) else ()
-        else:
-            self._on_listing(what, (ListingEntryId(what, referrer.digest) for referrer in listing))
-        self._listed_referrers += listing
+        what = referrers_name(self._digest)
+        referrers = await list_referrer_entries(self._source, repository, self._digest, self._on_listing)
         entries = []
-        for referrer in listing:
-            if self._may_hold_wanted_evidence(referrer):
+        for referrer, listed in referrers.entries:
+            self._listed_referrers.append(referrer)
+            if kinds_in_referrer(referrer) & self._evidence_kinds:
                 origin = Origin(repository, referrer.digest, f"referrer {referrer.digest.short}")
-                entries.append(UnreadEntry(origin, referrer, ListingEntryId(what, referrer.digest), is_referrer=True))
+                entries.append(UnreadEntry(origin, referrer, listed, is_referrer=True))
         limit_name, limit = "limits.referrersPerImage", self._limits.referrers_per_image
         wants_attestations = EvidenceKind.ATTESTATIONS in self._evidence_kinds
-        return findings + await self._read_newest(entries, what, limit_name, limit, may_hold_attestations=wants_attestations)
-
-    def _may_hold_wanted_evidence(self, referrer: Descriptor) -> bool:
-        if referrer.media_type not in media_types.REFERRERS:
-            return False  # an index holds images, not evidence
-        if referrer.artifact_type in media_types.UNSPECIFIC_ARTIFACTS:
-            return True
-        return bool(kinds_in_artifact(referrer.artifact_type) & self._evidence_kinds)
+        findings = await self._read_newest(entries, what, limit_name, limit, may_hold_attestations=wants_attestations)
+        return [*referrers.gaps, *findings]
 
     async def _read_newest(
         self, entries: Sequence[UnreadEntry], what: str, limit_name: str, limit: int, *, may_hold_attestations: bool
@@ -218,8 +225,6 @@ class Search:
 
         If all entries were read, the findings keep the order of `entries`. Otherwise they follow a gap that lists the rest.
         """
-        if may_hold_attestations and self._on_listed:
-            self._on_listed(frozenset(entry.descriptor.digest for entry in entries))
         positions = reading_order([entry.descriptor for entry in entries]) if len(entries) > 1 else range(len(entries))
         results = await run_concurrently([self.read_entry(entries[position]) for position in positions[:limit]])
         # `results` ends after `limit` positions. A result is None if the entry did not fit into the bytes of this round.
@@ -237,8 +242,11 @@ class Search:
 
     async def read_entry(self, entry: UnreadEntry) -> Findings | None:
         """Start to fetch an entry of a tag or listing. Return None if the round has too few bytes left for it."""
-        if not entry.is_referrer:
-            return self._add_layers([entry])
+        findings = await self._read_referrer(entry) if entry.is_referrer else self._add_layers([entry])
+        self._so_far += findings or ()
+        return findings
+
+    async def _read_referrer(self, entry: UnreadEntry) -> Findings | None:
         # The layers of a referrer have no limit of their own. The limit for signatures applies, whatever they hold.
         origin, limit = entry.origin, self._limits.signatures_per_image
         try:
@@ -247,7 +255,7 @@ class Search:
                 raise Refused(Code.NOT_FOUND, f"{origin.place} is listed, but does not exist")
             artifact_type = artifact_type_of(manifest)
             if manifest.subject is None and artifact_type in media_types.UNSPECIFIC_ARTIFACTS:
-                return []  # the manifest of a cosign tag, which Harbor lists as a referrer; `read_tag` reads it
+                return []  # the manifest of a cosign tag, which Harbor lists as a referrer; `_read_tag` reads it
             check_subject(manifest, self._digest, origin.place)
             check_notation(manifest, origin.place)
             check_not_index(manifest, origin.place)
@@ -259,7 +267,7 @@ class Search:
             if len(layers) > limit:
                 raise over_limit(origin.place, "limits.signaturesPerImage", limit, len(layers))
         except SigwardError as error:
-            return [gap_for_manifest(entry, error)]
+            return [replace(gap_for_manifest(entry, error), kinds=kinds_in_referrer(entry.descriptor))]
         if not layers:
             return []
         return self._add_layers(layers, manifest_bytes=len(manifest.raw))
@@ -278,7 +286,7 @@ class Search:
         new_blobs: dict[BlobKey, Descriptor] = {}
         for layer in layers:
             if gap := self._gap_if_too_long(layer):
-                findings.append(gap)
+                findings.append(replace(gap, kinds=self._wanted_kinds_in(layer.descriptor, layer.artifact_type)))
                 continue
             findings.append(layer)
             key = blob_key(layer)
@@ -332,14 +340,15 @@ class Search:
 
     def _with_blob(self, layer: UnreadEntry) -> Attachment | Gap:
         blob = layer.descriptor
+        kinds = shared(self._wanted_kinds_in(blob, layer.artifact_type))
         try:
             payload = self.blobs.content(blob_key(layer))
         except SigwardError as error:
             is_blocked_attestation = is_block(error) and self._may_be_wanted_attestation(layer)
             gap = gap_for_error(str(layer.origin), error, hides_attestations=is_blocked_attestation)
-            return replace(gap, unfetched=(blob.digest, layer.origin.manifest), listed=layer.listed)
+            return replace(gap, unfetched=(blob.digest, layer.origin.manifest), listed=layer.listed, kinds=kinds)
         annotations = {**layer.inherited, **blob.annotations}
-        return Attachment(layer.origin, blob.media_type, layer.artifact_type, annotations, payload, layer.listed)
+        return Attachment(layer.origin, blob.media_type, layer.artifact_type, annotations, payload, layer.listed, kinds)
 
 
 def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, what: str) -> list[UnreadEntry]:
@@ -366,7 +375,7 @@ def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, wh
 
 
 def _belongs_in_tag(media_type: str, suffix: str) -> bool:
-    if suffix == SIGNATURE_TAG:
+    if suffix == _SIGNATURE_TAG:
         return media_type == media_types.SIMPLE_SIGNING
     return media_type == media_types.DSSE or media_types.IN_TOTO_NAMED.fullmatch(media_type) is not None
 

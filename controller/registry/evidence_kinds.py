@@ -5,6 +5,7 @@ from typing import Final
 
 from controller.base.model import media_types
 from controller.base.model.attachments import EvidenceKind
+from controller.base.model.source import Descriptor
 
 _BOTH: Final = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.ATTESTATIONS})
 _SIGNATURES: Final = frozenset({EvidenceKind.SIGNATURES})
@@ -25,6 +26,15 @@ _KINDS_BY_LAYER_TYPE: Final[Mapping[str, frozenset[EvidenceKind]]] = {
     media_types.COSE: _SIGNATURES,
 }
 """The kinds of evidence in a layer, by media type."""
+
+
+def kinds_in_referrer(referrer: Descriptor) -> frozenset[EvidenceKind]:
+    """Return the kinds of evidence that a listed referrer can hold."""
+    if referrer.media_type not in media_types.REFERRERS:
+        return frozenset()  # an index holds images, not evidence
+    if referrer.artifact_type in media_types.UNSPECIFIC_ARTIFACTS:
+        return _BOTH
+    return kinds_in_artifact(referrer.artifact_type)
 
 
 def kinds_in_artifact(artifact_type: str) -> frozenset[EvidenceKind]:

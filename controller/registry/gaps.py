@@ -1,8 +1,4 @@
-"""Turn the errors of a search for evidence into gaps. A `Gap` records content that could not be read.
-
-A gap *hides attestations* if content that an attacker may have pushed kept attestations from being read. The attacker could
-hide a failing scan in this way, so a requirement that an unread attestation could fail does not pass.
-"""
+"""Turn the errors of a search for evidence into gaps."""
 
 from controller.base.errors import Refused, SigwardError, Trait, Undecided
 from controller.base.model.attachments import Gap, UnreadEntry

@@ -1,19 +1,10 @@
 """Fetch the signatures of an index or manifest that holds documents. They are stored like those of any image.
 
-A *document* is an SBOM, a scan or a statement without a signature of its own. Its *holder* is the manifest that contains it,
-or the index that lists this manifest. `stored_documents.py` needs the holder's signatures, because only they make the
-document trustworthy.
-
-A *gap* records something that was not read. A gap in the holder's signatures may hide a signed document, so it becomes a gap
-in the image's documents (`_to_document_gap`). A gap is *final* if a retry would not help, as with a limit or malformed
-content. Otherwise the next attempt may succeed, as after an outage.
-
-A *listing* is a cosign tag or a list of referrers, and an *entry* is one of its layers or referrers. Entries are fetched in
-*rounds*: batches with a limited number of entries and bytes.
+A gap in the holder's signatures may hide a signed document, so it becomes a gap in the image's documents.
 """
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -21,11 +12,12 @@ from msgspec import Struct
 from controller.base.concurrency.budgets import Budget
 from controller.base.errors import Code, Trait
 from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, ListingEntryId, UnreadEntry
+from controller.base.model.locations import Listed, OnListing
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.source import Manifest, Source
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.registry.discovery import OnListing, discover
+from controller.registry.discovery import discover
 from controller.registry.manifests import over_limit
 from controller.registry.rounds import fetch_round
 from controller.verify.formats.stored_documents import signatures_in
@@ -67,15 +59,13 @@ async def fetch_signatures(
 ) -> HolderSignatures:
     """Fetch the newest signatures of `holder` from `repository`, in a single round.
 
-    `budget` limits the bytes that all lookups download at once. `image_repository` holds the image itself. `on_listing` is
-    called for every listing that was read completely, so that a cache can drop deleted entries.
+    `budget` limits the bytes that all lookups download at once. `image_repository` holds the image itself.
     """
     listed_digests: set[Digest] = set()
 
-    def note_listing(listing: str, entries: Iterable[ListingEntryId]) -> None:
-        qualified_entries = [_qualify_with_holder(entry, holder) for entry in entries]
-        listed_digests.update(entry.digest for entry in qualified_entries)
-        on_listing(_holder_listing_name(listing, holder), qualified_entries)
+    def note_listing(listed: Listed) -> None:
+        listed_digests.update(digest for digest, _ in listed.entries)
+        on_listing(replace(listed, alias=_holder_listing_name(listed.name, holder)))
 
     holder_limits = _limits_for_holder(holder, limits)
     discovery = await discover(
@@ -146,7 +136,12 @@ async def fetch_older_signatures(
 
 def is_holder_signature_entry(entry: ListingEntryId | None) -> bool:
     """Whether an entry is listed for a holder as a possible signature, and is no manifest with documents."""
-    return entry is not None and entry.listing.startswith(_HOLDER_LISTING_PREFIX)
+    return entry is not None and is_holder_listing(entry.listing)
+
+
+def is_holder_listing(name: str) -> bool:
+    """Whether a value of `ListingEntryId.listing` names a listing of a holder's signatures."""
+    return name.startswith(_HOLDER_LISTING_PREFIX)
 
 
 def _qualify_with_holder(entry: ListingEntryId, holder: Manifest) -> ListingEntryId:

@@ -42,6 +42,8 @@ _DESCRIPTOR_NAMES: Final = _by_folded_name(
     "mediaType", "digest", "size", "urls", "annotations", "data", "artifactType", "platform"
 )
 _PLATFORM_NAMES: Final = _by_folded_name("architecture", "os", "os.version", "os.features", "variant", "features")
+IN_FALLBACK_TAG: Final = "sigwardInFallbackTag"
+"""The member that keeps `Descriptor.in_fallback_tag` in a listing that Sigward has written."""
 
 
 def read_manifest(raw: bytes, limits: Limits, *, content_type: str = "", expected: Digest | None = None) -> Manifest:
@@ -261,6 +263,7 @@ def _read_descriptor(value: Any, what: str) -> Descriptor:
         artifact_type=strict_json.optional_string_member(value, "artifactType", what),
         annotations=strict_json.string_map_member(value, "annotations", what),
         platform=_read_platform(value, what),
+        in_fallback_tag=value.get(IN_FALLBACK_TAG) is True,
     )
 
 

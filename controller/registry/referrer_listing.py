@@ -5,7 +5,8 @@ referrers where the API is missing. Both are requested at the same time. The API
 
 - a listing: its pages are read, and the referrers that only the fallback tag lists are added;
 - a status that says that the API is missing, or a web page: the fallback tag is used;
-- 403: the fallback tag is used, unless the 403 rejects the login.
+- 403: the fallback tag is used, unless the 403 rejects the login;
+- an outage: the referrers in the fallback tag are a partial listing.
 """
 
 import asyncio
@@ -14,10 +15,11 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.concurrency.lookup import current_requesters
-from controller.base.errors import Code, Refused, Trait, Undecided
+from controller.base.errors import UNAVAILABLE, Code, Refused, Trait, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, PartialListing
+from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.registry.absence import LoginProof
 from controller.registry.http.calls import Answer, SentAs, unreachable
@@ -50,8 +52,14 @@ async def list_referrers(
     """
     tag_request = asyncio.create_task(_request_fallback_tag(requests, digest))
     tag_request.add_done_callback(retrieve_exception)
+    listing = _ReferrerListing(requests, digest, proof, tag_request, is_second_attempt)
     try:
-        return await _ReferrerListing(requests, digest, proof, tag_request, is_second_attempt).read()
+        return await listing.read()
+    except Undecided as error:
+        has_api_outage = error.reason.code in UNAVAILABLE and not isinstance(error, PartialListing)
+        if has_api_outage and (referrers := await listing.referrers_in_tag()) is not None:
+            raise PartialListing(error, referrers, is_from_tag=True) from None
+        raise
     finally:
         tag_request.cancel()
 
@@ -59,6 +67,14 @@ async def list_referrers(
 async def _request_fallback_tag(requests: RepositoryRequests, digest: Digest, sent_as: SentAs | None = None) -> Answer:
     what = _describe_fallback_tag(requests, digest)
     return await requests.request(f"manifests/{fallback_tag(digest)}", what, accept=media_types.OCI_INDEX, sent_as=sent_as)
+
+
+def _read_referrers(answer: Answer, limits: Limits, *, in_fallback_tag: bool) -> tuple[Descriptor, ...]:
+    """Read a listing, and mark its entries with their origin, whatever they claim."""
+    return tuple(
+        entry if entry.in_fallback_tag is in_fallback_tag else replace(entry, in_fallback_tag=in_fallback_tag)
+        for entry in read_listing(answer.body, limits)
+    )
 
 
 def _describe_fallback_tag(requests: RepositoryRequests, digest: Digest) -> str:
@@ -102,7 +118,7 @@ class _ReferrerListing(Struct, frozen=True):
             if is_first_page and not answer.is_json:
                 return await self._read_after_web_page(answer)
             bytes_left -= len(answer.body)
-            referrers |= {entry.digest: entry for entry in read_listing(answer.body, limits)}
+            referrers |= {entry.digest: entry for entry in _read_referrers(answer, limits, in_fallback_tag=False)}
             if len(referrers) > limits.referrer_entries:
                 raise over_limit(what, "limits.referrerEntries", limits.referrer_entries, "more")
             links = ", ".join(answer.headers.getall("Link", []))
@@ -122,7 +138,15 @@ class _ReferrerListing(Struct, frozen=True):
         if Digest.of(answer.body, digest.algorithm) == digest:
             # GitLab takes `sha256-<hex>` for the digest and answers with the image itself: the tag does not exist.
             return _FallbackTag(referrers=(), sent_as=answer.sent_as)
-        return _FallbackTag(read_listing(answer.body, requests.transport.limits), answer.sent_as)
+        return _FallbackTag(_read_referrers(answer, requests.transport.limits, in_fallback_tag=True), answer.sent_as)
+
+    async def referrers_in_tag(self) -> tuple[Descriptor, ...] | None:
+        """Return the referrers in the fallback tag after the API has failed; None if the tag fails, too."""
+        try:
+            await self._wait_briefly_for_tag()
+            return (await self._read_fallback_tag()).referrers
+        except (Refused, Undecided):
+            return None
 
     async def _read_after_403(self, api_answer: Answer) -> tuple[Descriptor, ...] | None:
         """Return the referrers in the fallback tag after the API answered 403; None if that 403 rejects the login.
@@ -177,7 +201,7 @@ class _ReferrerListing(Struct, frozen=True):
         except Refused:  # the tag is malformed, or the registry refuses to serve its content: a push can cause both
             return api_referrers
         except Undecided as error:
-            raise PartialListing(error, api_referrers) from None
+            raise PartialListing(error, api_referrers, is_from_tag=False) from None
         # If the API lists nothing, the tag's entries displace nothing, so they keep their annotations.
         if not api_referrers:
             return tag.referrers

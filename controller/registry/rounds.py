@@ -1,9 +1,6 @@
 """Fetch the entries that `discover` left unread, in further rounds with the same limits.
 
-An *entry* is a layer of a cosign tag, or a referrer. A *round* fetches a limited number of entries and bytes. `discover`
-searches for an image's signatures and attestations, and is the first round. If the image has more entries, `discover`
-returns a `Gap` that lists the rest as `unread`. A caller repeats `next_round`, `fetch_round` and `remaining_gaps` until no
-entry is left; `discover_all` shows how.
+A caller repeats `next_round`, `fetch_round` and `remaining_gaps` until no entry is left; `discover_all` shows how.
 """
 
 import asyncio

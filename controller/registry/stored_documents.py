@@ -1,11 +1,6 @@
 """Fetch documents that are covered by the signature of their holder (`storedAs`). Nothing is verified here.
 
-A *document* is an SBOM, a scan or a statement without a signature of its own, such as BuildKit's provenance. Its *holder*
-is the manifest that contains it, or the index that lists this manifest. A *listing* is an index or a list of referrers, and
-an *entry* is a manifest in it. An *attachment* is a fetched layer that may be a signature. A *gap* records unread content.
-`hides_attestations` marks a gap that an attacker may have caused, to hide documents.
-
-Documents are fetched in batches, called *rounds*. A round reads up to `limits.documentsPerImage` manifests:
+A round reads up to `limits.documentsPerImage` manifests:
 
     1. Read each manifest, by its digest.
     2. Fetch the signatures of its holder.
@@ -15,13 +10,11 @@ Manifests beyond that limit are recorded in a gap, and later rounds read them (A
 
 If the index is the holder, step 2 reads only its newest referrers. Its signature may be among the others, the *older
 referrers*. They are recorded in a gap, too, and later rounds read them.
-
-At an admission, the caller caches the results, and falls back on that cache during an outage of the registry.
 """
 
 from collections.abc import Sequence
 from contextlib import ExitStack
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
@@ -29,14 +22,22 @@ from controller.base.concurrency.budgets import Budget
 from controller.base.concurrency.cache import gather
 from controller.base.concurrency.lookup import current_lookup, current_requesters
 from controller.base.errors import Code, Refused, SigwardError
-from controller.base.model.attachments import Discovery, DocumentLayer, EvidenceKind, Gap, HeldDocuments, UnreadEntry
+from controller.base.model.attachments import (
+    Discovery,
+    DocumentLayer,
+    EvidenceKind,
+    Gap,
+    HeldDocuments,
+    ListingEntryId,
+    UnreadEntry,
+)
 from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.evidence import Origin
+from controller.base.model.locations import Listed, OnListing
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Manifest, Source
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.registry.discovery import OnListed, OnListing
 from controller.registry.document_layers import document_layers
 from controller.registry.document_listings import ManifestListing, gap_for_unread, list_document_referrers, unread_entries
 from controller.registry.evidence_kinds import kinds_in_layer
@@ -53,6 +54,8 @@ from controller.registry.nested_indexes import nested_indexes
 from controller.registry.rounds import next_round, remaining_gaps
 from controller.verify.formats import buildkit
 from controller.verify.formats.stored_documents import describe_unknown
+
+_IN_INDEX: Final = frozenset(place for place in DocumentPlace if place.is_in_index)
 
 
 class DocumentQuery(NamedTuple):
@@ -104,8 +107,7 @@ class DocumentSearch:
         query: The documents to search for.
         limits: Counts and sizes.
         budget: Limits the bytes that all concurrent searches download.
-        on_listed: Receives the digests of listed manifests and of their signatures. The cache learns which of them it lacks.
-        on_listing: Receives each complete list of referrers or of a holder's signatures. The cache drops deleted entries.
+        on_listing: Receives each listing of manifests, and of a holder's signatures.
     """
 
     def __init__(
@@ -114,14 +116,12 @@ class DocumentSearch:
         query: DocumentQuery,
         limits: Limits,
         budget: Budget | None = None,
-        on_listed: OnListed = lambda _: None,
-        on_listing: OnListing = lambda *_: None,
+        on_listing: OnListing = lambda _: None,
     ) -> None:
         self._source = source
         self._query = query
         self._limits = limits
         self._budget = budget
-        self._on_listed = on_listed
         self._on_listing = on_listing
         self._index: Manifest | None = None
         # Stays None unless the index is the holder. `_read_manifests` then sets it for each batch of manifests.
@@ -135,7 +135,6 @@ class DocumentSearch:
                 listing = await self._list_attestation_manifests()
             else:
                 listing = await self._list_referrers()
-            self._on_listed(frozenset(entry.descriptor.digest for entry in listing.entries))
             results = await self._read_manifests(listing.entries[: self._limits.documents_per_image])
         gaps = list(listing.gaps)
         if unread := tuple(entry for entry in listing.entries if entry.id not in results):
@@ -187,7 +186,13 @@ class DocumentSearch:
             gap = gap_for_error(f"{repository} {listing_name}", error, hides_attestations=isinstance(error, Refused))
             return ManifestListing(entries=[], gaps=[gap])
         manifests = (manifest for any_index in (index, *nested) for manifest in buildkit.attestations(any_index))
-        return ManifestListing(unread_entries(manifests, repository, listing_name, noun="attestation manifest"), gaps=[])
+        entries = unread_entries(
+            ((each, ListingEntryId(listing_name, each.digest)) for each in manifests),
+            repository,
+            noun="attestation manifest",
+        )
+        self._on_listing(Listed(repository, index.digest, listing_name, {entry.listed.key: _IN_INDEX for entry in entries}))
+        return ManifestListing(entries, gaps=[])
 
     async def _list_referrers(self) -> ManifestListing:
         """List the referrers that may hold documents.
@@ -195,12 +200,13 @@ class DocumentSearch:
         If signatures have a separate repository, both repositories are listed: a document may be stored with the image,
         and its signature in the repository of signatures.
         """
-        source, query, name = self._source, self._query, f"referrers of {self._query.digest.short}"
-        listing = await list_document_referrers(source, query.repository, query.digest, name, self._on_listing)
+        source, query = self._source, self._query
+        listing = await list_document_referrers(source, query.repository, query.digest, self._on_listing)
         if query.repository == query.image_repository:
             return listing
-        name = f"{name} beside the image"
-        image_listing = await list_document_referrers(source, query.image_repository, query.digest, name, self._on_listing)
+        image_listing = await list_document_referrers(
+            source, query.image_repository, query.digest, self._on_listing, " beside the image"
+        )
         return ManifestListing(image_listing.entries + listing.entries, image_listing.gaps + listing.gaps)
 
     async def _read_index(self) -> Manifest:
@@ -308,7 +314,7 @@ class DocumentSearch:
 
     async def _fetch_holder_signatures(self, holder: Manifest) -> HolderSignatures:
         query = self._query
-        signatures = await fetch_signatures(
+        return await fetch_signatures(
             self._source,
             query.repository,
             holder,
@@ -318,9 +324,6 @@ class DocumentSearch:
             query.image_repository,
             on_listing=self._on_listing,
         )
-        # Report the signatures, too: with a new signature, a cached result may lack a document that fails the policy.
-        self._on_listed(signatures.listed_digests)
-        return signatures
 
     def _find_exceeded_limit(self, origin: Origin, layers: Sequence[DocumentLayer]) -> Refused | None:
         limits, sizes = self._limits, [layer.descriptor.size for layer in layers]

@@ -5,9 +5,6 @@ another origin does not receive the credentials. `fetch` returns answers with an
 
 `fetch` repeats a request, `_follow_redirects` follows its redirects, and `_exchange` sends a single HTTP request, after
 `_request_slot` has queued it fairly among namespaces.
-
-A *lookup* is the series of requests for an image or its evidence. Its `Lookup` holds their common deadline, the namespaces
-that need the result (`requesters`), and the hosts that a timeout's message will name (`waiting`).
 """
 
 import asyncio

@@ -181,7 +181,8 @@ async def test_a_crash_while_reading_one_piece_of_evidence_does_not_affect_the_o
 
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize(
-    "place", ["controller.gate.pipeline.gate.verdict.decide", "controller.gate.pipeline.verification.Verification.verify"]
+    "place",
+    ["controller.gate.pipeline.image.Decision.of_policy", "controller.gate.pipeline.verification.Verification.verify"],
 )
 async def test_a_request_that_crashes_is_denied_with_its_uid(
     fault: type[BaseException],

@@ -117,7 +117,7 @@ async def test_payloads_that_never_arrive_cannot_use_up_the_payload_bytes(
     silent = faulty_registry.inject(faults.hang(), Kind.BLOB)
     limits = Limits(payload_bytes_in_flight=840 * KIB, evidence_bytes_per_image=210 * KIB, **PATIENT)
     async with RunningGate(local(faulty_registry.host, registry.host, limits=limits)) as running_gate:
-        waiting = running_gate.gate._images._evidence.payload_bytes.queued
+        waiting = running_gate.gate._readers.evidence.payload_bytes.queued
         steps = [
             ("tenant", lambda: silent.hits == 1),
             ("tenant", lambda: waiting("tenant") == 1),
@@ -145,7 +145,7 @@ async def test_many_long_payloads_of_one_namespace_do_not_delay_others(faulty_re
 
     async def late(call: faults.Call) -> web.StreamResponse:
         order.append(call.request.path.split("/")[2])
-        await until(lambda: "shop" in order or running_gate.gate._images._evidence.payload_bytes.queued("shop"))
+        await until(lambda: "shop" in order or running_gate.gate._readers.evidence.payload_bytes.queued("shop"))
         return await call.proceed()
 
     faulty_registry.inject(late, Kind.BLOB)

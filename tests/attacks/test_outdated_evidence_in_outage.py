@@ -72,7 +72,7 @@ async def test_a_deleted_statement_that_is_still_listed_does_not_return(site: In
             assert await asked(witness, site.image) == UNKNOWN
         await site.operate()
         site.fail()
-        assert await asked(replica, site.image) == (False, ["NoEvidence"])
+        assert await asked(replica, site.image) == UNKNOWN
         assert await asked(replica, has_another) == ADMITTED
 
 

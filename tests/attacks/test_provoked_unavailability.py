@@ -115,7 +115,7 @@ async def test_a_payload_that_waits_behind_a_longer_one_is_denied(registry: Embe
     """There are enough payload bytes, but an earlier request waits for more. The registry was not contacted."""
     image = attested(registry)
     async with RunningGate(local(registry.host, limits=Limits(**PATIENT))) as running_gate:
-        budget = running_gate.gate._images._evidence.payload_bytes
+        budget = running_gate.gate._readers.evidence.payload_bytes
         everything = await budget.reserve(2**62)
         everything.release()
         with await budget.reserve(everything.count - 500 * KIB):

@@ -12,12 +12,12 @@ from controller.base.model.reference import Reference
 from controller.base.settings import Unmatched
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.report import ContainerImage, Report, Verdict
-from controller.gate.decision.verdict import decide
 from controller.policy.api.files import Document
 from tests.support.builders.evidence import IMAGE, OTHER, signature
 from tests.support.builders.policies import (
     IMAGE_NAME,
     applied,
+    decide,
     piece,
     policy_document,
     reason_codes,

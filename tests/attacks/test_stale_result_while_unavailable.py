@@ -96,5 +96,6 @@ async def test_the_answers_of_a_partly_unavailable_registry_count(
         "there is no newer statement"
     )
     _attest(faulty_registry, image, good=False)
+    running_gate.clock.pass_(LATER)
     report = await running_gate.evaluate(image.pinned, NEEDS_GOOD)
     assert (report.verdict, report.stale) == (Verdict.DENY, False)

@@ -53,8 +53,10 @@ async def test_a_statement_is_not_forgotten_when_a_partial_outage_becomes_comple
     night.attest()
     assert await night.result("All") == ADMITTED
     night.attest(ok=False)
+    night.running_gate.clock.pass_(3600)
     assert await night.result("All") == FAILED
     night.registry.inject(faults.status(503))
+    night.running_gate.clock.pass_(3600)
     assert await night.result("All") == UNKNOWN
 
 

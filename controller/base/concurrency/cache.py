@@ -35,13 +35,11 @@ class Entry(Struct, Generic[V], gc=False):
         value: The value.
         since: The time from which its age is counted, in POSIX seconds.
         weight: The bytes of its payload.
-        passing: For cached evidence: whether the image passed its last verification. The user of the cache sets it.
     """
 
     value: V
     since: float
     weight: int
-    passing: bool = True
 
     def is_fresh(self, now: float, ttl: float) -> bool:
         """Return whether the entry is younger than `ttl`. An entry from the future is not: the clock was set back."""
@@ -107,7 +105,8 @@ class _Flight(Generic[V]):
 
     task: asyncio.Task[V]  # `SharedLookups.join` sets it directly after creating the flight
 
-    def __init__(self, namespace: str) -> None:
+    def __init__(self, lookup: Callable[[], Awaitable[V]], namespace: str) -> None:
+        self.lookup = lookup
         self.requesters = Requesters(namespace)
         self.running: Lookup | None = None  # None while it waits in the queue
         self.created_at = asyncio.get_running_loop().time()
@@ -152,6 +151,11 @@ class SharedLookups(Generic[K, V]):
     def __contains__(self, key: object) -> bool:
         return key in self._flights
 
+    def find(self, key: K) -> Callable[[], Awaitable[V]] | None:
+        """Return the lookup that runs or waits under a key, as it was passed to `join`."""
+        flight = self._flights.get(key)
+        return flight.lookup if flight else None
+
     async def join(
         self,
         key: K,
@@ -191,7 +195,7 @@ class SharedLookups(Generic[K, V]):
                 if grace is not None:
                     raise _registry_down_error(registry)
                 raise _queue_full_error(namespace, what)
-            flight = _Flight(namespace)
+            flight = _Flight(lookup, namespace)
             flight.task = asyncio.create_task(self._run(lookup, what, holder, flight))
             self._flights[key] = flight
             flight.task.add_done_callback(partial(self._finish, key))

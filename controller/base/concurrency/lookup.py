@@ -15,7 +15,7 @@ from controller.base.model.reference import Repository
 
 
 class Lookup:
-    """A running lookup.
+    """A running *lookup*: one question to a registry, such as for the evidence of a digest, with all its requests.
 
     Attributes:
         deadline: Its end, in event loop time.

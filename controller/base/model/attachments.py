@@ -1,17 +1,4 @@
-"""The results of a search for evidence: attachments, and gaps where something was not read.
-
-A search in a registry returns a `Discovery`. An `Attachment` is a signature or attestation as raw bytes, before it is
-parsed into `Evidence`. A `Gap` records a failed read, so that "not read" is never mistaken for "does not exist".
-
-Evidence is listed in three places: a cosign tag (`sha256-….sig`), a "listing" of the image's referrers, or a "signature
-store", which is a web server with OpenPGP signatures. An "entry" is a layer of a tag, a referrer, or a stored signature.
-
-Anyone who can push may attach thousands of entries to an image. So they are read in "rounds" of a limited size, and a gap
-keeps the rest as `UnreadEntry`.
-
-`HeldDocuments` are SBOMs and provenance that are not signed themselves. They are trusted if their "holder" is signed: the
-manifest that contains them, or the index that lists this manifest.
-"""
+"""The results of a search for evidence: attachments, and gaps where something was not read."""
 
 import hashlib
 from collections.abc import Mapping
@@ -37,7 +24,7 @@ class EvidenceKind(StrEnum):
 
 
 class ListingEntryId(Struct, frozen=True, gc=False):
-    """Identifies an entry of a tag, listing or signature store within this process, regardless of its position.
+    """Identifies an *entry* of a listing within this process: a layer of a cosign tag, a referrer, or a stored signature.
 
     Attributes:
         listing: The name of the tag, listing or store.
@@ -50,6 +37,11 @@ class ListingEntryId(Struct, frozen=True, gc=False):
     digest: Digest
     annotations: int = 0
 
+    @property
+    def key(self) -> tuple[Digest, int]:
+        """Identifies the entry within its listing."""
+        return self.digest, self.annotations
+
 
 class Attachment(Struct, frozen=True):
     """A layer of a cosign tag or of a referrer, or a signature from a signature store.
@@ -60,7 +52,8 @@ class Attachment(Struct, frozen=True):
         artifact_type: The artifact type of the manifest.
         annotations: The annotations of the manifest and the layer. For a key in both, the layer's value wins.
         payload: The content.
-        listed: The entry of a tag, listing or signature store through which it was found.
+        listed: The entry through which it was found.
+        kinds: The kinds of evidence that it may hold; empty for all that were searched.
     """
 
     origin: Origin
@@ -69,11 +62,15 @@ class Attachment(Struct, frozen=True):
     annotations: Mapping[str, str]
     payload: bytes
     listed: ListingEntryId | None = None
+    kinds: frozenset[EvidenceKind] = frozenset()
 
 
 @dataclass(frozen=True)
 class UnreadEntry:
-    """An entry of a tag or listing whose content is not fetched yet.
+    """An entry whose content is not fetched yet.
+
+    Anyone who can push may attach thousands of entries to an image. So they are read in *rounds* of a limited size, and a
+    gap keeps the rest (ADR 0026).
 
     Attributes:
         origin: Where it is stored.
@@ -102,7 +99,9 @@ class UnreadEntry:
 
 
 class Gap(Struct, frozen=True):
-    """A source that did not answer, gave an invalid answer, or was read only in part.
+    """A *gap*: a source that did not answer, gave an invalid answer, or was read only in part.
+
+    It keeps "not read" from being taken for "does not exist". Evidence is *settled* if all its gaps are final.
 
     Attributes:
         source: Names the source in error messages.
@@ -115,10 +114,10 @@ class Gap(Struct, frozen=True):
         per_round: The number of entries of `unread` that a round reads.
         weight: The memory of `unread` in bytes.
         unfetched: After a failed download: the digest of the referrer, or the digests of the blob and of its manifest.
-            After a temporary failure, the evidence cache notes them as listed but not read.
         listed: The entry that could not be fetched.
         holder: The digest of a holder, if the gap is only about further signatures of this holder. A requirement that
             needs just one trusted signature of the holder, and has it, can ignore the gap.
+        kinds: The kinds of evidence that the gap may hide; empty for all that were searched.
     """
 
     source: str
@@ -131,6 +130,7 @@ class Gap(Struct, frozen=True):
     unfetched: tuple[Digest, ...] = ()
     listed: ListingEntryId | None = None
     holder: Digest | None = None
+    kinds: frozenset[EvidenceKind] = frozenset()
 
     @property
     def is_deleted(self) -> bool:
@@ -157,7 +157,7 @@ class DocumentLayer(Struct, frozen=True):
 
 
 class HeldDocuments(Struct, frozen=True):
-    """The documents in a manifest, and the signatures that may cover them.
+    """The documents in a manifest, and the signatures that may cover them. `DocumentPlace` explains their *holder*.
 
     Attributes:
         place: How the manifest was found.

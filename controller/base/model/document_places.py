@@ -22,7 +22,7 @@ class StoredAs(StrEnum):
 
 
 class DocumentPlace(StrEnum):
-    """The location of documents, together with the holder that must be signed. Places are fetched and cached separately."""
+    """The place of documents, together with the holder that must be signed. Places are fetched and cached separately."""
 
     # The document is in a manifest that the image's index lists, as BuildKit stores it. The index must be signed.
     SIGNED_INDEX = "attestation manifests of a signed index"

@@ -18,7 +18,7 @@ class Descriptor:
     """An OCI content descriptor. `size`, `artifact_type` and `annotations` are hints. The digest proves the content.
 
     `data` is the content, if Sigward already has it and needs no request. Only Sigward sets it: the OCI field `data` of a
-    descriptor from a registry is ignored.
+    descriptor from a registry is ignored. `in_fallback_tag` marks a referrer that the fallback tag lists, and not the API.
     """
 
     media_type: str
@@ -28,6 +28,7 @@ class Descriptor:
     annotations: Mapping[str, str] = field(default_factory=lambda: _EMPTY)
     platform: str = ""
     data: bytes | None = field(default=None, repr=False)
+    in_fallback_tag: bool = field(default=False, compare=False)
 
 
 class Manifest(Struct, frozen=True):
@@ -51,16 +52,17 @@ class Manifest(Struct, frozen=True):
 
 
 class PartialListing(Undecided):
-    """The referrers API answered, but the request for the fallback tag failed. `listed` has the referrers from the API.
+    """Only one of the referrers API and the fallback tag (`sha256-<hex>`) answered. `listed` has its referrers.
 
-    The fallback tag (`sha256-<hex>`) is a second list of referrers, and may have entries that the API lacks.
+    Each of the two may have entries that the other lacks.
     """
 
-    def __init__(self, error: Undecided, listed: tuple[Descriptor, ...]) -> None:
-        """Repeat the reason of `error`."""
+    def __init__(self, error: Undecided, listed: tuple[Descriptor, ...], *, is_from_tag: bool) -> None:
+        """Repeat the reason of `error`. `is_from_tag` says which of the two has answered."""
         reason = error.reason
         super().__init__(reason.code, reason.message, source=error.source, expected=reason.expected, found=reason.found)
         self.listed = listed
+        self.is_from_tag = is_from_tag
 
 
 class StoredSignature(Struct, frozen=True):

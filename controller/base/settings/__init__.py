@@ -73,12 +73,12 @@ class CacheSettings(SettingsPart):
         default=60.0, description="Time for which the digest of a tag is cached. 0 resolves the tag every time."
     )
     evidence_ttl: Seconds = Field(
-        default=600.0, description="Time for which the evidence of an image that passed all its policies is cached."
+        default=600.0, description="Time for which evidence is cached for a policy that passes with it."
     )
     refusal_ttl: Seconds = Field(
         default=20.0,
         description=(
-            "The same for an image that did not pass. It is short, so that an image can be signed and deployed again soon."
+            "The same for a policy that does not pass. It is short, so that an image can be signed and deployed again soon."
         ),
     )
     max_stale: Seconds = Field(

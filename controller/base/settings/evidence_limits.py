@@ -74,7 +74,7 @@ class EvidenceLimits(SettingsPart):
     evidence_bytes_per_image: int = Field(
         default=64 * MIB,
         description=(
-            "Total size of the evidence read for an image in a round. No share of `payloadBytesInFlight` is smaller."
+            "Total size of the evidence read from a listing in a round. No share of `payloadBytesInFlight` is smaller."
         ),
     )
     annotation_bytes: int = Field(

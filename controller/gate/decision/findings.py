@@ -1,30 +1,24 @@
 """The verified evidence for a digest, on which the requirements of policies are evaluated.
 
-The pipeline builds `Findings`; the modules of this package only read them. The terms:
-
-- A *piece* of evidence is one signature or attestation, as it was fetched.
-- An *authority* is a trusted signer in a policy. Every piece is verified under every authority.
-- A *fact* (`Verified`) is the result of a successful verification: this signer has signed this about this digest.
-- A *gap* is a lookup that failed, so that evidence may exist which is not here.
-- A *document* is a plain file, such as an SBOM, that is trusted through the signature of its manifest or index.
-
-`authority_results` is the usual way to read findings. It removes facts about another image and facts by revoked signers.
+The pipeline builds `Findings`; the modules of this package only read them, usually through `authority_results`. That
+removes facts about another image and facts by revoked signers.
 """
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import NamedTuple
 
 from msgspec import Struct, field
 
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
-from controller.base.model.document_places import DocumentPlace, UnusedDocument
+from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Claim, Evidence
-from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.verified import Agreement, Opinion, Verified
+from controller.base.model.locations import Location
+from controller.base.model.reference import Digest, Reference
+from controller.base.model.verified import Agreement, EvidenceVerifier, Opinion, Verified
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Depth
+from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.predicates.image_config import ConfigResult
 
@@ -43,28 +37,23 @@ class VerifiedPiece(Struct, frozen=True):
     evidence: Evidence
     results: Mapping[str, VerificationResult]
 
+    def may_be_trusted(self, verifiers: Iterable[EvidenceVerifier]) -> bool:
+        """Whether a signer of the piece may be trusted by one of these authorities.
 
-class RepositoryEvidence(Struct, frozen=True):
-    """The verified evidence of a repository. The fields have the same meaning as in `Findings`."""
+        A piece with a `defect` never passes. It counts only if this is true, so that the report shows a failed attestation
+        instead of a missing one. A refusal has a `predicate_type` only if a trusted signer made the statement.
+        """
+        results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
+        return any(not isinstance(result, Refused) or result.predicate_type is not None for result in results)
+
+
+class VerifiedEvidence(Struct, frozen=True):
+    """The verified evidence of a source. The fields have the same meaning as in `Findings`."""
 
     pieces: tuple[VerifiedPiece, ...] = ()
     gaps: tuple[Gap, ...] = ()
     unreadable: tuple[Gap, ...] = ()
     unused_documents: tuple[UnusedDocument, ...] = ()
-
-
-class DocumentSource(NamedTuple):
-    """Where documents without a signature of their own were fetched, such as an SBOM inside a signed index.
-
-    Attributes:
-        place: The way in which the documents are stored.
-        repository: The repository with the signatures of their index or manifest.
-        is_image_repository: Whether this is the repository of the image, and not a further repository that a policy names.
-    """
-
-    place: DocumentPlace
-    repository: Repository
-    is_image_repository: bool
 
 
 class Findings(Struct, frozen=True):
@@ -76,14 +65,12 @@ class Findings(Struct, frozen=True):
         pieces: Signatures and attestations with their results.
         gaps: Failed lookups. If a gap `is_final`, Sigward rejected the registry's answer. Otherwise there was no answer.
         unreadable: Attachments that are not in a known format.
-        stale: The registry is unavailable, and this is its last known evidence.
         reference: The image's name after remapping. A signature for a name must be for this name. If None, such signatures
             never count.
         platforms: The platforms of the index; empty unless `depth` is at least `PLATFORM_MANIFESTS`.
         aliases: Digests of the same bytes by further algorithms. A revoked alias revokes the image.
         config: The digest of the image's configuration, if its manifest was read.
-        further_repositories: The evidence of the further repositories that policies name. It counts only for the policies
-            that name the repository (`with_repositories`).
+        evidence: The evidence of each source. `for_requirement` selects from it the `pieces`, `gaps` and `unreadable`.
         index: For a platform, the digest of its index. A scan of the platform may name this digest instead of its own.
         siblings: For a platform, the other platforms of its index: maps a SHA-256 digest (hex) of their manifest or
             configuration to a name such as `linux/arm64`. Digests that this platform has, too, are left out.
@@ -93,8 +80,7 @@ class Findings(Struct, frozen=True):
         manifest_error: Why the manifest could not be read.
         now: The time of the evaluation (POSIX seconds). Without it, no signature is old enough for `minAge`.
         config_results: The results of the policies' rules for the image's configuration, by the fingerprint of the rules.
-        documents: The documents without a signature of their own. They count only for a requirement with a matching
-            `storedAs`.
+        config_error: Why the configuration could not be read.
         unused_documents: The documents without a signature of their own that were listed but not read. Refusals mention
             them.
     """
@@ -104,12 +90,11 @@ class Findings(Struct, frozen=True):
     pieces: tuple[VerifiedPiece, ...] = ()
     gaps: tuple[Gap, ...] = ()
     unreadable: tuple[Gap, ...] = ()
-    stale: bool = False
     reference: Reference | None = None
     platforms: tuple["PlatformFindings", ...] = ()
     aliases: tuple[Digest, ...] = ()
     config: Digest | None = None
-    further_repositories: Mapping[Repository, RepositoryEvidence] = field(default_factory=dict)
+    evidence: Mapping[Location, VerifiedEvidence] = field(default_factory=dict)
     index: Digest | None = None
     siblings: Mapping[str, str] = field(default_factory=dict)
     includes_index: bool = False
@@ -118,41 +103,42 @@ class Findings(Struct, frozen=True):
     manifest_error: Refused | Undecided | None = None
     now: float = 0.0
     config_results: Mapping[str, ConfigResult | Refused | Undecided] = field(default_factory=dict)
-    documents: Mapping[DocumentSource, RepositoryEvidence] = field(default_factory=dict)
+    config_error: Refused | Undecided | None = None
     unused_documents: tuple[UnusedDocument, ...] = ()
 
-    def with_repositories(self, repositories: Sequence[Repository]) -> "Findings":
-        """Add the evidence of further repositories, for a policy that names them.
+    def for_requirement(self, policy: CompiledPolicy, requirement_name: str) -> "Findings":
+        """Return the findings as a requirement sees them: the pieces of its policy's sources, and the gaps of its own.
 
-        The policy does not depend on repositories that it does not name, not even if they are unavailable.
+        Documents without a signature of their own stay in `evidence`, until `stored_documents.py` assigns them to platforms.
         """
-        if not repositories:
+        if not self.evidence and not self.platforms:
             return self
-        further_evidence = [
-            self.further_repositories[repository] for repository in repositories if repository in self.further_repositories
-        ]
-        pieces: dict[str, VerifiedPiece] = {}  # by ID, so that a piece that is in several repositories counts once
-        for piece in self.pieces:
-            pieces.setdefault(piece.evidence.id, piece)
-        gaps, unreadable, unused_documents = list(self.gaps), list(self.unreadable), list(self.unused_documents)
-        for evidence in further_evidence:
+        own_places = policy.places_by_requirement[requirement_name]
+        pieces = {piece.evidence.id: piece for piece in self.pieces}  # a piece in several sources counts once
+        gaps, unreadable, unused_documents = self.gaps, self.unreadable, self.unused_documents
+        for location, evidence in self.evidence.items():
+            if location.holds_documents or not policy.accepts(location):
+                continue
             for piece in evidence.pieces:
-                pieces.setdefault(piece.evidence.id, piece)
-            gaps += evidence.gaps
-            unreadable += evidence.unreadable
-            unused_documents += evidence.unused_documents
-
-        platforms = list(self.platforms)
-        for position, platform in enumerate(platforms):
-            if isinstance(platform.findings, Findings):
-                platforms[position] = replace(platform, findings=platform.findings.with_repositories(repositories))
+                if piece.evidence.defect is None or piece.may_be_trusted(policy.verifiers):
+                    pieces.setdefault(piece.evidence.id, piece)
+            if location.place in own_places:
+                gaps += evidence.gaps
+                unreadable += evidence.unreadable
+                unused_documents = evidence.unused_documents + unused_documents
+        platforms = [
+            replace(platform, findings=platform.findings.for_requirement(policy, requirement_name))
+            if isinstance(platform.findings, Findings)
+            else platform
+            for platform in self.platforms
+        ]
         return replace(
             self,
             platforms=tuple(platforms),
             pieces=tuple(pieces.values()),
-            gaps=tuple(gaps),
-            unreadable=tuple(unreadable),
-            unused_documents=tuple(unused_documents),
+            gaps=gaps,
+            unreadable=unreadable,
+            unused_documents=unused_documents,
         )
 
     @property
@@ -227,7 +213,7 @@ class Findings(Struct, frozen=True):
 
     def _results(self) -> list[VerificationResult]:
         pieces = list(self.pieces)
-        for evidence in (*self.further_repositories.values(), *self.documents.values()):
+        for evidence in self.evidence.values():
             pieces += evidence.pieces
         return [result for piece in pieces for result in piece.results.values()]
 

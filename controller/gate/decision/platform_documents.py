@@ -213,7 +213,10 @@ def evaluate_index_and_platform_documents(
             return [combine_results([result, *evaluate_index_documents(task, rule, documents)])]
         return [result]
 
-    unread_result = _result_for_unread_evidence(task, rule, documents)
+    # Attestations that name no image are all in one group. If it exists, an unread one would only join it, and its own
+    # evaluation says whether that matters.
+    has_only_one_group = not rule.reads_image_digests and not rule.places and bool(documents.groups)
+    unread_result = None if has_only_one_group else _result_for_unread_evidence(task, rule, documents)
     results = []
     # A group that is not shared belongs to no platform. Report the first such group that does not pass.
     for group in documents.groups:
@@ -280,6 +283,4 @@ def _withhold_pass_if_unread(result: RequirementResult, unread_result: Requireme
     """Replace a pass by the result for unread evidence, if there is any."""
     if unread_result and result.outcome is Outcome.PASS:
         return replace(unread_result, platform=result.platform, checks=result.checks)
-    # For an index, a further document could fail this result. The hint tells the caller so: in an outage, it must not reuse
-    # a pass if the registry has listed a new attestation that could not be fetched.
-    return with_coverage(result, needs_all_if_index=True)
+    return result

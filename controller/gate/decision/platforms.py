@@ -14,8 +14,6 @@ needs, and the pipeline reads more and evaluates the image again.
 
 The pipeline fetches only the newest evidence at first. So a result also lists its `source_digests`: the index or platforms
 on whose evidence it depends. The pipeline fetches older evidence only for these digests.
-
-`Findings` is the verified evidence of an image, an index or a platform.
 """
 
 from collections.abc import Sequence

@@ -16,7 +16,7 @@ from controller.gate.decision.platform_task import Task
 from controller.gate.decision.platforms import evaluate_platforms
 from controller.gate.decision.report import Outcome, PolicyResult, RequirementResult
 from controller.gate.decision.requirements import allow_unsigned
-from controller.gate.decision.revoked_digests import check_revoked, is_treated_as_revoked, revocation_effect
+from controller.gate.decision.revoked_digests import is_treated_as_revoked, revocation_effect
 from controller.policy.api.field_types import Platforms
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import CEILING, Effect
@@ -39,16 +39,10 @@ def evaluate_policy(
         revoked_by_namespace: The signers that the enforcing policies of the namespace revoke. Requirements are evaluated
             with and without these revocations, so that a namespace cannot hide a failing scan by revoking its signer.
     """
-    if policy.revoked.digests:
-        revoked_result = check_revoked(policy, (findings.digest, *findings.aliases), findings.child_digests)
-        if revoked_result is not None:
-            return revoked_result
-
-    policy_findings = findings.with_repositories(policy.repositories)
     requirement_results: list[RequirementResult] = []
     for requirement in policy.requirements:
         task = Task(policy, requirement, revoked_signers, revoked_by_namespace)
-        requirement_results += evaluate_platforms(task, policy_findings)
+        requirement_results += evaluate_platforms(task, findings.for_requirement(policy, requirement.name))
     if findings.platforms:
         positions = {platform.name: position for position, platform in enumerate(findings.platforms)}
         requirement_results.sort(key=lambda result: positions.get(result.platform, _BEFORE_PLATFORMS))

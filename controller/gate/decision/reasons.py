@@ -1,8 +1,7 @@
 """Reasons for the outcome of a requirement, in short phrases: the expected and the existing evidence.
 
 `signatures.py` and `statements.py` build their messages from these parts. A `Reason` has a code, a message, a phrase
-`expected` ("a signature by release") and a phrase `found` ("1 signature by an untrusted key"). A *gap* is a failed lookup:
-either there was no answer, or the answer was rejected.
+`expected` ("a signature by release") and a phrase `found` ("1 signature by an untrusted key").
 """
 
 from collections.abc import Iterable, Sequence

@@ -66,8 +66,6 @@ class Coverage(Struct, frozen=True, gc=False):
         is_shared: Whether the result comes from documents (SBOMs, scans) that name no platform, and so cover all.
         uncovered: The platforms that no document describes. Set only with `platforms: Index`, which tolerates them.
         is_single: Whether the image is known not to be an index.
-        needs_all_if_index: Whether the result holds for an index only if all documents were read. Every platform must pass,
-            and an unread document might be the only one about its platform, and fail.
     """
 
     source_digests: tuple[Digest, ...] = ()
@@ -77,7 +75,6 @@ class Coverage(Struct, frozen=True, gc=False):
     is_shared: bool = False
     uncovered: tuple[str, ...] = ()
     is_single: bool = False
-    needs_all_if_index: bool = False
 
 
 _VERIFIERS: Final = {
@@ -256,6 +253,11 @@ class PolicyResult(Struct, frozen=True, gc=False):
     is_invalid: bool = False
 
     @property
+    def is_undecided(self) -> bool:
+        """Whether the policy as a whole or any requirement is undecided."""
+        return self.outcome is Outcome.UNDECIDED or any(each.outcome is Outcome.UNDECIDED for each in self.requirements)
+
+    @property
     def exceptions(self) -> tuple[TrustException, ...]:
         """The TrustExceptions that changed this result."""
         used = (self.exception, *(requirement.exception for requirement in self.requirements))
@@ -308,9 +310,6 @@ class Report(Struct, frozen=True, gc=False):
         stale: Whether the registry is unavailable and earlier evidence was used.
         cached_until: How long the report may be reused (POSIX seconds); 0 if never.
         labels: The labels of the Pod that the object selectors of policies have read.
-        listed_digests: The digests of the possible attestations that the registry has listed, whether or not they were
-            read. Set only if the report is stale or undecided. In an outage, two reports of an image are compared by them,
-            to find an attestation that one report has missed.
         tag_kept_by: The policies that let Pods keep this image's tag (`unsafeKeepTag`), with their reasons.
         revocation_check_error: The lookup error that prevented comparing the image with the revoked digests of a cluster
             policy.
@@ -326,7 +325,6 @@ class Report(Struct, frozen=True, gc=False):
     stale: bool = False
     cached_until: float = 0.0
     labels: tuple[tuple[str, str], ...] = ()
-    listed_digests: frozenset[Digest] = frozenset()
     tag_kept_by: tuple[tuple[PolicyId, str], ...] = ()
     revocation_check_error: Reason | None = None
     places: EvidencePlaces | None = None
@@ -340,17 +338,18 @@ class Report(Struct, frozen=True, gc=False):
     @property
     def undecided(self) -> bool:
         """Whether any part is undecided. Such a report is never cached."""
-        return bool(self._undecided_parts())
+        return any(policy.is_undecided for policy in self.policies)
 
     @property
     def undecided_reason(self) -> Reason | None:
         """The first known reason of an undecided part."""
-        for part in self._undecided_parts():
+        for part in self.undecided_parts():
             if part.reason:
                 return part.reason
         return None
 
-    def _undecided_parts(self) -> list[PolicyResult | RequirementResult]:
+    def undecided_parts(self) -> list[PolicyResult | RequirementResult]:
+        """Return the undecided results of requirements and policies."""
         parts: list[PolicyResult | RequirementResult] = []
         for policy in self.policies:
             parts += [requirement for requirement in policy.requirements if requirement.outcome is Outcome.UNDECIDED]

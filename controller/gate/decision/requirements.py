@@ -7,8 +7,7 @@ The *outcome* is Pass, Missing, Failed or Undecided. The policy turns the outcom
 deny. The mode (Audit, Warn or Enforce) limits the effect to `requirement.ceiling`. A result has two effects: `effect` is the
 real effect, and `enforced` is the effect if the mode were Enforce.
 
-A *fact* is a verified signature or statement. A *check* is the line of the report that says why a piece of evidence was
-accepted or rejected.
+A *check* is the line of the report that says why a piece of evidence was accepted or rejected.
 """
 
 import math
@@ -95,8 +94,7 @@ def _apply_new_signers(
     signers = [signed_by.signer for signed_by in result.signed]
     reason = new_signer_reason(policy, findings, signers, known_signers_result.checks)
     if policy.new_signers is Effect.WARN:
-        # Only warn, and leave the outcome at Pass. During a registry outage, cached evidence admits an image only if its
-        # outcome was Pass, and a warning must not prevent that.
+        # Only warn, and leave the outcome at Pass.
         return _raise_effects(replace(result, reason=reason), new_signer_effects)
     failed_result = replace(result, outcome=Outcome.FAILED, reason=reason, checks=known_signers_result.checks)
     return _raise_effects(failed_result, new_signer_effects)

@@ -4,11 +4,8 @@ An example is the SBOM that BuildKit stores in an index. Such a document is a la
 signer has signed its *holder*: that manifest, or the index that lists the manifest. A `DocumentPlace` says where the
 manifest is: inside the index, or attached to an image as a referrer.
 
-`Findings.documents` keeps these documents apart from signatures and attestations, so they affect only a requirement that
+`Findings.evidence` keeps these documents apart from signatures and attestations, so they affect only a requirement that
 asks for them. For such a requirement, `add_stored_documents` adds them to the evidence, where they count like attestations.
-
-A *piece* is a single signature, attestation or document. A *gap* is a failed lookup. `Findings` has the pieces and gaps
-of a digest and of its platforms. `holder.subject` of a document is the digest of the image that the document describes.
 """
 
 from collections.abc import Sequence
@@ -21,7 +18,7 @@ from controller.base.structs import replace
 from controller.gate.decision.findings import (
     Findings,
     PlatformFindings,
-    RepositoryEvidence,
+    VerifiedEvidence,
     VerifiedPiece,
     authority_results,
 )
@@ -114,7 +111,7 @@ def _without_evidence(findings: Findings) -> Findings:
     return replace(findings, pieces=(), gaps=(), unreadable=())
 
 
-def _add_evidence(findings: Findings, evidence: RepositoryEvidence) -> Findings:
+def _add_evidence(findings: Findings, evidence: VerifiedEvidence) -> Findings:
     return replace(
         findings,
         pieces=(*findings.pieces, *evidence.pieces),
@@ -125,19 +122,20 @@ def _add_evidence(findings: Findings, evidence: RepositoryEvidence) -> Findings:
 
 def _documents_in(
     task: Task, rule: CompiledAttestation, findings: Findings, places: Sequence[DocumentPlace]
-) -> RepositoryEvidence:
+) -> VerifiedEvidence:
     """Return the documents in these places, from the image's repository and the policy's further repositories."""
     pieces: dict[str, VerifiedPiece] = {}
     gaps: list[Gap] = []
     unused_documents: list[UnusedDocument] = []
-    for source, evidence in findings.documents.items():
-        is_accepted_repository = source.is_image_repository or source.repository in task.policy.repositories
-        if source.place in places and is_accepted_repository:
-            pieces.update((piece.evidence.id, piece) for piece in evidence.pieces)
+    for location, evidence in findings.evidence.items():
+        if location.place in places and task.policy.accepts(location):
+            for piece in evidence.pieces:
+                if piece.evidence.defect is None or piece.may_be_trusted(task.policy.verifiers):
+                    pieces[piece.evidence.id] = piece
             gaps += evidence.gaps
             unused_documents += evidence.unused_documents
     documents = replace(findings, pieces=tuple(pieces.values()), gaps=tuple(gaps))
-    return RepositoryEvidence(
+    return VerifiedEvidence(
         documents.pieces, gaps=_relevant_gaps(task, rule, documents), unused_documents=tuple(unused_documents)
     )
 

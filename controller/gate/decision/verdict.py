@@ -2,10 +2,6 @@
 
 The strictest result decides. The order of the policies never matters.
 
-The pipeline calls one of four functions, depending on how far it got: `decide` with verified evidence, `unresolved` if the
-digest or manifest is unknown, `without_evidence` if no lookup was needed, and `invalid` if the name cannot be parsed. All
-return a `Report`. Their argument `unmatched` is the setting `unmatchedImages`.
-
 The result of a policy has an *effect* (ignore, audit, warn or deny), which the policy's mode limits. Example: policy A
 passes and policy B fails in mode Warn. The verdict is `Warn`. Only `revoked.digests` of a cluster policy denies in every
 mode, and despite TrustExceptions.
@@ -13,8 +9,7 @@ mode, and despite TrustExceptions.
 A policy *fails without evaluation* (`policies.failed`) if it is invalid, or if the workload's namespace could not be read.
 """
 
-import math
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import Code, Reason, Refused, Undecided
@@ -28,7 +23,6 @@ from controller.gate.decision.policy_results import evaluate_policy, evaluate_wi
 from controller.gate.decision.report import VERDICTS, ContainerImage, Depth, PolicyResult, Report, Verdict
 from controller.gate.decision.requirements import ALLOW_UNSIGNED
 from controller.gate.decision.revoked_digests import check_revoked, is_treated_as_revoked
-from controller.gate.decision.signature_conditions import next_change_by_age
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
@@ -42,136 +36,122 @@ _NEVER_CACHED: Final = 0.0
 """The value of `Report.cached_until` for a report that must not be reused."""
 
 
-def decide(
-    image: ContainerImage, reference: Reference, policies: MatchedPolicies, findings: Findings, unmatched: Unmatched
-) -> Report:
-    """Return the verdict on a digest from its verified evidence (`findings`)."""
-    # A signer that a cluster policy revokes is revoked for all policies, even if that policy only warns or is invalid.
-    # A namespaced policy revokes signers for other policies only if it is valid and enforces. Otherwise a policy in mode
-    # Warn could cause a denial, by revoking a signer that an enforcing policy needs.
-    revoked_by_cluster: frozenset[str] = frozenset()
-    revoked_by_namespace: frozenset[str] = frozenset()
-    for policy in policies.all:
-        if policy.is_cluster:
-            revoked_by_cluster |= policy.revoked.signers
-        elif policy.mode is Mode.ENFORCE and not policy.invalid_reason:
-            revoked_by_namespace |= policy.revoked.signers
+class Decision:
+    """Decides on one image: first the result of each policy, and then the report.
 
-    results = [
-        evaluate_policy(policy, findings, revoked_by_cluster | policy.revoked.signers, revoked_by_namespace)
-        for policy in policies.evaluated
-    ]
-    report = _build_report(image, reference, policies, unmatched, results, findings=findings)
-    if report.undecided:
-        return replace(report, cached_until=_NEVER_CACHED)
-    return replace(report, cached_until=min(findings.expires, next_change_by_age(policies.evaluated, findings)))
+    Args:
+        image: The image as the object names it.
+        reference: Its parsed name.
+        policies: The policies that match it.
+        unmatched: The setting `unmatchedImages`.
+    """
+
+    def __init__(self, image: ContainerImage, reference: Reference, policies: MatchedPolicies, unmatched: Unmatched) -> None:
+        self._image = image
+        self._reference = reference
+        self._policies = policies
+        self._unmatched = unmatched
+        self._failures = {policy.id: reason for policy, reason in policies.failed}
+        # A signer that a cluster policy revokes is revoked for all policies, even if that policy only warns or is invalid.
+        # A namespaced policy revokes signers for other policies only if it is valid and enforces. Otherwise a policy in mode
+        # Warn could cause a denial, by revoking a signer that an enforcing policy needs.
+        self._revoked_by_cluster: frozenset[str] = frozenset()
+        self._revoked_by_namespace: frozenset[str] = frozenset()
+        for policy in policies.all:
+            if policy.is_cluster:
+                self._revoked_by_cluster |= policy.revoked.signers
+            elif policy.mode is Mode.ENFORCE and not policy.invalid_reason:
+                self._revoked_by_namespace |= policy.revoked.signers
+
+    def of_policy(self, policy: CompiledPolicy, findings: Findings, platform_aliases: Sequence[Digest] = ()) -> PolicyResult:
+        """Return the result of a policy with its evidence. `platform_aliases` are further digests that it may revoke."""
+        result = None
+        if policy.revoked.digests:  # even a policy that fails without evaluation denies its revoked digests
+            image_digests = (findings.digest, *findings.aliases)
+            result = check_revoked(policy, image_digests, (*findings.child_digests, *platform_aliases))
+        if result is None and (reason := self._failures.get(policy.id)):
+            result = fail_policy(policy, reason, manifest_error=None)
+        if result is None:
+            revoked = self._revoked_by_cluster | policy.revoked.signers
+            result = evaluate_policy(policy, findings, revoked, self._revoked_by_namespace)
+        return self._complete(result, policy, findings.digest, findings, manifest_error=None)
+
+    def of_unread(self, policy: CompiledPolicy, digest: Digest | None, error: Refused | Undecided | None) -> PolicyResult:
+        """Return the result of a policy for an image with an unknown digest or manifest.
+
+        If the image does not exist or the registry's answer is invalid, the policy fails. If the registry does not answer,
+        it is undecided, and `onUnavailable` applies. `error` is None if no policy has needed a lookup.
+        """
+        result = check_revoked(policy, [digest] if digest else [])
+        if result is None:
+            if error is None or policy.id in self._failures:
+                result = fail_policy(policy, self._failures[policy.id], error)
+            else:
+                result = evaluate_without_digest(policy, error)
+        return self._complete(result, policy, digest, None, error)
+
+    def _complete(
+        self,
+        result: PolicyResult,
+        policy: CompiledPolicy,
+        digest: Digest | None,
+        findings: Findings | None,
+        manifest_error: Refused | Undecided | None,
+    ) -> PolicyResult:
+        result = _add_policy_details(result, policy, self._policies)
+        if not self._policies.exceptions:
+            return result
+        # TrustExceptions turn denials into warnings, but not for an image that might be revoked.
+        might_be_revoked = _might_be_revoked(policy, digest, findings, manifest_error)
+        return apply_exceptions(result, policy, self._policies.exceptions, might_be_revoked=might_be_revoked)
+
+    def unresolved(self, error: Refused | Undecided | None) -> Report:
+        """Return the report of an image whose name could not be resolved."""
+        digest = self._reference.digest
+        return self.report([self.of_unread(policy, digest, error) for policy in self._policies.all], digest, error)
+
+    def report(
+        self, results: Iterable[PolicyResult], digest: Digest | None, manifest_error: Refused | Undecided | None = None
+    ) -> Report:
+        """Combine the results of all policies. `manifest_error` has kept a policy from comparing its revoked digests."""
+        policies = self._policies
+        ordered = sorted(results, key=lambda result: (result.policy.kind, str(result.policy)))
+        effect = max([result.effect for result in ordered], default=Effect.IGNORE)
+        unmatched_reason = None
+        if not policies.is_covered:  # no cluster policy with requirements is known to match this image
+            unmatched_effect = _UNMATCHED_EFFECTS[self._unmatched]
+            unmatched_reason = _unmatched_reason(self._reference, policies, is_stricter=unmatched_effect > effect)
+            effect = max(effect, unmatched_effect)
+        # Without the manifest, not all digests of the image were compared with `revoked.digests`. An admission warns.
+        is_revocation_unchecked = manifest_error is not None and any(result.revokes for result in ordered)
+        return Report(
+            self._image,
+            VERDICTS[effect],
+            self._reference,
+            digest,
+            policies=tuple(ordered),
+            reason=unmatched_reason,
+            labels=policies.labels,
+            revocation_check_error=manifest_error.reason if manifest_error and is_revocation_unchecked else None,
+            tag_kept_by=policies.tag_kept_by,
+        )
 
 
 def unresolved(
     image: ContainerImage, reference: Reference, policies: MatchedPolicies, error: Refused | Undecided, unmatched: Unmatched
 ) -> Report:
-    """Return the verdict on an image with an unknown digest or manifest.
-
-    If the image does not exist or the registry's answer is invalid, the policies fail. If the registry does not answer, they
-    are undecided, and `onUnavailable` applies.
-    """
-    digests = [reference.digest] if reference.digest else []
-    results = []
-    for policy in policies.evaluated:
-        result = check_revoked(policy, digests)
-        if result is None:
-            result = evaluate_without_digest(policy, error)
-        results.append(result)
-    return _build_report(image, reference, policies, unmatched, results, manifest_error=error)
+    """Return the verdict on an image whose name could not be resolved."""
+    return Decision(image, reference, policies, unmatched).unresolved(error)
 
 
 def without_evidence(image: ContainerImage, reference: Reference, policies: MatchedPolicies, unmatched: Unmatched) -> Report:
     """Return the verdict on an image that no policy matches, or only policies that fail without evaluation."""
-    return _build_report(image, reference, policies, unmatched, evaluated_results=[])
+    return Decision(image, reference, policies, unmatched).unresolved(None)
 
 
 def invalid(image: ContainerImage, reason: Reason) -> Report:
     """Deny a text that is not an image reference: no node could run it, and no policy could match it."""
     return Report(image, Verdict.DENY, reason=reason)
-
-
-def _build_report(
-    image: ContainerImage,
-    reference: Reference,
-    policies: MatchedPolicies,
-    unmatched: Unmatched,
-    evaluated_results: Iterable[PolicyResult],
-    *,
-    findings: Findings | None = None,
-    manifest_error: Refused | Undecided | None = None,
-) -> Report:
-    """Combine the results of `policies.evaluated` with the results of `policies.failed`.
-
-    A lookup of the image has led either to `findings` or to `manifest_error`. Without a lookup, both are None.
-    """
-    digest = findings.digest if findings else reference.digest
-    results = list(evaluated_results)
-    if policies.failed:
-        results += _failed_policy_results(policies, digest, findings, manifest_error)
-
-    policies_by_id = {policy.id: policy for policy in policies.all}
-    final_results = []
-    effect = Effect.IGNORE
-    has_revoked_list = False  # whether a cluster policy has `revoked.digests`, whether or not they name this image
-    for result in results:
-        policy = policies_by_id[result.policy]
-        final_result = _add_policy_details(result, policy, policies)
-        if policies.exceptions:
-            # TrustExceptions turn denials into warnings, but not for an image that might be revoked.
-            might_be_revoked = _might_be_revoked(policy, digest, findings, manifest_error)
-            final_result = apply_exceptions(final_result, policy, policies.exceptions, might_be_revoked=might_be_revoked)
-        final_results.append(final_result)
-        effect = max(effect, final_result.effect)
-        if final_result.revokes:
-            has_revoked_list = True
-    final_results.sort(key=lambda result: (result.policy.kind, str(result.policy)))
-
-    unmatched_reason = None
-    if not policies.is_covered:  # no cluster policy with requirements is known to match this image
-        unmatched_effect = _UNMATCHED_EFFECTS[unmatched]
-        unmatched_reason = _unmatched_reason(reference, policies, is_stricter=unmatched_effect > effect)
-        effect = max(effect, unmatched_effect)
-
-    # Without the manifest, not all digests of the image were compared with `revoked.digests`. An admission warns about it.
-    revocation_check_error = None
-    if has_revoked_list and manifest_error is not None:
-        revocation_check_error = manifest_error.reason
-    return Report(
-        image,
-        VERDICTS[effect],
-        reference,
-        digest,
-        policies=tuple(final_results),
-        reason=unmatched_reason,
-        stale=findings.stale if findings else False,
-        cached_until=math.inf if findings else _NEVER_CACHED,
-        labels=policies.labels,
-        revocation_check_error=revocation_check_error,
-        tag_kept_by=policies.tag_kept_by,
-    )
-
-
-def _failed_policy_results(
-    policies: MatchedPolicies, digest: Digest | None, findings: Findings | None, manifest_error: Refused | Undecided | None
-) -> list[PolicyResult]:
-    """Return the results of the policies that fail without evaluation. Such a policy still denies its revoked digests."""
-    image_digests = [digest] if digest else []
-    platform_digests: tuple[Digest, ...] = ()
-    if findings:
-        image_digests += findings.aliases
-        platform_digests = findings.child_digests
-    results = []
-    for policy, reason in policies.failed:
-        result = check_revoked(policy, image_digests, platform_digests)
-        if result is None:
-            result = fail_policy(policy, reason, manifest_error)
-        results.append(result)
-    return results
 
 
 def _add_policy_details(result: PolicyResult, policy: CompiledPolicy, policies: MatchedPolicies) -> PolicyResult:

@@ -22,6 +22,9 @@ class BlockedImages:
     def __init__(self, entries: int) -> None:
         self._reasons: LRUCache[Hashable, Reason] = LRUCache(max(entries, 1))
 
+    def __len__(self) -> int:
+        return len(self._reasons)
+
     def add(self, source: Source, reference: Reference, block: Refused) -> None:
         """Remember that the registry has blocked the image."""
         self._reasons[_key(source, reference)] = block.reason

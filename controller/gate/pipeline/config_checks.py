@@ -8,7 +8,7 @@ Rules run after the evidence was fetched. Otherwise a slow rule could use up the
 """
 
 import asyncio
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import product
@@ -16,18 +16,14 @@ from itertools import product
 from controller.base.concurrency.budgets import Budget, Share
 from controller.base.concurrency.cache import LruCache, SharedLookups, gather
 from controller.base.concurrency.lookup import current_requesters
-from controller.base.errors import Code, Refused, Undecided
+from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits, Settings
-from controller.base.structs import replace
-from controller.gate.decision.findings import Findings
-from controller.gate.pipeline.layout import Layout
 from controller.gate.pipeline.lookups import Caller
-from controller.policy.compile.requirements import config_rules
 from controller.policy.predicates.image_config import ConfigResult, ConfigRules, ImageConfig
 
-_Results = dict[Digest, dict[str, ConfigResult | Refused | Undecided]]
-"""Results by the digest of the manifest, and by the fingerprint of the rules."""
+ConfigResults = dict[Digest, dict[str, ConfigResult | Undecided]]
+"""Results by the digest of the manifest and the fingerprint of the rules."""
 
 
 class ConfigChecks:
@@ -41,38 +37,22 @@ class ConfigChecks:
         self._cluster_thread = _RuleThread(settings.limits)
         self._namespaced_thread = _RuleThread(settings.limits)
 
-    async def add_to(self, findings: Findings, layout: Layout, caller: Caller) -> Findings:
-        """Return the findings of the image and of its platforms with their `config_results`.
-
-        `findings` is the verified evidence of the image. `layout` has its policies, and the task that fetches its
-        configurations. `caller` has the namespace and the deadline of the request.
-        """
-        if layout.configs is None:  # no policy has the requirement `config`
-            return findings
-        configs = await layout.configs
-        all_rules = [rules for policy in layout.policies.evaluated for rules in config_rules(policy.requirements)]
-        cluster_rules = [rules for rules in all_rules if not rules.is_namespaced]
-        namespaced_rules = [rules for rules in all_rules if rules.is_namespaced]
-        results: _Results = {manifest: {} for manifest in configs}
+    async def check(
+        self, all_rules: Iterable[ConfigRules], configs: Mapping[Digest, ImageConfig], image: Digest, caller: Caller
+    ) -> ConfigResults:
+        """Evaluate all rules for all configurations of an image. `configs` has them by the digests of their manifests."""
+        results: ConfigResults = {manifest: {} for manifest in configs}
 
         async def check_all(group: Sequence[ConfigRules]) -> None:
             for (manifest, config), rules in product(configs.items(), group):
-                if isinstance(config, ImageConfig):
-                    results[manifest][rules.fingerprint] = await self._check(rules, config, findings.digest, caller)
-                else:  # `config` is the error with which the fetch failed, and stands in for the result
-                    results[manifest][rules.fingerprint] = config
+                results[manifest][rules.fingerprint] = await self._check(rules, config, image, caller)
 
         # Each group has its own thread, so both run at the same time.
-        await gather([check_all(cluster_rules), check_all(namespaced_rules)])
-
-        # Give each platform of an index, and then the image itself, the results for its own manifest.
-        platforms = []
-        for platform in findings.platforms:
-            platform_findings = platform.findings
-            if isinstance(platform_findings, Findings):
-                platform_findings = replace(platform_findings, config_results=results.get(platform_findings.digest, {}))
-            platforms.append(replace(platform, findings=platform_findings))
-        return replace(findings, config_results=results.get(findings.digest, {}), platforms=tuple(platforms))
+        groups: dict[bool, list[ConfigRules]] = {}
+        for rules in all_rules:
+            groups.setdefault(rules.is_namespaced, []).append(rules)
+        await gather(map(check_all, groups.values()))
+        return results
 
     async def close(self) -> None:
         """Cancel all evaluations."""

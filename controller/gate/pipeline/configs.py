@@ -2,28 +2,22 @@
 
 A configuration is fetched only if a policy has this requirement. It is read from the repository that the workload names, by
 the digest in the manifest. The bytes of a digest never change, so the cache in memory has no time limit.
-
-A `Layout` holds the manifests that were read for an image, and the policies that match it. A `Caller` is the request that
-needs the image, with its registry client (`source`), namespace and deadline.
 """
 
 import asyncio
-import math
 from collections.abc import Callable, Hashable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from controller.base.concurrency.cache import LruCache, SharedLookups, gather
+from controller.base.concurrency.cache import LruCache, SharedLookups
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Reference, Repository
 from controller.base.model.source import Descriptor, Source
 from controller.base.settings import Settings
-from controller.base.structs import replace
-from controller.gate.pipeline.layout import Configs, Layout, reads_configs
 from controller.gate.pipeline.lookups import AcceptedAnswers, Caller, SharedCache, registry_lookups
 from controller.gate.pipeline.resolved import Resolved
 from controller.policy.predicates.image_config import ImageConfig
@@ -50,38 +44,13 @@ class ImageConfigs:
         self._renewals: SharedLookups[Hashable, None] = registry_lookups(settings.limits)
         self._parser = ThreadPoolExecutor(1, thread_name_prefix="configs")
 
-    def start_fetching(self, layout: Layout, caller: Caller) -> Layout:
-        """Start to fetch the configurations if a policy needs them, and return the layout with that task in `configs`.
-
-        The task runs while the caller fetches the evidence (signatures and attestations). It ends by the caller's deadline.
-        """
-        if not reads_configs(layout.policies) or layout.error:
-            return layout
-        return replace(layout, configs=asyncio.create_task(self._get_all_configs(layout, caller)))
-
-    def report_expires(self, layout: Layout, *, passed: bool) -> float:
-        """Return until when a report may be cached (POSIX seconds), as far as configurations are concerned.
-
-        A report may have failed for a missing configuration, which can still be pushed. So a report that depends on
-        configurations expires like a report that depends on evidence: `refusal_ttl` after a failure, else `evidence_ttl`.
-        """
-        if not reads_configs(layout.policies):
-            return math.inf
-        cache = self._settings.cache
-        return self._clock() + (cache.evidence_ttl if passed else cache.refusal_ttl)
-
-    async def keep_stored(self, layout: Layout, caller: Caller) -> None:
+    async def keep_stored(self, caller: Caller, reference: Reference) -> None:
         """Request the manifest again from time to time, so that the configuration stays available for registry outages.
 
         The operator stores the answers of registries, to use them during an outage (`outage.py`). It drops a stored
         configuration unless the registry has recently answered a request about the image. But manifests and configurations
         are cached in memory without a time limit, so they cause no further requests.
-
-        If a policy needs evidence, this method does nothing: evidence is requested again regularly, and that is enough.
         """
-        if layout.configs is None or any(policy.evidence_kinds for policy in layout.policies.evaluated):
-            return
-        reference = Reference(layout.reference.repository, digest=layout.manifest.digest)
         key, now = (caller.source.scope, reference), self._clock()
         renewed = self._last_renewals.get(key)
         if renewed and renewed.is_fresh(now, self._settings.cache.max_stale / _RENEWALS_PER_MAX_STALE):
@@ -101,17 +70,7 @@ class ImageConfigs:
         await self._renewals.close()
         self._parser.shutdown(wait=False, cancel_futures=True)
 
-    async def _get_all_configs(self, layout: Layout, caller: Caller) -> Configs:
-        if layout.manifest.is_index:
-            manifests = [platform.manifest for platform in layout.platforms if isinstance(platform.manifest, Resolved)]
-        else:
-            manifests = [layout.manifest]
-        configs = await gather(self._get_config(caller, layout.reference.repository, manifest) for manifest in manifests)
-        return {manifest.digest: config for manifest, config in zip(manifests, configs, strict=True)}
-
-    async def _get_config(
-        self, caller: Caller, repository: Repository, manifest: Resolved
-    ) -> ImageConfig | Refused | Undecided:
+    async def get(self, caller: Caller, repository: Repository, manifest: Resolved) -> ImageConfig | Refused | Undecided:
         """Return the configuration that a manifest names, from the cache if possible. An error is returned, not raised."""
         if manifest.config is None:
             return Refused(Code.MALFORMED, "the manifest names no configuration", found=str(manifest.digest))

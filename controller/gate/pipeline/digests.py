@@ -18,7 +18,7 @@ from contextlib import suppress
 from functools import partial
 
 from controller.base.concurrency.cache import LruCache, SharedLookups
-from controller.base.errors import UNAVAILABLE, Code, Refused, Undecided
+from controller.base.errors import Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Source
@@ -29,7 +29,7 @@ from controller.gate.pipeline.blocked_images import BlockedImages
 from controller.gate.pipeline.lookups import AcceptedAnswers, Caller, CountCacheLookup, SharedCache, registry_lookups
 from controller.gate.pipeline.resolved import PlatformManifest, Resolved
 from controller.registry.blocks import is_block
-from controller.registry.manifests import over_limit, unsupported_digest
+from controller.registry.manifests import unsupported_digest
 from controller.registry.nested_indexes import nested_indexes
 
 
@@ -55,25 +55,24 @@ class DigestResolver:
         """Resolve every tag anew when it is needed next."""
         self._expired_at = self._clock()
 
-    async def resolve(self, caller: Caller, reference: Reference, *, allow_stale: bool, will_be_pinned: bool) -> Resolved:
+    async def resolve(self, caller: Caller, reference: Reference, *, will_be_pinned: bool) -> Resolved:
         """Return the digest in `reference`, or the digest that its tag names.
 
         An announced digest is accepted only for an image that `will_be_pinned` to it.
-
-        While the registry is unavailable, the last known digest of the tag is used for up to `cache.maxStale`, but only with
-        `allow_stale` and if Pods are pinned to digests (setting `mutate`).
 
         Raises:
             Refused: The image does not exist, the registry blocks it, or the registry's answer is invalid.
             Undecided: No answer in time.
         """
-        lookup = self._resolve(caller, reference, allow_stale=allow_stale, will_be_pinned=will_be_pinned)
+        lookup = self._resolve(caller, reference, will_be_pinned=will_be_pinned)
         resolved = await self._await_or_raise_block(caller, reference, lookup)
-        by_digest = Reference(reference.repository, digest=resolved.digest)
-        if self._blocked.find(caller.source, by_digest):
-            # This digest was blocked earlier. Ask for it again: that raises if it is still blocked, or forgets the block.
-            await self.manifest(caller, by_digest)
+        await self.check_block(caller, reference.repository, resolved.digest)
         return resolved
+
+    async def check_block(self, caller: Caller, repository: Repository, digest: Digest) -> None:
+        """Ask for a digest again if it was blocked earlier. That raises if it is still blocked, or forgets the block."""
+        if self._is_blocked(caller.source, repository, digest):
+            await self.manifest(caller, Reference(repository, digest=digest))
 
     async def _await_or_raise_block(self, caller: Caller, reference: Reference, lookup: Awaitable[Resolved]) -> Resolved:
         """Return the result of a lookup. If the registry does not answer and has blocked the image earlier, raise that."""
@@ -84,33 +83,17 @@ class DigestResolver:
                 raise block from None
             raise error from None
 
-    async def _resolve(self, caller: Caller, reference: Reference, *, allow_stale: bool, will_be_pinned: bool) -> Resolved:
-        """Return the cached digest, or ask the registry. If that is unavailable, fall back to an outdated cache entry."""
+    async def _resolve(self, caller: Caller, reference: Reference, *, will_be_pinned: bool) -> Resolved:
+        """Return the cached digest, or ask the registry."""
         if cached := self.find_cached(caller.source, reference, will_be_pinned=will_be_pinned):
             return cached
         key = _tag_key(caller.source, reference)
-        outdated = self._tags.get(key)
         self._count("tag", "miss")
-        try:
-            lookup = partial(self._fetch_into_cache, caller, reference, self._tags, key, digest_suffices=will_be_pinned)
-            registry = reference.repository.registry
-            return await self._lookups.join(
-                (key, will_be_pinned), lookup, caller.deadline, registry=registry, namespace=caller.namespace
-            )
-        except Undecided as error:
-            # The outdated entry replaces the answer only if it passes three checks. Otherwise the error stands.
-            # 1. It exists, and would have been good enough as a fresh entry.
-            if outdated is None or not _is_sufficient(outdated.value, will_be_pinned=will_be_pinned):
-                raise
-            # 2. It is still cached. `_forget_image` removes it if the tag was deleted or blocked during the lookup.
-            if self._tags.get(key) is None:
-                raise
-            # 3. Stale digests are allowed, the error is an outage, and the entry is at most `cache.maxStale` old.
-            may_use_stale = allow_stale and self._settings.mutate and error.reason.code in UNAVAILABLE
-            if not may_use_stale or not outdated.is_fresh(self._clock(), self._settings.cache.max_stale):
-                raise
-            self._count("tag", "stale")
-            return replace(outdated.value, stale=True)
+        lookup = partial(self._fetch_into_cache, caller, reference, self._tags, key, digest_suffices=will_be_pinned)
+        registry = reference.repository.registry
+        return await self._lookups.join(
+            (key, will_be_pinned), lookup, caller.deadline, registry=registry, namespace=caller.namespace
+        )
 
     async def resolve_now(self, caller: Caller, reference: Reference) -> Resolved:
         """Return the digest of the manifest that the tag names at this moment. No cache is read.
@@ -145,6 +128,28 @@ class DigestResolver:
             return None
         self._count("tag", "hit")
         return entry.value
+
+    def find_earlier(self, source: Source, reference: Reference, *, will_be_pinned: bool) -> Resolved | None:
+        """Return the last known digest of a tag for an outage; None if it is older than `cache.maxStale`."""
+        entry = self._tags.get(_tag_key(source, reference))
+        if entry is None or not entry.is_fresh(self._clock(), self._settings.cache.max_stale):
+            return None
+        if not _is_sufficient(entry.value, will_be_pinned=will_be_pinned):
+            return None
+        return entry.value
+
+    def _is_blocked(self, source: Source, repository: Repository, digest: Digest) -> bool:
+        """Whether the registry's last answer about a digest was a block."""
+        return bool(self._blocked) and self._blocked.find(source, Reference(repository, digest=digest)) is not None
+
+    def still_names(self, source: Source, reference: Reference, digest: Digest) -> bool:
+        """Whether this process has seen neither that the tag has moved or is deleted, nor that the image is blocked."""
+        if self._is_blocked(source, reference.repository, digest):
+            return False
+        if reference.digest:
+            return True
+        entry = self._tags.get(_tag_key(source, reference))
+        return entry is not None and entry.value.digest == digest
 
     def tag_expires(self, source: Source, reference: Reference, digest: Digest, *, in_pod: bool) -> float:
         """Return until when `reference` is known to name `digest` (POSIX seconds); 0 if the tag has moved since.
@@ -199,36 +204,27 @@ class DigestResolver:
 
         Only the manifest itself shows whether it is an artifact. The media type that the index states for it is not trusted.
         """
-        limit = self._settings.limits.platforms_per_index
-        if len(index.platforms) > limit:
-            error = over_limit("the index", "limits.platformsPerIndex", limit, len(index.platforms))
-            return (PlatformManifest("index", error),)
+        readable, refused = index.platforms_to_read(self._settings.limits)
+        manifests = await asyncio.gather(
+            *(self.platform(caller, repository, digest, is_volume=is_volume) for _, digest in readable)
+        )
+        pairs = zip(readable, manifests, strict=True)
+        return (*(PlatformManifest(name, each, digest) for (name, digest), each in pairs if each is not None), *refused)
 
-        lookups = [
-            self._read_platform(caller, repository, name, digest, is_volume=is_volume) for name, digest in index.platforms
-        ]
-        platforms = [platform for platform in await asyncio.gather(*lookups) if platform is not None]
-        if index.unsupported:
-            # A child with an unsupported digest algorithm is reported as a failed platform. The first such child is enough.
-            child = index.unsupported[0]
-            platforms.append(PlatformManifest(name=child, manifest=unsupported_digest(child)))
-        return tuple(platforms)
-
-    async def _read_platform(
-        self, caller: Caller, repository: Repository, name: str, digest: Digest, *, is_volume: bool
-    ) -> PlatformManifest | None:
-        """Return a platform with its manifest or error; None for an artifact, which no node can start."""
+    async def platform(
+        self, caller: Caller, repository: Repository, digest: Digest, *, is_volume: bool
+    ) -> Resolved | Refused | Undecided | None:
+        """Return the manifest of a platform or the error; None for an artifact, which no node can start."""
         reference = Reference(repository, digest=digest)
         try:
             manifest = await self.manifest(caller, reference)
             if not is_volume and await self._is_artifact(caller, repository, manifest):
                 return None
         except (Refused, Undecided) as error:
-            return PlatformManifest(name, error, digest)
+            return error
         if manifest.is_index:
-            ambiguous = Refused(Code.AMBIGUOUS, "the index lists an index as an image", found=str(digest))
-            return PlatformManifest(name, ambiguous, digest)
-        return PlatformManifest(name, manifest, digest)
+            return Refused(Code.AMBIGUOUS, "the index lists an index as an image", found=str(digest))
+        return manifest
 
     async def _is_artifact(self, caller: Caller, repository: Repository, manifest: Resolved) -> bool:
         """Whether this manifest is an artifact, such as an SBOM, which no runtime would start.

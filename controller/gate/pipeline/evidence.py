@@ -1,289 +1,440 @@
-"""Fetch the signatures and attestations that are stored for a digest. Nothing is verified here.
+"""Ask sources for their evidence, and put the answers into the store. Nothing is decided here.
 
-Evidence comes from this process's cache (`evidence_cache.py`), from the cache that replicas share, or from the registry.
-
-- A *location* is a digest, a repository that may store its evidence, and the kinds of evidence to fetch.
-- A *listing* is an answer of the registry that names evidence, such as the referrers of a digest.
-- Evidence from the shared cache has `shared_at`: the time at which another replica asked the registry.
-- A *gap* is a failed lookup. Evidence is *settled* if the next lookup would give the same evidence and gaps.
-- Signatures are stored in two *places*: under the `.sig` tag, and among the referrers. A *hint* names the place that a
-  repository usually uses. Evidence is *partial* if only that place was asked.
-- A *signature repository* is a repository from a policy's `signatureRepositories`, as opposed to the image's repository.
+The sources of a digest in one repository are asked in one lookup, which all requests for them share. Each source finishes by
+itself, so one that hangs keeps no answer from a requirement that does not need it (law 1).
 """
 
 import asyncio
 import math
-import time
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
+from msgspec import Struct
+
 from controller.base.concurrency.budgets import Budget
 from controller.base.concurrency.cache import SharedLookups, gather
-from controller.base.errors import Undecided
-from controller.base.model.attachments import Gap, ListingEntryId
-from controller.base.model.reference import Digest
+from controller.base.concurrency.lookup import current_lookup
+from controller.base.errors import Code, Reason
+from controller.base.model.attachments import Gap, UnreadEntry
+from controller.base.model.document_places import DocumentPlace
+from controller.base.model.evidence import Evidence
+from controller.base.model.locations import KIND_AT, REFERRERS, Listed, Location, OnListing
+from controller.base.model.reference import Reference
 from controller.base.model.source import Source
+from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Settings
-from controller.base.structs import replace
-from controller.gate.pipeline.evidence_cache import EvidenceCache
+from controller.base.structs import replace, shared
+from controller.gate.decision.findings import VerificationResult
+from controller.gate.pipeline.answers import Answer, Origin, Reading
 from controller.gate.pipeline.evidence_parser import EvidenceParser
-from controller.gate.pipeline.fetched import FetchedEvidence, Location
+from controller.gate.pipeline.fetched import FetchedEvidence
 from controller.gate.pipeline.lookups import (
     AcceptedAnswers,
     Caller,
-    CountCacheLookup,
-    ObserveStep,
     SharedCache,
     registry_and_namespace_share,
     registry_lookups,
 )
-from controller.gate.pipeline.place_hints import PlaceHints
-from controller.registry.discovery import Search, discover
-from controller.registry.first_place import FirstPlace, discover_signatures
-from controller.registry.stored_documents import DocumentSearch
+from controller.gate.pipeline.store import EvidenceStore, note_contents
+from controller.gate.pipeline.verification import Verification
+from controller.registry.discovery import Search
+from controller.registry.reading_order import TYPE_HINTS
+from controller.registry.replay.shared_answers import ReplayedSource
+from controller.registry.rounds import fetch_round
+from controller.registry.stored_documents import DocumentQuery, DocumentSearch
+from controller.registry.tasks import run_concurrently
 
-_FIRST_PLACE_TIME_SHARE: Final = 1 / 10
-"""If the hinted place of signatures has not answered after this fraction of the time, the second place is asked, too."""
+_MAX_ANNOTATION_CHARACTERS: Final = 200
+_CANCELLED: Final = Reason(Code.DEADLINE, "the lookup was cancelled")
+
+Locations = tuple[Location, ...]
+Answers = dict[Location, Answer]
 
 
-class EvidenceStore:
-    """Fetches, parses and caches evidence.
+class _LookupKey(Struct, frozen=True):
+    """Identifies a lookup. `changes` is the result of `EvidenceStore.changes` before it."""
+
+    scope: str
+    locations: Locations
+    accepts_shared: bool
+    changes: int
+
+
+class Round(Struct, frozen=True):
+    """The result of a further round.
 
     Attributes:
-        cache: The evidence that was fetched.
-        parser: Turns the answers of registries into evidence.
+        answers: The answers by source and by `UnreadEntry.id`. Their pieces have no payloads, because an image may have
+            hundreds of entries.
+        results: The results of the verification, by the ID of the piece and the fingerprint of the authority.
+    """
+
+    answers: Mapping[Location, Mapping[str, Answer]]
+    results: Mapping[str, Mapping[str, VerificationResult]]
+
+
+class EvidenceLookups:
+    """Starts lookups of evidence, within the limits of the process.
+
+    Attributes:
         payload_bytes: Limits the bytes that all lookups together are downloading.
+        running: The lookups that are asking a source, by the scope of their logins and the source.
     """
 
     def __init__(
         self,
         settings: Settings,
         clock: Callable[[], float],
-        count: CountCacheLookup,
-        observe: ObserveStep,
-        shared: SharedCache | None = None,
+        store: EvidenceStore,
+        verification: Verification,
+        shared_cache: SharedCache | None,
     ) -> None:
-        self._shared = shared
-        self._settings = settings
-        self._clock = clock
-        self._count = count
-        self._observe = observe
+        self.settings = settings
+        self.clock = clock
+        self.store = store
+        self.shared_cache = shared_cache
+        self._verification = verification
         limits = settings.limits
-        self._lookups: SharedLookups[Hashable, FetchedEvidence] = registry_lookups(limits)
-        self.cache = EvidenceCache(settings.cache, clock)
         self.parser = EvidenceParser(limits)
+        self._first_rounds: SharedLookups[Hashable, Answers] = registry_lookups(limits)
+        self.running: dict[tuple[str, Location], Lookup] = {}
+        self._further_rounds: SharedLookups[Hashable, Round] = registry_lookups(limits)
         registry_share, namespace_share = registry_and_namespace_share(
             limits.payload_bytes_in_flight, limits, minimum=limits.evidence_bytes_per_image
         )
         self.payload_bytes = Budget(limits.payload_bytes_in_flight, "payload bytes", registry_share, namespace_share)
 
-    async def fetch(
+    async def first_round(
+        self, caller: Caller, locations: Locations, joined: dict[Location, "Lookup"], *, accepts_shared: bool
+    ) -> None:
+        """Ask the sources of a digest in one repository, or join the lookups that are asking them.
+
+        `joined` receives the lookup of each source at once. The answers are in these lookups.
+
+        Raises:
+            Undecided: Not all sources have answered by the deadline.
+        """
+        scope, first = caller.source.scope, locations[0]
+        changes = self.store.changes(scope, first)
+        for location in locations:
+            running = self.running.get((scope, location))
+            # A lookup that began before a change was seen may still bring the earlier state.
+            if running and running.key.changes == changes and (accepts_shared or not running.key.accepts_shared):
+                joined[location] = running
+        if rest := tuple([location for location in locations if location not in joined]):
+            key = _LookupKey(scope, rest, accepts_shared, changes)
+            queued = self._first_rounds.find(key)
+            joined.update(dict.fromkeys(rest, queued if isinstance(queued, Lookup) else Lookup(self, caller, key)))
+
+        async def join(lookup: Lookup) -> None:
+            if not lookup.is_finished:  # the assignment matters only if an equal lookup has started meanwhile
+                lookup.answers = await self._first_rounds.join(
+                    lookup.key, lookup, caller.deadline, registry=first.repository.registry, namespace=caller.namespace
+                )
+
+        await gather(map(join, dict.fromkeys(joined.values())))
+
+    async def stored_first_round(self, caller: Caller, source: ReplayedSource, locations: Locations) -> Answers:
+        """Return the answers that the operator has stored for sources that share a listing; none if they are outdated.
+
+        Raises:
+            Undecided: They were not read by the deadline.
+        """
+
+        async def read() -> Answers:
+            listings: list[Listed] = []
+            evidence = await self.read_first_round(source, locations, listings.append)
+            if source.is_outdated:
+                return {}
+            return self.repeated(caller.source.scope, locations, evidence, listings, Origin.OPERATOR, source.answered_at)
+
+        registry = locations[0].repository.registry
+        key = (source.scope, locations)
+        return await self._first_rounds.join(key, read, caller.deadline, registry=registry, namespace=caller.namespace)
+
+    async def read_first_round(
+        self, source: Source, locations: Locations, on_listing: OnListing, on_search: Callable[[Search], None] | None = None
+    ) -> FetchedEvidence:
+        """Read and parse the newest evidence of sources that share a listing."""
+        location, limits = locations[0], self.settings.limits
+        if isinstance(location.place, DocumentPlace):
+            documents = DocumentSearch(source, _query(location, location.place), limits, self.payload_bytes, on_listing)
+            return await self.parser.parse_documents(await documents.first_round())
+        kinds = shared(frozenset([KIND_AT[each.place] for each in locations]))
+        search = Search(source, location.digest, kinds, limits, self.payload_bytes, on_listing)
+        if on_search:
+            on_search(search)
+        with current_lookup(limits.lookup_timeout) as lookup:
+            lookup.image_repository = location.image_repository
+            discovery = await search.read_place(location.repository, location.place)
+        (evidence,) = await self.parser.parse_attachments(source, location.repository, _image(location), [discovery])
+        return evidence
+
+    def repeated(
+        self,
+        scope: str,
+        locations: Locations,
+        evidence: FetchedEvidence,
+        listings: Sequence[Listed],
+        origin: Origin,
+        since: float,
+    ) -> Answers:
+        """Return the answers for evidence that another process has received at `since`."""
+        readings = tuple(self.store.note_repeated_listing(scope, listed, since) for listed in listings)
+        return _answers(locations, Answer(evidence, origin, since, readings))
+
+    async def further_round(
         self,
         caller: Caller,
-        locations: Sequence[Location],
-        *,
-        refresh: bool = False,
-        accepts_shared: bool = True,
-        hints: PlaceHints | None = None,
-    ) -> dict[Location, FetchedEvidence]:
-        """Return the evidence by location. A failed lookup is a gap and not an error.
+        first_answers: Mapping[Location, Answer],
+        entries: Sequence[UnreadEntry],
+        authorities: Sequence[EvidenceVerifier],
+        stored_source: ReplayedSource | None = None,
+    ) -> Round:
+        """Fetch and verify unread entries, for sources that share a listing. `first_answers` have listed them.
 
-        Args:
-            caller: The request.
-            locations: Their order is kept, because evidence is verified in this order until the deadline. Slow evidence in a
-                signature repository must not delay the evidence in the image's repository.
-            refresh: Whether to discard the cached evidence first.
-            accepts_shared: Whether the answers that another replica has received will do.
-            hints: With hints, the evidence may be partial.
+        The round continues after the caller's deadline, so every attempt makes progress.
+
+        Raises:
+            Undecided: The round has not finished by the deadline.
         """
-        started = time.perf_counter()
-        now = asyncio.get_running_loop().time()
+        locations = tuple(first_answers)
+        scope = (stored_source or caller.source).scope
+        key = (scope, locations, tuple(entry.id for entry in entries), frozenset(each.fingerprint for each in authorities))
+        read = partial(self._further_round, caller, first_answers, entries, authorities, stored_source)
+        registry = locations[0].repository.registry
+        return await self._further_rounds.join(key, read, caller.deadline, registry=registry, namespace=caller.namespace)
 
-        # Take evidence from the cache where possible.
-        evidence: dict[Location, FetchedEvidence] = {}
-        missing: list[Location] = []
-        partly_cached: list[Location] = []
-        for location in locations:
-            if refresh:
-                self.cache.forget(caller.source, location)
-            cached = self.cache.get_fresh(caller.source, location)
-            if cached and cached.is_partial and hints is None:  # a caller without hints needs both places
-                missing.append(location)
-                partly_cached.append(location)
-            elif cached and (accepts_shared or cached.shared_at is None):
-                evidence[location] = cached
-            elif location.evidence_kinds:  # a location without kinds needs no lookup, and is left out of the result
-                missing.append(location)
-            # `refresh=True` and `accepts_shared=False` both repeat an earlier `fetch`, which the metric has already counted.
-            if accepts_shared and not refresh:
-                self._count("evidence", "hit" if location in evidence else "miss")
+    async def _further_round(
+        self,
+        caller: Caller,
+        first_answers: Mapping[Location, Answer],
+        entries: Sequence[UnreadEntry],
+        authorities: Sequence[EvidenceVerifier],
+        stored_source: ReplayedSource | None,
+    ) -> Round:
+        locations, scope = tuple(first_answers), caller.source.scope
+        verifying_caller = caller._replace(deadline=asyncio.get_running_loop().time() + self.settings.limits.lookup_timeout)
+        fetched = await self._fetch_entries(caller, first_answers, entries, stored_source)
+        first_readings = [reading for answer in first_answers.values() for reading in answer.readings]
+        for answer in fetched.values():
+            note_contents(answer.evidence, answer.origin, first_readings)
 
-        # Look up the remaining locations, all at the same time.
-        lookups = [self._join_lookup(caller, location, now, hints, accepts_shared=accepts_shared) for location in missing]
-        evidence.update(zip(missing, await gather(lookups), strict=True))
-        for location in partly_cached:
-            evidence[location] = self._with_cached_if_failed(caller.source, location, evidence[location])
+        answers: dict[Location, dict[str, Answer]] = {location: {} for location in locations}
+        results: dict[str, Mapping[str, VerificationResult]] = {}
+        for entry_id, answer in fetched.items():
+            for piece in answer.evidence.pieces:
+                results[piece.id] = await self._verification.verify_piece(
+                    piece, locations[0].digest, authorities, verifying_caller
+                )
+            pieces = tuple(map(_shrink, answer.evidence.pieces))
+            shrunk = replace(answer.evidence, pieces=pieces, ids_without_payload=frozenset(piece.id for piece in pieces))
+            for location, part in _answers(locations, replace(answer, evidence=shrunk)).items():
+                answers[location][entry_id] = part
+        if stored_source is None:
+            for location in locations:
+                self.store.put_older_entries(scope, location, answers[location])
+        return Round(answers, results)
 
-        if evidence:
-            self._observe("evidence", time.perf_counter() - started)
-        return {location: evidence[location] for location in locations if location in evidence}
+    async def _fetch_entries(
+        self,
+        caller: Caller,
+        first_answers: Mapping[Location, Answer],
+        entries: Sequence[UnreadEntry],
+        stored_source: ReplayedSource | None,
+    ) -> dict[str, Answer]:
+        """Return the answers by the ID of their entry: from `stored_source`, from another replica, or from the registry."""
+        locations, scope = tuple(first_answers), caller.source.scope
+        origin, since, ticket = Origin.REGISTRY, self.clock(), self.store.ticket()
+        readings: list[Reading] = []
+        repeated_listings: list[Listed] = []
 
-    async def _join_lookup(
-        self, caller: Caller, location: Location, now: float, hints: PlaceHints | None, *, accepts_shared: bool
-    ) -> FetchedEvidence:
-        """Start the lookup of a location, or wait for an equal lookup that is running. `now` is in event loop time."""
-        if location.is_signature_repository:
-            # A signature repository gets only a part of the time, so that it cannot delay the policies that do not name it.
-            seconds = (caller.deadline - now) * self._settings.limits.further_share
-            caller = caller._replace(deadline=now + seconds)
+        def note_listing(listed: Listed) -> None:
+            readings.append(self.store.note_listing(scope, listed, ticket))
 
-        # A hint is not used if the cache has the evidence of both places, because partial evidence must not replace that.
-        hinted_place = None
-        if hints and not self.cache.has_complete(caller.source, location):
-            hinted_place = hints.first_place(location)
-        first_place = None
-        if hinted_place:
-            first_place = FirstPlace(hinted_place, (caller.deadline - now) * _FIRST_PLACE_TIME_SHARE)
-
-        key = (caller.source.scope, location, accepts_shared, hinted_place)
-        lookup = partial(self._look_up, caller, location, first_place, accepts_shared=accepts_shared)
-        registry = location.repository.registry
-        try:
-            return await self._lookups.join(key, lookup, caller.deadline, registry=registry, namespace=caller.namespace)
-        except Undecided as error:
-            return FetchedEvidence(gaps=(Gap(str(location.repository), error.reason, is_final=False),))
-
-    async def _look_up(
-        self, caller: Caller, location: Location, first_place: FirstPlace | None, *, accepts_shared: bool
-    ) -> FetchedEvidence:
-        """Look up a location, through the shared cache if configured, and cache the result."""
-        source = caller.source
-        fetched_at = self._clock()
-        cached_at = self.cache.fetched_at(source, location)
-        if self._shared is None:
-            fetched = await self._discover(location, first_place, cached_at, source)
+        ask = partial(self._read_entries, locations, entries, note_listing)
+        repeat = partial(self._read_entries, locations, entries, repeated_listings.append)
+        if stored_source:
+            evidence_by_entry = await repeat(stored_source)
+            origin, since = Origin.OPERATOR, stored_source.answered_at
+            if stored_source.is_outdated:
+                return {}
+        elif self.shared_cache is None:
+            evidence_by_entry = await ask(caller.source)
         else:
-            accepted_answers = self._accepted_answers(source, location, accepts_shared=accepts_shared)
-            discover_in_source = partial(self._discover, location, first_place, cached_at)
-            fetched, shared_at = await self._shared.run(caller, accepted_answers, discover_in_source)
+            # A report lasts as long as the first round. An older answer of another replica would expire before it.
+            name = ("round", *_shared_name(locations), *(entry.id for entry in entries))
+            accepted = AcceptedAnswers(name, self.settings.cache.evidence_ttl, first_answers[locations[0]].since)
+            evidence_by_entry, shared_at = await self.shared_cache.run(caller, accepted, ask, repeat)
             if shared_at is not None:
-                fetched = replace(fetched, shared_at=shared_at)
-                fetched_at = shared_at
-            cached = self.cache.get(source, location)
-            # Shared answers may be older than the cached evidence, which was fetched at `since`. Then keep the cached
-            # evidence, unless `since` is in the future because the clock was set back.
-            if cached and fetched_at < cached.since <= self._clock():
-                return fetched
-        self.cache.store(source, location, fetched, fetched_at)
-        return fetched
+                origin, since = Origin.SHARED_CACHE, shared_at
+        if origin is not Origin.REGISTRY:
+            readings = [self.store.note_repeated_listing(scope, listed, since) for listed in repeated_listings]
+        return {entry_id: Answer(each, origin, since, tuple(readings)) for entry_id, each in evidence_by_entry.items()}
 
-    def _accepted_answers(self, source: Source, location: Location, *, accepts_shared: bool) -> AcceptedAnswers:
-        """Accept no answer of another replica from before the cached evidence, or from before `cache.expire`."""
-        cached = self.cache.get(source, location)
-        if accepts_shared:
-            cached_at = cached.since if cached else 0.0
-            not_before = max(cached_at, self.cache.last_forced_expiry(location))
-        else:
-            not_before = math.inf
-        return AcceptedAnswers(("evidence", *location.shared_cache_name), self._settings.cache.evidence_ttl, not_before)
-
-    async def _discover(
-        self, location: Location, first_place: FirstPlace | None, cached_at: float, source: Source
-    ) -> FetchedEvidence:
-        """Ask the registry, and parse its answers. `cached_at` dates the evidence cached when the lookup began."""
-        limits, budget = self._settings.limits, self.payload_bytes
-        repository, image_repository = location.repository, location.image_repository
-        digest, evidence_kinds = location.digest, location.evidence_kinds
-        listed_digests: set[Digest] = set()
-
-        # A caller may time out during this lookup, and fall back on the cached evidence. So two callbacks update that
-        # evidence as soon as a listing arrives. `on_listed` notes the entries that are new in the listing. `on_listing`
-        # notes the entries that have disappeared from it, unless the cached evidence was replaced after `cached_at`.
-        def on_listed(digests: frozenset[Digest]) -> None:
-            listed_digests.update(digests)
-            self.cache.note_listed_digests(source, location, digests)
-
-        def on_listing(listing: str, present: Iterable[ListingEntryId]) -> None:
-            self.cache.note_listing(source, location, listing, present, if_fetched_at=cached_at)
-
-        # The search with a hint returns None if it could not fetch a signature. The full search then follows.
-        hinted = None
-        if first_place:
-            search = Search(source, digest, evidence_kinds, limits, budget, on_listed, on_listing)
-            hinted = await discover_signatures(search, repository, image_repository, first_place, limits.lookup_timeout)
-        if hinted:
-            discovery = hinted.discovery
-        elif query := location.query:  # only for a policy's `storedAs`: a plain SBOM or scan in a signed manifest or index
-            discovery = await DocumentSearch(source, query, limits, budget, on_listed, on_listing).first_round()
-        else:
-            discovery = await discover(
-                source,
-                (repository,),
-                digest,
-                evidence_kinds,
-                limits,
-                budget,
-                image_repository,
-                on_listed,
-                on_listing=on_listing,
-            )
-
-        (fetched,) = await self.parser.parse(source, location, [discovery])
-        if listed_digests:  # otherwise keep the empty default sets, which all cached evidence shares to save memory
-            fetched = fetched.with_listed_digests(listed_digests)
-        if hinted and hinted.is_partial:
-            return replace(fetched, is_partial=True)
-        return fetched
-
-    def _with_cached_if_failed(self, source: Source, location: Location, fetched: FetchedEvidence) -> FetchedEvidence:
-        """If the search in both places has failed, add the cached signatures of the hinted place."""
-        if fetched.is_settled:
-            return fetched
-        cached = self.cache.get(source, location)
-        if cached is None:
-            return fetched
-        return fetched.with_earlier(cached.value.without_removed_entries())
-
-    async def refetch_shared(
-        self, caller: Caller, evidence: Mapping[Location, FetchedEvidence], started: float
-    ) -> dict[Location, FetchedEvidence]:
-        """Ask the registries for the evidence that came from the shared cache, because the image has failed with it.
-
-        `started` is the start of the image's evaluation, in event loop time.
-
-        Returns:
-            The evidence to use instead. A location is left out if its shared evidence remains valid.
-        """
-        shared_at = {location: fetched.shared_at for location, fetched in evidence.items() if fetched.shared_at is not None}
-        if not shared_at:
-            return {}
-        is_late = caller.is_late(started)
-        recent_since = self._clock() - self._settings.cache.refusal_ttl
-        answers = await self.fetch(caller, list(shared_at), accepts_shared=False)
-
-        replacements = {}
-        for location, answer in answers.items():
-            if answer.is_settled:
-                replacements[location] = answer
-                continue
-            # The lookup has failed. Returning its gaps would turn the image's failure into an unknown result. So the shared
-            # evidence stands if the lookup has neither fetched nor listed any evidence, and one of these is true:
-            # - the lookup started so close to the deadline that its failure does not prove an outage of the registry;
-            # - the shared evidence is younger than `cache.refusalTtl`, for which a failure may be cached anyway.
-            found_nothing = not answer.pieces and not answer.listed_unfetched
-            is_recent = shared_at[location] > recent_since
-            if found_nothing and (is_late or is_recent):
-                continue
-            # Otherwise return the gaps together with the earlier evidence, so that the failed lookup hides no statement.
-            earlier = evidence[location]
-            if cached := self.cache.get(caller.source, location):
-                earlier = cached.value.without_removed_entries()
-                cached.passing = False  # the image has failed with this evidence, so an outage must not admit it
-            replacements[location] = answer.with_earlier(earlier)
-        return replacements
+    async def _read_entries(
+        self, locations: Locations, entries: Sequence[UnreadEntry], on_listing: OnListing, source: Source
+    ) -> dict[str, FetchedEvidence]:
+        """Return the evidence by the ID of its entry."""
+        location, limits = locations[0], self.settings.limits
+        if isinstance(location.place, DocumentPlace):
+            search = DocumentSearch(source, _query(location, location.place), limits, self.payload_bytes, on_listing)
+            discoveries = await search.read(entries)
+            return {entry_id: await self.parser.parse_documents(each) for entry_id, each in discoveries.items()}
+        kinds = frozenset(KIND_AT[each.place] for each in locations)
+        discoveries = await fetch_round(source, entries, location.digest, kinds, limits, self.payload_bytes)
+        parsed = await self.parser.parse_attachments(source, location.repository, _image(location), discoveries.values())
+        return dict(zip(discoveries, parsed, strict=True))
 
     async def close(self) -> None:
         """Cancel all lookups."""
-        await self._lookups.close()
+        await self._first_rounds.close()
+        await self._further_rounds.close()
         self.parser.close()
+
+
+class Lookup:
+    """The first round for sources of a digest in one repository. A request that cannot wait for all takes `so_far`.
+
+    Attributes:
+        key: What it asks.
+        answers: The answers of the sources that have finished.
+        started: When it left the queue, in event loop time; infinity until then.
+    """
+
+    def __init__(self, lookups: EvidenceLookups, caller: Caller, key: _LookupKey) -> None:
+        self._lookups = lookups
+        self._caller = caller
+        self._searches: dict[Locations, Search] = {}
+        self._readings: dict[Locations, list[Reading]] = {}
+        self.key = key
+        self.answers: Answers = {}
+        self.started = math.inf
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether all sources have answered or failed."""
+        return len(self.answers) == len(self.key.locations)
+
+    async def __call__(self) -> Answers:
+        """Ask the shared cache or the registry, and return the answers."""
+        lookups, scope, locations = self._lookups, self.key.scope, self.key.locations
+        self.started = asyncio.get_running_loop().time()
+        lookups.running.update({(scope, location): self for location in locations})
+        try:
+            if lookups.shared_cache is None:
+                await self._ask_registry(self._caller.source)
+                return self.answers
+            found, since = await lookups.shared_cache.run(self._caller, self._accepted(), self._ask_registry, self._replay)
+            if since is not None:
+                for group, evidence, listings in found:
+                    self.answers |= lookups.repeated(scope, group, evidence, listings, Origin.SHARED_CACHE, since)
+                lookups.store.put(scope, self.answers)
+            return self.answers
+        finally:
+            self._stop_serving(locations)
+
+    def _stop_serving(self, locations: Locations) -> None:
+        """Let later requests for these sources start a new lookup. A failure must not last while another source hangs."""
+        running = self._lookups.running
+        for location in locations:
+            if running.get((self.key.scope, location)) is self:
+                del running[self.key.scope, location]
+
+    def _accepted(self) -> AcceptedAnswers:
+        """Accept no answer of another replica from before this replica's own answers, or from before `expire`."""
+        store, locations = self._lookups.store, self.key.locations
+        not_before = math.inf
+        if self.key.accepts_shared:
+            kept = [store.find(self.key.scope, location).answer for location in locations]
+            not_before = max([store.expired_at(locations[0]), *(answer.since for answer in kept if answer)])
+        return AcceptedAnswers(("evidence", *_shared_name(locations)), self._lookups.settings.cache.evidence_ttl, not_before)
+
+    async def _replay(self, source: Source) -> list[tuple[Locations, FetchedEvidence, list[Listed]]]:
+        """Read the answers of another replica. Nothing is recorded, because they may turn out to be unusable."""
+
+        async def read(locations: Locations) -> tuple[Locations, FetchedEvidence, list[Listed]]:
+            listings: list[Listed] = []
+            return locations, await self._lookups.read_first_round(source, locations, listings.append), listings
+
+        return await run_concurrently([read(locations) for locations in by_listing(self.key.locations)])
+
+    async def _ask_registry(self, source: Source) -> list[tuple[Locations, FetchedEvidence, list[Listed]]]:
+        since, ticket = self._lookups.clock(), self._lookups.store.ticket()
+        await run_concurrently([self._ask(source, locations, since, ticket) for locations in by_listing(self.key.locations)])
+        return []  # nothing is left to record
+
+    async def _ask(self, source: Source, locations: Locations, since: float, ticket: int) -> None:
+        store, scope = self._lookups.store, source.scope
+        readings = self._readings[locations] = []
+
+        def note_listing(listed: Listed) -> None:
+            readings.append(store.note_listing(scope, listed, ticket))
+
+        evidence: FetchedEvidence | None = None
+        try:
+            evidence = await self._lookups.read_first_round(
+                source, locations, note_listing, partial(self._searches.__setitem__, locations)
+            )
+        finally:
+            if evidence is None:  # the lookup has timed out, and the store must still keep what it has seen
+                store.put(scope, self._unfinished(locations, _CANCELLED))
+            self._searches.pop(locations, None)
+        answers = _answers(locations, Answer(evidence, Origin.REGISTRY, since, tuple(readings)))
+        store.put(scope, answers)
+        self.answers |= answers
+        self._stop_serving(locations)
+
+    def so_far(self, reason: Reason) -> Answers:
+        """Return the answers up to this moment. A source that has not finished has a gap with `reason`."""
+        answers = dict(self.answers)
+        for locations in by_listing(self.key.locations):
+            if locations[0] not in answers:
+                answers |= self._unfinished(locations, reason)
+        return answers
+
+    def _unfinished(self, locations: Locations, reason: Reason) -> Answers:
+        search, readings = self._searches.get(locations), tuple(self._readings.get(locations, ()))
+        evidence = self._lookups.parser.parse_short_attachments(search.so_far()) if search else FetchedEvidence()
+        held = {entry.digest for entry in evidence.held_entries()}
+        unfetched = tuple(digest for reading in readings for digest, _ in reading.entries if digest not in held)
+        gap = Gap(str(locations[0].repository), reason, is_final=False, unfetched=unfetched)
+        evidence = replace(evidence, gaps=(gap, *evidence.gaps))
+        return _answers(locations, Answer(evidence, Origin.REGISTRY, self._lookups.clock(), readings))
+
+
+def by_listing(locations: Sequence[Location]) -> list[Locations]:
+    """Group the sources of a digest in one repository by their listing."""
+    referrers = tuple([location for location in locations if location.place in REFERRERS])
+    others: list[Locations] = [(location,) for location in locations if location.place not in REFERRERS]
+    return [*others, referrers] if referrers else others
+
+
+def _answers(locations: Locations, answer: Answer) -> Answers:
+    """Record the contents that an answer has seen, and divide it among sources that share a listing."""
+    note_contents(answer.evidence, answer.origin, answer.readings)
+    if len(locations) == 1:
+        return {locations[0]: answer}
+    return {location: replace(answer, evidence=answer.evidence.of_kind(KIND_AT[location.place])) for location in locations}
+
+
+def _query(location: Location, place: DocumentPlace) -> DocumentQuery:
+    return DocumentQuery(place, location.digest, location.image_repository, location.repository, location.holder_kinds)
+
+
+def _image(location: Location) -> Reference:
+    return Reference(location.image_repository, digest=location.digest)
+
+
+def _shared_name(locations: Locations) -> tuple[str, ...]:
+    """Return the fields of the locations as text, equal in every process."""
+    first = locations[0]
+    places = sorted(f"{location.place}: {','.join(sorted(location.holder_kinds))}" for location in locations)
+    return str(first.repository), str(first.digest), str(first.image_repository), *places
+
+
+def _shrink(piece: Evidence) -> Evidence:
+    """Drop the payload, and all annotations but the hints at the predicate type, which appear in messages."""
+    hints = {name: piece.annotations[name][:_MAX_ANNOTATION_CHARACTERS] for name in TYPE_HINTS if name in piece.annotations}
+    return replace(piece.without_payload(), annotations=hints)

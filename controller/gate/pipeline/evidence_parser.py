@@ -1,11 +1,6 @@
-"""Parse the attachments that a registry has sent into pieces of evidence: signatures and attestations, not yet verified.
+"""Parse the attachments that a registry has sent into pieces of evidence, not yet verified.
 
-A `Discovery` holds the raw attachments of a lookup. A short attachment is parsed on the event loop, and a long attachment in
-a thread, so that it does not delay further requests. A `Gap` records evidence that could not be fetched or read. It is
-*final* if another attempt would fail in the same way.
-
-An *entry* is an item of a registry's listing, such as a referrer; the attribute `listed` is its ID. The result records the
-entry of every piece, so that the cache can drop the piece when that entry is deleted from the registry.
+A short attachment is parsed on the event loop, and a long one in a thread, so that it does not delay further requests.
 """
 
 import asyncio
@@ -13,6 +8,7 @@ import logging
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from itertools import starmap
 from typing import Final, TypeVar
 
 from controller.base.concurrency.budgets import Budget
@@ -20,18 +16,23 @@ from controller.base.concurrency.heap import HeapTrimmer
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused, Undecided
-from controller.base.model.attachments import Attachment, Discovery, Gap
+from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap
+from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Reference, Repository
 from controller.base.model.source import Source
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.gate.pipeline.fetched import EntryAndPieceId, FetchedEvidence, Location
+from controller.gate.pipeline.fetched import NO_EVIDENCE, FetchedEvidence, Holding
 from controller.verify.formats import damaged, needs_image_manifest, read, stored_documents, with_image_manifest
 
 T = TypeVar("T")
 
 _LOG: Final = logging.getLogger("controller.pipeline.evidence")
+_SIGNATURES: Final = frozenset({EvidenceKind.SIGNATURES})
+
+_Parsed = tuple[tuple[Evidence, ...], Reason | None]
+"""The pieces in an attachment, and its defect if it does not have the form of its media type."""
 
 
 class EvidenceParser:
@@ -43,16 +44,30 @@ class EvidenceParser:
         self._thread_queue = Budget(1, "long payloads being read")
         self._heap = HeapTrimmer()
 
-    async def parse(self, source: Source, location: Location, discoveries: Iterable[Discovery]) -> list[FetchedEvidence]:
-        """Return the evidence in every discovery, ready to be verified."""
-        if location.document_place:  # the lookup is for unsigned documents, not for signatures and attestations
-            return [await self._parse_documents(discovery) for discovery in discoveries]
-        parsed = [await self._parse_attachments(discovery, location.repository) for discovery in discoveries]
+    async def parse_attachments(
+        self, source: Source, repository: Repository, image: Reference, discoveries: Iterable[Discovery]
+    ) -> list[FetchedEvidence]:
+        """Return the signatures and attestations in every discovery. They are from `repository`, and about `image`."""
+        parsed = [await self._parse_attachments(discovery, repository) for discovery in discoveries]
         if _needs_image_manifest(parsed):
-            return await _add_image_manifest(parsed, source, location)
+            return await _add_image_manifest(parsed, source, image)
         return parsed
 
-    async def _parse_documents(self, discovery: Discovery) -> FetchedEvidence:
+    def parse_short_attachments(self, discovery: Discovery) -> FetchedEvidence:
+        """Return the pieces that need neither the thread nor a further request."""
+        short = [each for each in discovery.attachments if len(each.payload) <= self._limits.large_payload_bytes]
+        fetched = _collect(discovery, [(each, _parse_attachment(each, self._limits)) for each in short])
+        return fetched.without(
+            {
+                holding.entry
+                for piece in fetched.pieces
+                if needs_image_manifest(piece)
+                for holding in fetched.holdings
+                if holding.piece_id == piece.id
+            }
+        )
+
+    async def parse_documents(self, discovery: Discovery) -> FetchedEvidence:
         """Parse documents, such as SBOMs, that have no signature of their own (`storedAs`).
 
         The manifest or index that holds them is signed instead. Each pair of a document and such a signature is one piece.
@@ -60,14 +75,14 @@ class EvidenceParser:
         pieces_by_id: dict[str, Evidence] = {}
         gaps = list(discovery.gaps)
         unused_documents = list(discovery.unused_documents)
-        entries: list[EntryAndPieceId] = []
-        signature_entries: list[EntryAndPieceId] = []  # where the signature of each piece is listed
+        holdings: list[Holding] = []
+        signature_holdings: list[Holding] = []
         for documents in discovery.documents:
             pieces, gap = await self._run_in_thread(partial(stored_documents.read, documents, self._limits))
             for piece in pieces:
                 pieces_by_id[piece.id] = piece
-                entries.append((documents.listed, piece.id))
-            signature_entries += stored_documents.signature_entries(documents, pieces)
+                holdings.append(Holding(documents.listed, piece.id))
+            signature_holdings += starmap(Holding, stored_documents.signature_entries(documents, pieces))
             if gap:
                 gaps.append(gap)
             if not pieces:
@@ -75,42 +90,22 @@ class EvidenceParser:
         return FetchedEvidence(
             pieces=tuple(pieces_by_id.values()),
             gaps=tuple(gaps),
-            entries=tuple(entries),
-            signature_entries=tuple(signature_entries),
+            holdings=tuple(holdings),
+            signature_holdings=tuple(signature_holdings),
             unused_documents=tuple(unused_documents),
         )
 
     async def _parse_attachments(self, discovery: Discovery, repository: Repository) -> FetchedEvidence:
-        """Parse all attachments. An attachment that breaks the parser must not hide the remaining attachments."""
-        limits = self._limits
-        pieces_by_id: dict[str, Evidence] = {}
-        unreadable: list[Gap] = []  # fetched but malformed, unlike `discovery.gaps`, which were not fetched
-        entries: list[EntryAndPieceId] = []
+        if not discovery.attachments and not discovery.gaps and not discovery.referrers:
+            return NO_EVIDENCE
+        parsed = []
         for attachment in discovery.attachments:
-            try:
-                if len(attachment.payload) <= limits.large_payload_bytes:
-                    pieces, defect = _parse_attachment(attachment, limits)
-                else:
-                    self._heap.note_long_payload()  # lets the allocator keep the freed buffers for the next long payload
-                    pieces, defect = await self._run_in_thread(partial(_parse_attachment, attachment, limits))
-                for piece in pieces:
-                    pieces_by_id.setdefault(piece.id, piece)
-                    entries.append((attachment.listed, piece.id))
-                if defect:
-                    unreadable.append(Gap(str(attachment.origin), defect, is_final=True))
-            except STOP_EXCEPTIONS:
-                raise
-            except BaseException as error:  # noqa: BLE001 - includes panics of native code
-                _LOG.exception("the evidence at %s could not be read", attachment.origin)
-                reason = Reason(Code.INTERNAL, "the evidence could not be read", found=type(error).__name__)
-                unreadable.append(Gap(str(attachment.origin), reason, is_final=True))
-        return FetchedEvidence(
-            pieces=tuple(pieces_by_id.values()),
-            gaps=discovery.gaps,
-            unreadable=tuple(unreadable),
-            entries=tuple(entries),
-            unused_documents=tuple(stored_documents.describe_unsigned_referrers(discovery, repository)),
-        )
+            if len(attachment.payload) <= self._limits.large_payload_bytes:
+                parsed.append((attachment, _parse_attachment(attachment, self._limits)))
+            else:
+                self._heap.note_long_payload()  # lets the allocator keep the freed buffers for the next long payload
+                parsed.append((attachment, await self._run_in_thread(partial(_parse_attachment, attachment, self._limits))))
+        return _collect(discovery, parsed, stored_documents.describe_unsigned_referrers(discovery, repository))
 
     async def _run_in_thread(self, parse: Callable[[], T]) -> T:
         """Wait for the thread, in which the namespaces take turns, and run `parse` there."""
@@ -128,16 +123,43 @@ class EvidenceParser:
         self._thread.shutdown(wait=False, cancel_futures=True)
 
 
-def _parse_attachment(attachment: Attachment, limits: Limits) -> tuple[tuple[Evidence, ...], Reason | None]:
-    """Return the pieces in an attachment, and its defect if it does not have the form of its media type.
+def _parse_attachment(attachment: Attachment, limits: Limits) -> _Parsed:
+    """Parse an attachment. One that breaks the parser must not hide the remaining attachments.
 
     An attachment with a defect is parsed again, leniently. Its pieces never admit an image. They only let a malformed
     attestation of a trusted signer be reported as failed, and not as missing.
     """
     try:
-        return read(attachment, limits), None
-    except Refused as error:
-        return damaged.read(attachment, error.reason, limits), error.reason
+        try:
+            return read(attachment, limits), None
+        except Refused as error:
+            return damaged.read(attachment, error.reason, limits), error.reason
+    except STOP_EXCEPTIONS:
+        raise
+    except BaseException as error:  # noqa: BLE001 - includes panics of native code
+        _LOG.exception("the evidence at %s could not be read", attachment.origin)
+        return (), Reason(Code.INTERNAL, "the evidence could not be read", found=type(error).__name__)
+
+
+def _collect(
+    discovery: Discovery, parsed: Iterable[tuple[Attachment, _Parsed]], unused_documents: Iterable[UnusedDocument] = ()
+) -> FetchedEvidence:
+    pieces_by_id: dict[str, Evidence] = {}
+    unreadable: list[Gap] = []  # fetched but malformed, unlike `discovery.gaps`, which were not fetched
+    holdings: list[Holding] = []
+    for attachment, (pieces, defect) in parsed:
+        for piece in pieces:
+            pieces_by_id.setdefault(piece.id, piece)
+            holdings.append(Holding(attachment.listed, piece.id, attachment.kinds))
+        if defect:
+            unreadable.append(Gap(str(attachment.origin), defect, is_final=True, kinds=attachment.kinds))
+    return FetchedEvidence(
+        pieces=tuple(pieces_by_id.values()),
+        gaps=discovery.gaps,
+        unreadable=tuple(unreadable),
+        holdings=tuple(holdings),
+        unused_documents=tuple(unused_documents),
+    )
 
 
 def _needs_image_manifest(parsed: list[FetchedEvidence]) -> bool:
@@ -149,18 +171,18 @@ def _needs_image_manifest(parsed: list[FetchedEvidence]) -> bool:
     return False
 
 
-async def _add_image_manifest(parsed: list[FetchedEvidence], source: Source, location: Location) -> list[FetchedEvidence]:
+async def _add_image_manifest(parsed: list[FetchedEvidence], source: Source, image: Reference) -> list[FetchedEvidence]:
     """Fetch the image's manifest, and add it to the pieces. If the request fails, add a gap instead."""
-    repository, digest = location.image_repository, location.digest
     try:
-        manifest = await source.resolve(Reference(repository, digest=digest))
+        manifest = await source.resolve(image)
     except (Refused, Undecided) as error:
-        gap = Gap(f"{repository}@{digest.short}", error.reason, is_final=isinstance(error, Refused))
+        name = f"{image.repository}@{image.digest.short if image.digest else ''}"
+        gap = Gap(name, error.reason, is_final=isinstance(error, Refused), kinds=_SIGNATURES)
         return [replace(fetched, gaps=(*fetched.gaps, gap)) for fetched in parsed]
     completed = []
     for fetched in parsed:
-        pieces = [
-            with_image_manifest(piece, manifest=manifest.raw, media_type=manifest.media_type) for piece in fetched.pieces
-        ]
-        completed.append(replace(fetched, pieces=tuple(pieces)))
+        # The manifest gives a piece a new ID.
+        pieces = {piece.id: with_image_manifest(piece, manifest.raw, manifest.media_type) for piece in fetched.pieces}
+        holdings = tuple(replace(holding, piece_id=pieces[holding.piece_id].id) for holding in fetched.holdings)
+        completed.append(replace(fetched, pieces=tuple(pieces.values()), holdings=holdings))
     return completed

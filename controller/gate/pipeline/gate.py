@@ -3,7 +3,7 @@
     1. Images        parse the image names                                   base/model/reference.py
     2. Policies      select the policies that match the image                gate/decision/matching.py
     3. Digest        resolve the tag to a digest                             gate/pipeline/digests.py
-    4. Evidence      fetch the signatures and attestations of the digest     gate/pipeline/evidence.py
+    4. Evidence      fetch the signatures and attestations of the digest     gate/pipeline/fetching.py
     5. Verification  verify them under every authority of the policies       gate/pipeline/verification.py
     6. Verdict       evaluate the requirements of the policies               gate/decision/verdict.py
 
@@ -15,7 +15,7 @@ registries with the credentials of the request. To *pin* a Pod is to add the dig
 """
 
 import time
-from collections.abc import Callable, Collection, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 
 from cachetools import LRUCache
 from msgspec import Struct
@@ -31,12 +31,21 @@ from controller.gate.decision import verdict
 from controller.gate.decision.copies import explain_copy
 from controller.gate.decision.matching import Candidates, MatchedPolicies, PolicyIndex, PolicySelector
 from controller.gate.decision.report import ContainerImage, Report
+from controller.gate.pipeline.config_checks import ConfigChecks
+from controller.gate.pipeline.configs import ImageConfigs
 from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.image import ImageEvaluator, PendingImage
+from controller.gate.pipeline.earlier_digests import EarlierDigest, resolve_or_fall_back
+from controller.gate.pipeline.evidence import EvidenceLookups
+from controller.gate.pipeline.fetching import Readers, Secrets, Suppliers
+from controller.gate.pipeline.image import Evaluated, Evaluator, PendingImage
 from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
+from controller.gate.pipeline.place_hints import PlaceHints
 from controller.gate.pipeline.resolved import Resolved
+from controller.gate.pipeline.store import EvidenceStore
+from controller.gate.pipeline.verification import Verification
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.certificate_status import StatusSource
+from controller.registry.ping import RegistryPings
 
 
 class _ReportKey(Struct, frozen=True, gc=False):
@@ -78,6 +87,7 @@ class Gate:
         explains: bool = False,
         uses_hints: bool = False,
         uses_worker: bool = False,
+        pings: RegistryPings | None = None,
     ) -> None:
         """Create a gate with empty caches.
 
@@ -93,29 +103,35 @@ class Gate:
             uses_hints: Whether to look for signatures first where the repository usually has them (`.sig` tag or referrers),
                 and to stop if the image passes. A report then lacks the signatures in the second place.
             uses_worker: Whether to parse a burst of long statements in a second process (`gate/statement_worker/`).
+            pings: Tells whether a registry is down while Sigward is busy. Without it, `Busy` alone is never an outage.
         """
         self._pins_pods = pins
         self._settings = settings
         self._clock = clock
         self._count = count
         self._observe = observe
-        self._digests = DigestResolver(settings, clock, count, shared)
-        self._images = ImageEvaluator(
-            settings,
-            clock,
-            self._digests,
-            count,
-            observe,
-            statuses=statuses,
-            shared=shared,
-            explains=explains,
-            uses_hints=uses_hints,
-            uses_worker=uses_worker,
-            reads_manifests=self._reads_manifests,
-        )
-        self._reports: LRUCache[Hashable, Report] = LRUCache(settings.cache.entries)
+        self._pings = pings
+        self._store = EvidenceStore(settings.cache, clock)
+        self._verification = Verification(settings, clock, statuses, uses_worker=uses_worker)
+        self._readers = self._create_readers(settings, shared, count)
+        self._digests = self._readers.digests
+        # Hints change which requests a lookup sends. They are off with a shared cache, because a replica could not reuse
+        # answers that were fetched with different hints.
+        hints = PlaceHints(settings.cache.entries) if uses_hints and shared is None else None
+        config_checks = ConfigChecks(settings, clock)
+        self._evaluator = Evaluator(settings, clock, self._store, self._verification, config_checks, hints, explains)
+        self._reports: LRUCache[Hashable, Evaluated] = LRUCache(settings.cache.entries)
         self._index = PolicyIndex()
         self._indexed_snapshot: tuple[int, str] = (0, "")  # the number and fingerprint of the snapshot in `_index`
+
+    def _create_readers(
+        self, settings: Settings, shared: SharedCache | None, count: CountCacheLookup = lambda _cache, _result: None
+    ) -> Readers:
+        return Readers(
+            DigestResolver(settings, self._clock, count, shared),
+            ImageConfigs(settings, self._clock, shared),
+            EvidenceLookups(settings, self._clock, self._store, self._verification, shared),
+        )
 
     async def evaluate(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
@@ -153,7 +169,7 @@ class Gate:
 
             # A cached report saves steps 3 to 6.
             key = _report_key(subject, reference, policies, snapshot, source, in_pod=in_pod)
-            if cached := self._find_cached_report(key, named_image, policies):
+            if cached := self._find_cached_report(key, named_image, policies, source):
                 reports[position] = cached
                 continue
             origin = self._settings.origin(reference)
@@ -167,61 +183,81 @@ class Gate:
                 reports |= new_reports
         return tuple([explain_copy(reports[position], self._settings, index) for position in range(len(subjects))])
 
-    def _find_cached_report(self, key: _ReportKey, named_image: ContainerImage, policies: MatchedPolicies) -> Report | None:
-        """Return the cached report, adapted to the container that names the image; None if it is missing or expired."""
+    def _find_cached_report(
+        self, key: _ReportKey, named_image: ContainerImage, policies: MatchedPolicies, source: Source
+    ) -> Report | None:
+        """Return the cached report, adapted to the container that names the image; None if it is missing or outdated."""
         # With `unsafeKeepTag`, the node pulls whatever the tag names at that moment, so no cached report may be used.
         is_pulled_by_tag = key.is_tag_in_pod and bool(policies.tag_kept_by)
         cached = None if is_pulled_by_tag else self._reports.get(key)
-        if cached and self._clock() < cached.cached_until:
-            self._count("report", "hit")
-            return cached if cached.container_image == named_image else replace(cached, container_image=named_image)
+        if cached and self._clock() < cached.report.cached_until and cached.is_current:
+            report = cached.report
+            if report.reference and report.digest and self._digests.still_names(source, report.reference, report.digest):
+                self._count("report", "hit")
+                return report if report.container_image == named_image else replace(report, container_image=named_image)
         self._count("report", "miss")
         return None
 
     async def _evaluate_reference(
         self, images: Mapping[int, PendingImage], source: Source, deadline: float
     ) -> dict[int, Report]:
-        """Steps 3 to 6 for images with the same reference. Images and reports are keyed by their position."""
+        """Steps 3 to 6 for images with the same reference. Images and reports are keyed by their position.
+
+        The tag is resolved once, so that all containers that name it are evaluated with the same digest. The image with the
+        strictest need decides how current that digest must be:
+
+        - A Pod that keeps its tag needs the manifest that the tag names at this moment, because the node pulls by tag.
+        - A template that keeps its tag, and a Pod under a policy that does more than audit (`needs_present_digest`), accept
+          a cached digest until it expires.
+        - All other images also accept an earlier digest in an outage. Typically they are in a template such as a
+          Deployment, whose Pods are pinned and verified when they are created.
+        """
         first_image = next(iter(images.values()))
-        caller = Caller(source, first_image.namespace, deadline)
+        reference, caller = first_image.reference, Caller(source, first_image.namespace, deadline)
+        suppliers = self._suppliers()
+        keeping_tag = [image for image in images.values() if image.policies.tag_kept_by]
+        is_pinned_later = not keeping_tag and not any(image.needs_present_digest for image in images.values())
+        will_be_pinned = is_pinned_later and self._pins_pods
+
+        async def evaluate_one(image: PendingImage, resolved: Resolved) -> tuple[Hashable, Report]:
+            prepares_outage = self._prepares_outage()
+            evaluated = await self._evaluator.evaluate(image, resolved, caller, suppliers, prepares_outage=prepares_outage)
+            if evaluated.report.cached_until:  # 0 if the report must not be reused
+                self._reports[image.cache_key] = evaluated
+            return image.cache_key, evaluated.report
+
+        async def evaluate_all(resolved: Resolved) -> dict[int, Report]:
+            # Containers with the same policies share an evaluation. All run at once, because each may need the whole time.
+            distinct = {image.cache_key: image for image in images.values()}
+            reports = dict(await gather(evaluate_one(image, resolved) for image in distinct.values()))
+            return {
+                position: replace(reports[image.cache_key], container_image=image.container_image)
+                for position, image in images.items()
+            }
 
         # 3. Digest.
-        try:
-            resolved = await self._resolve(images.values(), first_image.reference, caller)
-        except (Refused, Undecided) as error:
-            return {position: self._images.report_failed_lookup(image, error) for position, image in images.items()}
-
-        # 4. to 6. Evidence, verification and verdict.
-        reports = {}
-        for position, image in images.items():
-            report = await self._images.evaluate(image, resolved, caller)
-            if report.cached_until:  # 0 if the report must not be reused
-                self._reports[image.cache_key] = report
-            reports[position] = report
-        return reports
-
-    async def _resolve(self, images: Collection[PendingImage], reference: Reference, caller: Caller) -> Resolved:
-        """Step 3. Resolve the tag once, so that all containers that name it are evaluated with the same digest."""
         started = time.perf_counter()
+        resolved: Resolved | EarlierDigest[dict[int, Report]]
         try:
-            # The image with the strictest need decides how current the digest must be:
-            # - A Pod that keeps its tag needs the manifest that the tag names at this moment, because the node pulls by tag.
-            # - A template that keeps its tag, and a Pod under a policy that does more than audit (`needs_present_digest`),
-            #   accept a cached digest until it expires.
-            # - All other images also accept an expired digest while the registry is unavailable (`allow_stale`). Typically
-            #   they are in a template such as a Deployment, whose Pods are pinned and verified when they are created.
-            is_pinned_later = True
-            for image in images:
-                keeps_tag = bool(image.policies.tag_kept_by)  # a policy has `unsafeKeepTag`, so no digest replaces the tag
-                if keeps_tag and image.container_image.in_pod:
-                    return await self._digests.resolve_now(caller, reference)
-                if keeps_tag or image.needs_present_digest:
-                    is_pinned_later = False
-            return await self._digests.resolve(
-                caller, reference, allow_stale=is_pinned_later, will_be_pinned=is_pinned_later and self._pins_pods
-            )
+            if any(image.container_image.in_pod for image in keeping_tag):
+                resolved = await self._digests.resolve_now(caller, reference)
+            elif is_pinned_later and self._settings.mutate:
+                resolved = await resolve_or_fall_back(
+                    suppliers, caller, reference, evaluate_all, will_be_pinned=will_be_pinned
+                )
+            else:
+                resolved = await self._digests.resolve(caller, reference, will_be_pinned=will_be_pinned)
+        except (Refused, Undecided) as error:
+            unmatched = self._settings.unmatched_images
+            return {
+                position: verdict.unresolved(image.container_image, reference, image.policies, error, unmatched)
+                for position, image in images.items()
+            }
         finally:
             self._observe("digest", time.perf_counter() - started)
+
+        # 4. to 6. Evidence, verification and verdict.
+        return resolved.result if isinstance(resolved, EarlierDigest) else await evaluate_all(resolved)
 
     def expire(self, repository: Repository | None) -> None:
         """Make the next request ask the registries again: for all tags, and for the evidence of a repository (None: of all).
@@ -231,12 +267,12 @@ class Gate:
         self._reports.clear()
         self._digests.expire()
         if repository is None:
-            self._images.expire(None)
+            self._store.expire(None)
         else:
             # With the setting `remap`, the evidence is not stored in the repository that the workload names.
             origin = self._settings.origin(Reference(repository))
             for affected in {repository, origin.repository}:
-                self._images.expire(affected)
+                self._store.expire(affected)
 
     def has_policy_for(self, subjects: Sequence[Subject], snapshot: Snapshot) -> bool:
         """Whether a policy matches any of the images. If not, nothing needs to be looked up for them."""
@@ -291,10 +327,20 @@ class Gate:
 
     async def resolve_for_pinning(self, caller: Caller, reference: Reference) -> Resolved:
         """Return the digest of a tag; in an outage its last known digest. That is safe: the Pod is pinned to it."""
-        return await self._digests.resolve(caller, reference, allow_stale=True, will_be_pinned=True)
+        if not self._settings.mutate:
+            return await self._digests.resolve(caller, reference, will_be_pinned=True)
+        resolved = await resolve_or_fall_back(self._suppliers(), caller, reference, _nothing, will_be_pinned=True)
+        return resolved.resolved if isinstance(resolved, EarlierDigest) else resolved
 
-    def _reads_manifests(self) -> bool:
-        """Whether to fetch every image's manifest in advance, for use in a later registry outage. Subclasses turn it on."""
+    def _suppliers(self) -> Suppliers:
+        return Suppliers(self._readers, self._secrets(), self._pings, self._count, self._observe)
+
+    def _secrets(self) -> Secrets | None:
+        """Return the answers that the operator has stored. Only a gate in a cluster has them."""
+        return None
+
+    def _prepares_outage(self) -> bool:
+        """Whether the answers of registries are stored for a later outage. Only the operator does that."""
         return False
 
     def _index_of(self, snapshot: Snapshot) -> PolicyIndex:
@@ -308,8 +354,15 @@ class Gate:
 
     async def close(self) -> None:
         """Cancel everything in progress."""
-        await self._digests.close()
-        await self._images.close()
+        await self._readers.close()
+        await self._evaluator.config_checks.close()
+        await self._verification.close()
+        if self._pings:
+            await self._pings.close()
+
+
+async def _nothing(_: Resolved) -> None:
+    """Pinning does no further work with a digest."""
 
 
 def _report_key(

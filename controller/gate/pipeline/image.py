@@ -1,53 +1,43 @@
 """Evaluate an image with a known digest: fetch its evidence (step 4), verify it (step 5), and decide the verdict (step 6).
 
-Before that, `gate.py` has parsed the image's name, selected its policies and resolved its tag (steps 1 to 3).
+These steps are one loop, `_Evaluation.run`. docs/explanation/evidence.md explains it with an example.
 
-An image is read only as deep as its policies need: first its digest, then its manifest, then the platforms of an index.
-The part that has been read is its `Layout`. Steps 4 to 6 are repeated whenever a result needs more.
-
-- A *location* is a repository that may store evidence for a digest.
-- A *gap* is a failed lookup. Evidence is *settled* if it has no temporary gap, such as a timeout.
-- Signatures are under the `.sig` tag or among the referrers. A *hint* says which of the two a repository usually uses.
-  Evidence is *partial* if only that place was asked.
-- A lookup is *late* if more than a quarter of the evaluation's time has passed before it starts. The registry then had too
-  little time, so a timeout is reported as `Busy`, and not as an outage.
+    views.py        selects what each policy may see of all that is known, and names what is missing
+    inquiries.py    says what a policy still needs after its result
+    fetching.py     fetches the needs: from memory (`store.py`), another replica, the registry or the operator's Secrets
 """
 
-import asyncio
+import math
 import time
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Hashable, Sequence
 from functools import partial
-from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.errors import Code, Refused
+from controller.base.model.locations import Place
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
-from controller.gate.decision import verdict
+from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.decision.report import ContainerImage, Report, Verdict
-from controller.gate.pipeline.absent_images import find_absence_error
+from controller.gate.decision.report import ContainerImage, Outcome, PolicyResult, Report, Verdict
+from controller.gate.decision.signature_conditions import next_change_by_age
+from controller.gate.decision.verdict import Decision
+from controller.gate.pipeline import inquiries
+from controller.gate.pipeline.answers import Listing, Origin
 from controller.gate.pipeline.config_checks import ConfigChecks
-from controller.gate.pipeline.configs import ImageConfigs
-from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.evidence import EvidenceStore
-from controller.gate.pipeline.fetched import FetchedEvidence, Location, listed_entries, replace_timeouts
-from controller.gate.pipeline.layout import Layout, Layouts, evaluates_each_platform, needed_depth
-from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
-from controller.gate.pipeline.older_evidence import OlderEvidence, PendingVerdict
-from controller.gate.pipeline.place_hints import PlaceHints, is_pass_final
+from controller.gate.pipeline.fetching import Fetcher, Suppliers
+from controller.gate.pipeline.lookups import Caller
+from controller.gate.pipeline.needs import ExplanationNeed, Known, ManifestNeed, Need, PingNeed, PlatformNeed, RoundNeed
+from controller.gate.pipeline.place_hints import SIGNATURE_PLACES, PlaceHints, is_pass_final
 from controller.gate.pipeline.resolved import Resolved
+from controller.gate.pipeline.store import EvidenceStore
 from controller.gate.pipeline.verification import PayloadDropped, Verification
-from controller.registry.certificate_status import StatusSource
-
-_ASKED_LATE: Final = Reason(Code.BUSY, "no time was left to look for further signatures; the next attempt continues")
-"""Replaces the timeout of a registry that was asked late. If we reported that as an outage, a tenant could use up the time
-with a slow policy, and `onUnavailable: Warn` would admit the image."""
-
-EvidenceByLocation = Mapping[Location, FetchedEvidence]
+from controller.gate.pipeline.views import Inquiry, View
+from controller.policy.compile.compiled import CompiledPolicy
+from controller.policy.compile.requirements import config_rules
+from controller.policy.predicates.image_config import ImageConfig
 
 
 class PendingImage(Struct, frozen=True):
@@ -82,272 +72,343 @@ class PendingImage(Struct, frozen=True):
         return self.container_image.in_pod and any(policy.would_pin for policy in self.policies.all)
 
 
-class ImageEvaluator:
-    """Fetches, verifies and evaluates the evidence of images. It owns the caches of evidence and of verified facts.
+class Evaluated(Struct, frozen=True, gc=False):
+    """A report, and the listings on which it rests. `changes` is the sum of their `Listing.changes` at that time."""
 
-    Args:
+    report: Report
+    listings: tuple[Listing, ...] = ()
+    changes: int = 0
+
+    @property
+    def is_current(self) -> bool:
+        """Whether this process has seen no change of the evidence since (law 2)."""
+        return sum([listing.changes for listing in self.listings]) == self.changes
+
+
+class Evaluator(Struct, frozen=True):
+    """The parts that all evaluations of a process share.
+
+    Attributes:
         settings: The settings.
         clock: Returns POSIX seconds.
-        digests: Resolves tags and reads manifests.
-        count: Counts the hits and misses of caches.
-        observe: Receives the duration of each step.
-        statuses: Fetches the revocation status of certificates.
-        shared: The cache that replicas share, if any.
+        store: The answers of sources.
+        verification: Verifies evidence.
+        config_checks: Evaluates the rules for configurations.
+        hints: Where repositories usually have their signatures; None if every place is always asked.
         explains: Whether to read manifests only so that the reports can name the platforms of an index.
-        uses_hints: Whether to look for signatures first where the repository usually has them.
-        uses_worker: Whether to parse a burst of long statements in a second process.
-        reads_manifests: Tells whether to read manifests before a result needs them. This is true in the operator, which
-            stores the registry's answers in the cluster. In an outage, the webhook evaluates images on these answers.
     """
+
+    settings: Settings
+    clock: Callable[[], float]
+    store: EvidenceStore
+    verification: Verification
+    config_checks: ConfigChecks
+    hints: PlaceHints | None
+    explains: bool
+
+    async def evaluate(
+        self, image: PendingImage, resolved: Resolved, caller: Caller, suppliers: Suppliers, *, prepares_outage: bool
+    ) -> Evaluated:
+        """Return the report of an image. With `prepares_outage`, also read what the operator must store for an outage."""
+        known = Known(self.settings, image.reference, image.origin, resolved, self.clock())
+        known.has_secrets, known.may_ping = suppliers.secrets is not None, suppliers.pings is not None
+        if self.hints and is_pass_final(image.policies.evaluated):
+            known.first_places = self._first_places(self.hints, image, resolved.digest, caller.source.scope)
+        if resolved.stale:  # the lookup of the tag has shown the outage, and may have used up half of the time
+            known.is_down[image.reference.repository.registry] = known.is_half_time = True
+        if prepares_outage and _reads_only_configs(image.policies.evaluated):
+            await suppliers.registry.configs.keep_stored(
+                caller, Reference(image.reference.repository, digest=resolved.digest)
+            )
+        return await _Evaluation(self, suppliers, image, known, caller, prepares_outage=prepares_outage).run()
+
+    def _first_places(self, hints: PlaceHints, image: PendingImage, digest: Digest, scope: str) -> dict[Repository, Place]:
+        """Return the place of signatures to ask first: where this image has had them, or else where others have."""
+        first_places = {}
+        repositories = [repository for policy in image.policies.evaluated for repository in policy.repositories]
+        for repository in (image.origin.repository, *repositories):
+            answers = [
+                (Place(location.place), remembered.answer)
+                for location, remembered in self.store.of_digest(scope, repository, digest).items()
+                if remembered.answer and location.place in SIGNATURE_PLACES
+            ]
+            if not answers and (place := hints.first_place(repository)):
+                first_places[repository] = place
+            elif len(answers) == 1 and answers[0][1].evidence.pieces:
+                first_places[repository] = answers[0][0]
+        return first_places
+
+
+class _Case:
+    """A policy, its inquiries, and its latest result with the view behind it."""
+
+    result: PolicyResult
+    view: View
+    findings: Findings | None
+
+    def __init__(self, policy: CompiledPolicy, live: Inquiry) -> None:
+        self.policy = policy
+        self.live = live
+        self.earlier: Inquiry | None = None
+
+
+class _Evaluation:
+    """The evaluation of one image."""
 
     def __init__(
         self,
-        settings: Settings,
-        clock: Callable[[], float],
-        digests: DigestResolver,
-        count: CountCacheLookup,
-        observe: ObserveStep,
+        evaluator: Evaluator,
+        suppliers: Suppliers,
+        image: PendingImage,
+        known: Known,
+        caller: Caller,
         *,
-        statuses: StatusSource | None,
-        shared: SharedCache | None,
-        explains: bool,
-        uses_hints: bool,
-        uses_worker: bool,
-        reads_manifests: Callable[[], bool],
+        prepares_outage: bool,
     ) -> None:
-        self._reads_manifests = reads_manifests
-        self._settings = settings
-        self._digests = digests
-        self._count = count
-        self._observe = observe
-        self._layouts = Layouts(digests, settings.cache.entries, explains=explains)
-        self._evidence = EvidenceStore(settings, clock, count, observe, shared)
-        # Hints change which requests a lookup sends. They are off with a shared cache, because a replica could not reuse
-        # answers that were fetched with different hints.
-        self._hints = PlaceHints(settings.cache.entries) if uses_hints and shared is None else None
-        self._verification = Verification(settings, clock, statuses, uses_worker=uses_worker)
-        self._configs = ImageConfigs(settings, clock, shared)
-        self._config_checks = ConfigChecks(settings, clock)
-        self._older = OlderEvidence(settings, clock, self._evidence, self._verification, shared)
-
-    async def evaluate(self, image: PendingImage, resolved: Resolved, caller: Caller) -> Report:
-        """Return the report of an image. It may be cached until its `cached_until`."""
+        self._evaluator = evaluator
+        self._suppliers = suppliers
+        self._image = image
+        self._known = known
+        self._caller = caller
         policies = image.policies
+        self._decision = Decision(image.container_image, image.reference, policies, evaluator.settings.unmatched_images)
+        self._authorities = [authority for policy in policies.evaluated for authority in policy.verifiers]
+        sources = [(policy, policy.sources) for policy in policies.evaluated]
+        sources += [(policy, policy.sources_of_revocation) for policy, _ in policies.failed]
+        self._cases = [
+            _Case(policy, inquiries.first_inquiry(each, known, prepares_outage=prepares_outage)) for policy, each in sources
+        ]
+        self._views: dict[Inquiry, View] = {}
+        self._findings: dict[Inquiry, Findings] = {}
 
-        # Read the entries of an index, if a policy evaluates every platform or may revoke the digest of a platform.
-        if evaluates_each_platform(policies) or policies.revokes_digests:
-            try:
-                resolved = await self._digests.with_children(
-                    caller, image.reference, resolved, revocable=policies.revokes_digests
-                )
-            except (Refused, Undecided) as error:
-                return self._report_unreadable_index(image, resolved.digest, error)
-
-        # Read the manifests and configurations that the policies need in any case.
-        layout = await self._layouts.read_initial(caller, image.reference, resolved, policies, is_volume=image.is_volume)
-        layout = self._configs.start_fetching(layout, caller)
-        if self._reads_manifests():  # prepare for an outage, in which no manifest or configuration can be fetched
-            layout = await self._layouts.read_manifest_for_outage(caller, layout)
-            await self._configs.keep_stored(layout, caller)
-
-        # 4. to 6. Evidence, verification and verdict.
-        report = await self._evaluate_until_complete(image, layout, caller)
-
-        if report.verdict is Verdict.DENY:
-            return await self._explain_absent_image(image, report, caller)
-        return report
-
-    async def _evaluate_until_complete(self, image: PendingImage, layout: Layout, caller: Caller) -> Report:
-        """Evaluate the image, and read more of it until no result needs more."""
-        evidence: dict[Location, FetchedEvidence] = {}
-        started = asyncio.get_running_loop().time()
-        while True:
-            report, evidence = await self._evaluate_layout(image, layout, evidence, caller, started)
-            # Are the lookups at the next depth late? Not if the evidence is unsettled: then a failing registry may have used
-            # up the time itself, and its further timeouts remain an outage.
-            is_late = _is_settled(evidence) and caller.is_late(started)
-            deeper_layout = await self._layouts.read_deeper(caller, layout, report)  # None if the report is complete
-
-            # If a registry did not answer, evidence that passed before may still admit the image.
-            if deeper_layout is None and not report.passed:
-                outage_report = await self._evaluate_in_outage(image, layout, evidence, caller)
-                if outage_report is not None:
-                    # `outage_report` counts only if it is complete. If it needs a greater depth, the loop continues there.
-                    deeper_layout = await self._layouts.read_deeper(caller, layout, outage_report, for_messages=False)
-                    if deeper_layout is None and outage_report.passed:
-                        self._count("evidence", "stale")
-                        return outage_report
-
-            if deeper_layout is None:
-                return self._with_expiry(image, layout, report, evidence, caller.source)
-            layout = replace(deeper_layout, is_late=is_late or layout.is_late)
-
-    async def _evaluate_layout(
-        self, image: PendingImage, layout: Layout, earlier_evidence: EvidenceByLocation, caller: Caller, started: float
-    ) -> tuple[Report, dict[Location, FetchedEvidence]]:
-        """Steps 4 to 6 at the depth of `layout`. Return the report and its evidence, which includes `earlier_evidence`."""
-        # 4. Evidence. A hint may be used only if no further signature could overturn a pass.
-        locations = layout.locations(image.origin.repository)
-        new_locations = [location for location in locations if location not in earlier_evidence]
-        hints = self._hints if self._hints and is_pass_final(image.policies.evaluated) else None
-        new_evidence = await self._evidence.fetch(caller, new_locations, hints=hints)
-        evidence = {**earlier_evidence, **new_evidence}
-
-        # 5. and 6. Verification and verdict.
-        report, evidence = await self._verify_with_payloads(image, layout, evidence, caller)
-
-        # With a hint, only the `.sig` tag or only the referrers were asked. Ask both before the image fails.
-        if not report.passed:
-            completed = await self._complete_partial_evidence(evidence, caller, started)
-            if completed:
-                report, evidence = await self._verify_with_payloads(image, layout, evidence | completed, caller)
-        if report.passed:
-            if hints:
-                hints.learn(report, evidence)
-            return report, evidence
-        if needed_depth(report) > layout.depth:  # not a failure yet: the caller reads deeper and evaluates again
-            return report, evidence
-
-        # Evidence from another replica may lack a signature that was just added. Ask the registry before the image fails.
-        refetched = await self._evidence.refetch_shared(caller, evidence, started)
-        if not refetched:
-            return report, evidence
-        return await self._verify_with_payloads(image, layout, evidence | refetched, caller)
-
-    async def _verify_with_payloads(
-        self, image: PendingImage, layout: Layout, evidence: dict[Location, FetchedEvidence], caller: Caller
-    ) -> tuple[Report, dict[Location, FetchedEvidence]]:
-        """Steps 5 and 6. Fetch the evidence again if a new policy needs payloads that were dropped from the cache."""
+    async def run(self) -> Evaluated:
+        """Fetch, verify and decide until no policy needs anything."""
+        fetcher = Fetcher(self._suppliers, self._known, self._caller, self._authorities, is_volume=self._image.is_volume)
         try:
-            report = await self._verify_and_decide(image, layout, evidence, caller)
-        except PayloadDropped:
-            evidence = await self._evidence.fetch(caller, list(evidence), refresh=True)
-            report = await self._verify_and_decide(image, layout, evidence, caller)
-        return report, evidence
+            while True:
+                needs = self._select_views()
+                if not needs:
+                    await self._verify()  # 5. Verification.
+                    has_widened, needs = self._decide()  # 6. Verdict.
+                    if has_widened:
+                        continue
+                    if not needs:
+                        break
+                await fetcher.fetch(needs)  # 4. Evidence.
+            report = self._report()
+            if need := self._need_for_absence(report):
+                while need not in self._known.contents or need in self._known.overdue:
+                    await fetcher.fetch([need])
+                report = self._explain_absence(report, need)
+        finally:
+            fetcher.close()
+        return self._finish(report)
 
-    async def _verify_and_decide(
-        self, image: PendingImage, layout: Layout, evidence: EvidenceByLocation, caller: Caller
-    ) -> Report:
-        """Steps 5 and 6 with the given evidence.
+    def _select_views(self) -> list[Need]:
+        """Build the view of every inquiry, and return what these views lack. Policies with equal sources share a view."""
+        views = self._views = {}
+        self._known.now = self._evaluator.clock()
+        needs: list[Need] = []
+        for case in self._cases:
+            for inquiry in (case.live, case.earlier):
+                if inquiry and inquiry not in views:
+                    view = views[inquiry] = View(inquiry, self._known)
+                    needs += view.needs
+        # Manifests go first, so that the sources of a digest are asked together and share their requests.
+        return [need for need in needs if isinstance(need, ManifestNeed | PlatformNeed)] or needs
 
-        Raises:
-            PayloadDropped: The evidence must be fetched again.
+    async def _verify(self) -> None:
+        """Verify the new pieces in the views under all authorities, and then evaluate the rules for configurations.
+
+        All authorities take part, so that a statement is parsed once. The rules come last, because they may be slow.
         """
-        # 5. Verification, for the digest itself and for the platforms of an index.
-        authorities = [authority for policy in image.policies.evaluated for authority in policy.verifiers]
-        started = time.perf_counter()
-        findings = await layout.verify(self._verification, evidence, authorities, image.origin, caller)
-        findings = await self._config_checks.add_to(findings, layout, caller)
-        self._observe("verification", time.perf_counter() - started)
+        started, known, evaluator = time.perf_counter(), self._known, self._evaluator
+        sources = [pair for view in self._views.values() for pair in view.evidence.items() if pair[1].pieces]
+        # Slow evidence in a signature repository must not use up the time of the policies that do not name it.
+        for location, evidence in sorted(sources, key=lambda pair: pair[0].is_signature_repository):
+            for piece in evidence.pieces:
+                has_payload = piece.id not in evidence.ids_without_payload
+                results = known.results.get((piece.id, location.digest))
+                if results is None or (has_payload and any(isinstance(each, PayloadDropped) for each in results.values())):
+                    known.results[piece.id, location.digest] = await evaluator.verification.verify_piece(
+                        piece, location.digest, self._authorities, self._caller, has_payload=has_payload
+                    )
+        configs = {
+            digest: config
+            for view in self._views.values()
+            for digest, config in view.configs.items()
+            if isinstance(config, ImageConfig) and digest not in known.config_results
+        }
+        if configs:
+            rules = [each for policy in self._image.policies.evaluated for each in config_rules(policy.requirements)]
+            known.config_results |= await evaluator.config_checks.check(rules, configs, known.resolved.digest, self._caller)
+        self._suppliers.observe("verification", time.perf_counter() - started)
 
-        # 6. Verdict.
-        unmatched = self._settings.unmatched_images
-        unread_locations = [location for location, fetched in evidence.items() if fetched.has_unread_entries]
-        if not unread_locations:
-            return verdict.decide(image.container_image, image.reference, image.policies, findings, unmatched=unmatched)
+    def _decide(self) -> tuple[bool, list[Need]]:
+        """Give every policy a result. Return whether an inquiry was widened, and what the policies still wait for."""
+        self._findings = {}
+        before = [(case.live, case.earlier) for case in self._cases]
+        needs = [need for case in self._cases for need in self._decide_case(case)]
+        if not needs and before == [(case.live, case.earlier) for case in self._cases]:
+            self._ask_for_explanations()
+        # A request holds the payloads of one further round at a time.
+        rounds = [need for need in needs if isinstance(need, RoundNeed)]
+        if len(rounds) > 1:
+            needs = [min(rounds, key=lambda need: need.location.is_signature_repository)]
+        return any(
+            case.live != live or (case.earlier and case.earlier != earlier)
+            for case, (live, earlier) in zip(self._cases, before, strict=True)
+        ), needs
 
-        # The registry lists more evidence than was fetched. Repeat steps 4 to 6 for it while it may change the verdict.
-        decide = partial(verdict.decide, image.container_image, image.reference, image.policies, unmatched=unmatched)
-        pending = PendingVerdict(caller, image.policies.evaluated, unread_locations, decide)
-        return await self._older.decide(pending, findings)
+    def _decide_case(self, case: _Case) -> Sequence[Need]:
+        """Decide a policy with its live inquiry, and in an outage with its earlier evidence. Return what it waits for."""
+        known, policy = self._known, case.policy
+        view = case.view = self._views[case.live]
+        case.result, case.findings = self._result(policy, case.live)
+        if view.overdue and self._evaluator.hints and case.result.outcome is Outcome.PASS and is_pass_final([policy]):
+            return ()  # no further signature could change the result, so the slow source is not awaited
+        is_queued = bool(known.queued) and not known.queued.isdisjoint(view.overdue)
+        step = None if is_queued else self._next_step(policy, case.live, case.result)
+        if isinstance(step, Inquiry):
+            case.live = step
+            return ()
+        if step:
+            return [step]
+        if not inquiries.may_use_earlier(view, case.result, known):
+            case.earlier = None
+            return view.overdue
+        if case.earlier is None:
+            case.earlier = inquiries.earlier_inquiry(case.live, known)
+            return ()
+        return [*view.overdue, *self._decide_with_earlier(case, case.earlier)]
 
-    async def _complete_partial_evidence(
-        self, evidence: EvidenceByLocation, caller: Caller, started: float
-    ) -> dict[Location, FetchedEvidence]:
-        """Fetch the locations with partial evidence again, from both the `.sig` tag and the referrers."""
-        locations = [location for location, fetched in evidence.items() if fetched.is_partial]
-        if not locations:
-            return {}
-        is_late = caller.is_late(started)
-        completed = await self._evidence.fetch(caller, locations)
-        if is_late:
-            for location, fetched in completed.items():
-                completed[location] = replace(fetched, gaps=replace_timeouts(fetched.gaps, _ASKED_LATE))
-        return completed
+    def _decide_with_earlier(self, case: _Case, inquiry: Inquiry) -> Sequence[Need]:
+        known, view = self._known, self._views[inquiry]
+        result, findings = self._result(case.policy, inquiry)
+        step = self._next_step(case.policy, inquiry, result)
+        if isinstance(step, Inquiry):
+            case.earlier = step
+            return ()
+        if step:
+            return [step]
+        if not inquiries.is_replaced(case.result, result, view):
+            return view.overdue
+        in_doubt = inquiries.registries_in_doubt(case.view, view, known)
+        if not in_doubt:
+            case.result, case.view, case.findings = result, view, findings
+        return [
+            *view.overdue,
+            *(PingNeed(registry) for registry in in_doubt if known.may_ping and registry not in known.is_down),
+        ]
 
-    async def _evaluate_in_outage(
-        self, image: PendingImage, layout: Layout, evidence: EvidenceByLocation, caller: Caller
-    ) -> Report | None:
-        """Evaluate evidence that passed before its registry became unavailable. Return None if there is none."""
-        if _is_settled(evidence):
+    def _result(self, policy: CompiledPolicy, inquiry: Inquiry) -> tuple[PolicyResult, Findings | None]:
+        view = self._views[inquiry]
+        if error := view.unreadable:
+            return self._decision.of_unread(policy, view.manifest.digest, error), None
+        if inquiry not in self._findings:
+            self._findings[inquiry] = view.findings(self._evaluator.clock())
+        findings = self._findings[inquiry]
+        return self._decision.of_policy(policy, findings, self._platform_aliases(policy)), findings
+
+    def _platform_aliases(self, policy: CompiledPolicy) -> list[Digest]:
+        """Return the further digests of the platforms that any policy has read. A revocation counts for all of them."""
+        if not policy.revoked.digests:
+            return []
+        manifests = [content for need, content in self._known.contents.items() if isinstance(need, PlatformNeed)]
+        return [alias for manifest in manifests if isinstance(manifest, Resolved) for alias in manifest.aliases]
+
+    def _next_step(self, policy: CompiledPolicy, inquiry: Inquiry, result: PolicyResult) -> Inquiry | RoundNeed | None:
+        view = self._views[inquiry]
+        return inquiries.next_step(policy, inquiry, view, result, self._known, partial(self._decide_without, policy, view))
+
+    def _decide_without(self, policy: CompiledPolicy, view: View, piece_ids: set[str]) -> PolicyResult:
+        return self._decision.of_policy(policy, view.findings(self._evaluator.clock(), piece_ids))
+
+    def _ask_for_explanations(self) -> None:
+        """Read what improves the messages, unless a registry has failed: a refusal must not wait for it again."""
+        if any(case.view.failures or case.result.is_undecided for case in self._cases):
+            return
+        for case in self._cases:
+            wider = inquiries.with_explanations(case.live, case.view, case.result, explains_all=self._evaluator.explains)
+            case.live = wider or case.live
+
+    # After the loop.
+
+    def _report(self) -> Report:
+        cases, resolved = self._cases, self._known.resolved
+        origins = {origin for case in cases for origin in case.view.earlier_origins}
+        if Origin.OPERATOR in origins:
+            self._suppliers.count("shared", "stale")
+        if origins - {Origin.OPERATOR}:
+            self._suppliers.count("evidence", "stale")
+        errors = [error for case in cases if case.policy.revoked.digests and (error := case.view.unreadable)]
+        report = self._decision.report([case.result for case in cases], resolved.digest, errors[0] if errors else None)
+        return replace(report, stale=True) if resolved.stale or origins else report
+
+    def _need_for_absence(self, report: Report) -> ExplanationNeed | None:
+        """Return the need for the manifest of a denied digest. Without it, a mistyped digest looks like an unsigned image.
+
+        Only a registry that has just answered is asked, so that the refusal does not wait for an unavailable one. If a
+        policy has failed as a whole, such as for a revoked digest, that reason stays.
+        """
+        image = self._image
+        if report.verdict is not Verdict.DENY or report.undecided or report.stale or not image.reference.digest:
             return None
-        # To bridge an outage is to fill its gaps with cached evidence that is at most `cache.maxStale` old.
-        bridged_evidence = self._evidence.cache.bridge_outage(caller.source, evidence)
-        if not bridged_evidence:
+        was_asked = image.origin.repository == image.reference.repository and any(case.view.answers for case in self._cases)
+        if not was_asked or any(policy.reason for policy in report.policies):
             return None
-        stale_layout = replace(layout, manifest=replace(layout.manifest, stale=True))
-        try:
-            report = await self._verify_and_decide(image, stale_layout, bridged_evidence, caller)
-        except PayloadDropped:
-            return None
-        return _as_uncached(report, bridged_evidence)
+        return ExplanationNeed(image.reference.digest)
 
-    def _with_expiry(
-        self, image: PendingImage, layout: Layout, report: Report, evidence: EvidenceByLocation, source: Source
-    ) -> Report:
-        """Set how long the report may be cached: until the tag, the evidence or a verified signature expires."""
-        if not _is_settled(evidence):
-            return _as_uncached(report, evidence)
-
-        # `record_result` also notes the result in the cache of evidence, so it must run even if the report is not cached.
-        passed = report.passed
-        expiries = [self._evidence.cache.record_result(source, location, passed=passed) for location in evidence]
-        if layout.manifest.stale or report.undecided:
-            return _as_uncached(report, evidence)
-
-        # Evidence from another replica is valid for `evidenceTtl` after that replica fetched it (`shared_at`). A failure on
-        # such evidence is not cached (0 seconds), because the evidence may lack a signature that was just added.
-        shared_ttl = self._settings.cache.evidence_ttl if passed else 0.0
-        expiries += [fetched.shared_at + shared_ttl for fetched in evidence.values() if fetched.shared_at is not None]
-        expiries.append(self._configs.report_expires(layout, passed=passed))
-        digest = layout.manifest.digest
-        expiries.append(self._digests.tag_expires(source, image.reference, digest, in_pod=image.needs_present_digest))
-        return replace(report, cached_until=min(report.cached_until, *expiries))
-
-    async def _explain_absent_image(self, image: PendingImage, report: Report, caller: Caller) -> Report:
-        """If the registry lacks or blocks a denied digest, give this as the reason. The verdict stays the same."""
-        error = await find_absence_error(self._digests, caller, report, image.origin, image.policies.evaluated)
-        if error is None:
+    def _explain_absence(self, report: Report, need: ExplanationNeed) -> Report:
+        """If the registry lacks or blocks the image, give this as the reason. The verdict stays the same."""
+        error = self._known.contents[need]
+        if not isinstance(error, Refused) or error.reason.code not in {Code.NOT_FOUND, Code.BLOCKED}:
             return report
-        absence_report = self.report_failed_lookup(image, error)
-        if absence_report.verdict != report.verdict:
-            return report
-        return replace(absence_report, cached_until=report.cached_until)
+        absence_report = self._decision.unresolved(error)
+        return absence_report if absence_report.verdict is report.verdict else report
 
-    def _report_unreadable_index(self, image: PendingImage, digest: Digest, error: Refused | Undecided) -> Report:
-        """Report an index with unknown entries. The digest of the index itself is known, and may be revoked."""
-        # Put the digest into the name, so that it is compared with the revoked digests. The report shows the original name.
-        with_digest = Reference(image.reference.repository, image.reference.tag, digest)
-        report = self.report_failed_lookup(replace(image, reference=with_digest), error)
-        return replace(report, reference=image.reference)
+    def _finish(self, report: Report) -> Evaluated:
+        """Learn from the result, free the long payloads, and say how long the report may be reused."""
+        evaluator, views = self._evaluator, list(self._views.values())
+        if evaluator.hints and report.passed and not report.stale and is_pass_final(self._image.policies.evaluated):
+            for view in views:
+                evaluator.hints.learn(report, view.evidence)
+        with_pieces = {location for view in views for location, evidence in view.evidence.items() if evidence.pieces}
+        evaluator.store.drop_long_payloads(self._caller.source.scope, with_pieces)
+        if report.stale or report.undecided:
+            return Evaluated(report)
 
-    def report_failed_lookup(self, image: PendingImage, error: Refused | Undecided) -> Report:
-        """Return the report of an image that could not be looked up."""
-        return verdict.unresolved(
-            image.container_image, image.reference, image.policies, error, self._settings.unmatched_images
+        image, source = self._image, self._caller.source
+        tag_expires = self._suppliers.registry.digests.tag_expires(
+            source, image.reference, self._known.resolved.digest, in_pod=image.needs_present_digest
         )
+        cached_until = min([tag_expires, *map(self._expires, self._cases)])
+        listings = {reading.listing for view in views for answer in view.answers.values() for reading in answer.readings}
+        changes = sum([listing.changes for listing in listings])
+        return Evaluated(replace(report, cached_until=cached_until), tuple(listings), changes)
 
-    def expire(self, repository: Repository | None) -> None:
-        """Fetch the evidence of a repository anew when it is needed next; None stands for all."""
-        self._evidence.cache.expire(repository)
+    def _expires(self, case: _Case) -> float:
+        """Return until when the result of a policy may be reused (POSIX seconds); 0 if it must not."""
+        view, cache = case.view, self._evaluator.settings.cache
+        if case.findings is None:
+            return 0.0
+        passed = case.result.outcome is Outcome.PASS
+        ttl = cache.evidence_ttl if passed else cache.refusal_ttl
+        times = [case.findings.expires, next_change_by_age([case.policy], case.findings)]
+        for location, answer in view.answers.items():
+            # A failure with the answer of another replica may lack a signature that was just added.
+            is_doubtful = not passed and answer.origin is Origin.SHARED_CACHE
+            if is_doubtful or not view.evidence[location].is_settled or not answer.is_current:
+                return 0.0
+            times.append(answer.since + ttl)
+        if view.older_since:  # no outcome depends on the expired entries
+            expired_ids = view.expired_ids()
+            times += [since + cache.evidence_ttl for each, since in view.older_since.items() if each not in expired_ids]
+        if case.policy.sources.reads_configs:  # a missing configuration can still be pushed
+            times.append(self._evaluator.clock() + ttl)
+        return min(times, default=math.inf)
 
-    async def close(self) -> None:
-        """Cancel everything in progress."""
-        await self._older.close()
-        await self._configs.close()
-        await self._config_checks.close()
-        await self._evidence.close()
-        await self._verification.close()
 
-
-def _is_settled(evidence: EvidenceByLocation) -> bool:
-    """Whether no location has a temporary gap."""
-    return all(fetched.is_settled for fetched in evidence.values())
-
-
-def _as_uncached(report: Report, evidence: EvidenceByLocation) -> Report:
-    """Mark a report as not cacheable, and add the digests of the attestations that the registry has listed.
-
-    In an outage, `outage.py` uses these digests to detect a report that has passed without seeing a listed attestation.
-    """
-    return replace(report, cached_until=0.0, listed_digests=listed_entries(evidence))
+def _reads_only_configs(policies: Sequence[CompiledPolicy]) -> bool:
+    """Whether no lookup of evidence keeps the stored configuration of the image from expiring."""
+    return any(policy.sources.reads_configs for policy in policies) and not any(policy.evidence_kinds for policy in policies)

@@ -1,13 +1,12 @@
 """The common parts of the lookups of digests, evidence and configurations: the caller, the limits and the shared cache.
 
-A *lookup* is a question to a registry, which may take several HTTP requests. Admission requests that need the same lookup at
-the same time share it (`SharedLookups`). A registry or a namespace may use only a part of the lookups in flight, so that a
-slow registry or a busy tenant cannot block all lookups.
+Admission requests that need the same lookup at the same time share it (`SharedLookups`). A registry or a namespace may use
+only a part of the lookups in flight, so that a slow registry or a busy tenant cannot block all lookups.
 """
 
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol, TypeVar
 
 from controller.base.concurrency.budgets import Share
 from controller.base.concurrency.cache import SharedLookups
@@ -15,8 +14,6 @@ from controller.base.model.source import Source
 from controller.base.settings import Limits
 
 T = TypeVar("T")
-
-_LATE_AFTER_TIME_SHARE: Final = 1 / 4
 
 CountCacheLookup = Callable[[str, str], None]
 """Counts a cache lookup: the cache (`report`, `tag`, `evidence`) and the result (`hit`, `miss`, `stale`)."""
@@ -43,14 +40,6 @@ class Caller(NamedTuple):
         now = asyncio.get_running_loop().time()
         return self._replace(deadline=now + (self.deadline - now) * fraction)
 
-    def is_late(self, started: float) -> bool:
-        """Whether more than a quarter of the time from `started` (event loop time) to the deadline has passed.
-
-        A registry that is asked so late has too little time, so its timeout must not be reported as an outage.
-        """
-        elapsed = asyncio.get_running_loop().time() - started
-        return elapsed > (self.deadline - started) * _LATE_AFTER_TIME_SHARE
-
 
 class AcceptedAnswers(NamedTuple):
     """The answers that a lookup accepts from another replica.
@@ -72,12 +61,16 @@ class SharedCache(Protocol):
     """Shares the answers of registries among replicas (ADR 0039)."""
 
     async def run(
-        self, caller: Caller, wanted: AcceptedAnswers, lookup: Callable[[Source], Awaitable[T]]
+        self,
+        caller: Caller,
+        wanted: AcceptedAnswers,
+        lookup: Callable[[Source], Awaitable[T]],
+        replay: Callable[[Source], Awaitable[T]] | None = None,
     ) -> tuple[T, float | None]:
         """Run `lookup` on the answers of another replica if these are acceptable, or else on the registry.
 
         Return its result, and the time of the answers if they were another replica's (None if not). If the shared answers
-        turn out to be unusable, `lookup` runs a second time, on the registry.
+        turn out to be unusable, `lookup` runs on the registry. `replay` takes the place of `lookup` for shared answers.
         """
 
     async def close(self) -> None:

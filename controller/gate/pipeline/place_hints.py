@@ -8,16 +8,20 @@ that (`is_pass_final`). An image that does not pass is evaluated again with both
 """
 
 from collections.abc import Hashable, Iterable, Mapping
+from typing import Final
 
 from cachetools import LRUCache
 
 from controller.base.model.attachments import EvidenceKind
+from controller.base.model.locations import PLACES, Location, Place
+from controller.base.model.reference import Repository
 from controller.gate.decision.report import Report
-from controller.gate.pipeline.fetched import FetchedEvidence, Location
+from controller.gate.pipeline.fetched import FetchedEvidence
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import CompiledAllowUnsigned, CompiledConfig, CompiledDigests, CompiledSignature
-from controller.registry.first_place import SignaturePlace
+
+SIGNATURE_PLACES: Final = PLACES[EvidenceKind.SIGNATURES]
 
 
 class PlaceHints:
@@ -28,30 +32,25 @@ class PlaceHints:
     """
 
     def __init__(self, entries: int) -> None:
-        self._by_repository: LRUCache[Hashable, SignaturePlace | None] = LRUCache(entries)
-        self._by_registry: LRUCache[str, SignaturePlace | None] = LRUCache(entries)
+        self._by_repository: LRUCache[Hashable, Place | None] = LRUCache(entries)
+        self._by_registry: LRUCache[str, Place | None] = LRUCache(entries)
 
-    def first_place(self, location: Location) -> SignaturePlace | None:
-        """Return the place to ask first; None if all places must be asked at once."""
-        if location.document_place is not None:  # a lookup of unsigned documents
-            return None
-        # Hints are only for signatures, and the `.sig` tag exists only for SHA-256 digests.
-        if location.evidence_kinds != {EvidenceKind.SIGNATURES} or location.digest.algorithm != "sha256":
-            return None
-        if location.repository in self._by_repository:
-            return self._by_repository[location.repository]
-        return self._by_registry.get(location.repository.registry)
+    def first_place(self, repository: Repository) -> Place | None:
+        """Return the place to ask first; None if both places must be asked at once."""
+        if repository in self._by_repository:
+            return self._by_repository[repository]
+        return self._by_registry.get(repository.registry)
 
     def learn(self, report: Report, evidence: Mapping[Location, FetchedEvidence]) -> None:
         """Remember the places of the signatures with which an image has passed."""
         passing_origins = _passing_origins(report)
+        places: dict[Repository, Place | None] = {}
         for location, fetched in evidence.items():
-            passing_ids = {piece.id for piece in fetched.pieces if str(piece.origin) in passing_origins}
-            places = {SignaturePlace.of(entry) for entry, piece_id in fetched.entries if entry and piece_id in passing_ids}
-            if places:
-                only_place = places.pop() if len(places) == 1 else None
-                self._by_repository[location.repository] = only_place
-                self._by_registry[location.repository.registry] = only_place
+            place, repository = location.place, location.repository
+            if place in SIGNATURE_PLACES and any(str(piece.origin) in passing_origins for piece in fetched.pieces):
+                places[repository] = Place(place) if places.get(repository, place) is place else None
+        for repository, only_place in places.items():
+            self._by_repository[repository] = self._by_registry[repository.registry] = only_place
 
 
 def _passing_origins(report: Report) -> set[str]:

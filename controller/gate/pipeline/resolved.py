@@ -12,8 +12,10 @@ from controller.base.errors import Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, Manifest
+from controller.base.settings import Limits
 from controller.gate.pipeline import runnable
 from controller.registry.document_layers import document_layers
+from controller.registry.manifests import over_limit, unsupported_digest
 from controller.verify.formats import buildkit
 
 _ALGORITHMS: Final = ("sha256", "sha512")
@@ -89,6 +91,20 @@ class Resolved(Struct, frozen=True, gc=False):
             document_types=tuple(layer.predicate_type[:_MAX_TYPE_CHARACTERS] for layer in documents),
             lacks_nested=lists_indexes and not nested,
         )
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the manifest was read, with all indexes that are nested in it."""
+        return self.is_read and not self.lacks_nested
+
+    def platforms_to_read(self, limits: Limits) -> tuple[tuple[tuple[str, Digest], ...], tuple["PlatformManifest", ...]]:
+        """Return the platforms whose manifests must be read, and the platforms that fail without a request."""
+        limit = limits.platforms_per_index
+        if len(self.platforms) > limit:
+            error = over_limit("the index", "limits.platformsPerIndex", limit, len(self.platforms))
+            return (), (PlatformManifest("index", error),)
+        # A child with an unsupported digest algorithm is reported as a failed platform. The first such child is enough.
+        return self.platforms, tuple(PlatformManifest(child, unsupported_digest(child)) for child in self.unsupported[:1])
 
 
 class PlatformManifest(NamedTuple):

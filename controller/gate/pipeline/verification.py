@@ -1,8 +1,5 @@
 """Verify the fetched evidence of an image under every authority (trusted signer) of the policies that match it.
 
-A *piece* of evidence is a single signature, attestation or document. A *gap* records evidence that could not be fetched.
-The result for a piece is an error, or `Facts`: a tuple of records with the verified signer and content.
-
 Results are cached by evidence, authority and digest. The fingerprint of an authority covers everything that it trusts. So an
 edited policy finds its earlier results, and an authority with a changed key finds none.
 
@@ -20,21 +17,12 @@ from controller.base import on_demand
 from controller.base.concurrency.cache import LruCache
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.evidence import Envelope, Evidence
-from controller.base.model.reference import Digest, Reference, Repository
+from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, StatusResponses
 from controller.base.settings import SecondOpinion, Settings
-from controller.gate.decision.findings import (
-    DocumentSource,
-    Findings,
-    RepositoryEvidence,
-    VerificationResult,
-    VerifiedPiece,
-    expiry,
-)
+from controller.gate.decision.findings import VerificationResult, expiry
 from controller.gate.pipeline.check_threads import Check, CheckKey, CheckThreads, run_check
-from controller.gate.pipeline.fetched import FetchedEvidence, Location
 from controller.gate.pipeline.lookups import Caller
-from controller.gate.pipeline.resolved import Resolved
 from controller.gate.pipeline.revocation import CertificateStatuses, server_names
 from controller.gate.pipeline.shared_statement import SharedStatement, followers_by_leader, without_predicates
 from controller.policy.predicates.validations import ValidationAuthority
@@ -49,8 +37,11 @@ else:
     second_opinion = on_demand.module("controller.verify.second_opinion")
 
 
-class PayloadDropped(Exception):  # noqa: N818 - a request to fetch the evidence again, not an error
-    """Evidence must be verified, but its payload was dropped from the cache."""
+class PayloadDropped(Undecided):
+    """The result for a piece that is not verified under an authority, and has lost its payload. It must be fetched again."""
+
+    def __init__(self) -> None:
+        super().__init__(Code.NOT_RECORDED, "the earlier evidence was not verified under this policy, and is not kept")
 
 
 class Verification:
@@ -101,82 +92,19 @@ class Verification:
             limits, huge_payload_lock, threads=1, name="rules", max_checks=limits.rules_in_flight, work="validations"
         )
 
-    async def verify_manifest(
+    async def verify_piece(
         self,
-        manifest: Resolved,
-        evidence: Mapping[Location, FetchedEvidence],
+        piece: Evidence,
+        digest: Digest,
         authorities: Sequence[EvidenceVerifier],
-        reference: Reference,
         caller: Caller,
-        index: Digest | None = None,
-    ) -> Findings:
-        """Verify the evidence for the digest of a manifest.
-
-        Args:
-            manifest: The image, the index, or a platform of an index.
-            evidence: The evidence by location. Only locations with this digest are used.
-            authorities: The authorities of all policies.
-            reference: The name that signatures must contain if they contain a name.
-            caller: Its deadline and its namespace's limits apply.
-            index: The index that lists the manifest.
-
-        Raises:
-            PayloadDropped: The evidence must be fetched again.
-        """
-        in_signature_repositories: dict[Repository, RepositoryEvidence] = {}
-        documents: dict[DocumentSource, RepositoryEvidence] = {}
-        in_image_repository = RepositoryEvidence()
-        for location, fetched in evidence.items():
-            if location.digest != manifest.digest:
-                continue
-            verified = await self.verify_pieces(fetched, manifest.digest, authorities, caller)
-            if source := location.document_source:
-                documents[source] = verified
-            elif location.is_signature_repository:
-                in_signature_repositories[location.repository] = verified
-            else:
-                in_image_repository = verified
-        return Findings(
-            digest=manifest.digest,
-            aliases=manifest.aliases,
-            children=(*manifest.children, *manifest.nested_aliases),
-            pieces=in_image_repository.pieces,
-            gaps=in_image_repository.gaps,
-            unreadable=in_image_repository.unreadable,
-            stale=manifest.stale,
-            reference=reference,
-            index=index,
-            further_repositories=in_signature_repositories,
-            now=self._clock(),
-            documents=documents,
-            unused_documents=in_image_repository.unused_documents,
-        )
-
-    async def verify_pieces(
-        self, fetched: FetchedEvidence, digest: Digest, authorities: Sequence[EvidenceVerifier], caller: Caller
-    ) -> RepositoryEvidence:
-        """Verify all pieces in order.
-
-        A piece with a `defect` (an invalid bundle or layer around it) never passes. It is kept only if its signer may be
-        trusted, so that the report shows a failed attestation instead of a missing one.
-        A gap is left out if the registry lists the evidence, but has deleted it: such evidence is absent, and not unknown.
-
-        Raises:
-            PayloadDropped: The evidence must be fetched again.
-        """
-        pieces = []
-        for piece in fetched.pieces:
-            has_payload = piece.id not in fetched.ids_without_payload
-            # An unsigned document is trusted by the signature of its `holder`, the manifest or index that contains it.
-            # It is verified for the digest that it describes, which may be a platform of the index.
-            subject = piece.holder.subject if piece.holder else digest
-            results = await self.verify(
-                piece, subject, authorities, caller.deadline, caller.namespace, has_payload=has_payload
-            )
-            if piece.defect is None or any(map(_may_be_trusted, results.values())):
-                pieces.append(VerifiedPiece(piece, results))
-        gaps = tuple(gap for gap in fetched.gaps if not gap.is_deleted)
-        return RepositoryEvidence(tuple(pieces), gaps, fetched.unreadable, fetched.unused_documents)
+        *,
+        has_payload: bool = True,
+    ) -> Mapping[str, VerificationResult]:
+        """Verify a piece that is attached to `digest`, or stored in the index with this digest."""
+        # A document is verified for the digest that it describes, which may be a platform of the index.
+        subject = piece.holder.subject if piece.holder else digest
+        return await self.verify(piece, subject, authorities, caller.deadline, caller.namespace, has_payload=has_payload)
 
     async def verify(
         self,
@@ -188,11 +116,7 @@ class Verification:
         *,
         has_payload: bool = True,
     ) -> Mapping[str, VerificationResult]:
-        """Verify a piece of evidence under all authorities, and return the results by authority fingerprint.
-
-        Raises:
-            PayloadDropped: A result is not cached, and there is no payload to verify.
-        """
+        """Verify a piece of evidence under all authorities, and return the results by authority fingerprint."""
         results: dict[str, VerificationResult] = {}
         # Several authorities may check the same signature of a statement, and differ only in the content that they require.
         # The first of them (the leader) verifies and parses it once, and computes the facts for the others (its followers),
@@ -208,7 +132,8 @@ class Verification:
                 results[fingerprint] = cached
                 continue
             if not has_payload:
-                raise PayloadDropped
+                results[fingerprint] = PayloadDropped()
+                continue
 
             # If no leader has computed its facts, this authority acts as the leader of its own followers, if it has any.
             facts = precomputed_facts.get(fingerprint)
@@ -392,8 +317,3 @@ class Verification:
             pool.threads.shutdown(wait=False, cancel_futures=True)
         if self._offloading is not None:
             await asyncio.to_thread(self._offloading.close)
-
-
-def _may_be_trusted(result: VerificationResult) -> bool:
-    """Whether the signer may be trusted. A refusal has a `predicate_type` only if a trusted signer made the statement."""
-    return not isinstance(result, Refused) or result.predicate_type is not None

@@ -3,7 +3,6 @@
 An entry holds all answers of a lookup, so no part of an image's evidence can be removed or exchanged alone. After any
 problem with the server or an entry, the replica asks the registry.
 
-- A *lookup* is a function that sends requests to a registry (`Source`), to resolve a tag or to fetch an image's evidence.
 - A *lookup hash* covers a lookup, its credentials and the relevant settings. It determines the name of the entry.
 - An *entry* is an encrypted `Transcript`: the registry's raw answers. The lookup runs again on them, so no result is shared.
 - A *lease* is a short-lived lock on the server. Its holder asks the registry, and the other replicas wait for the entry.
@@ -91,12 +90,16 @@ class ValkeyCache:
         self._buffered_bytes = 0
 
     async def run(
-        self, caller: Caller, accepted: AcceptedAnswers, lookup: Callable[[Source], Awaitable[T]]
+        self,
+        caller: Caller,
+        accepted: AcceptedAnswers,
+        lookup: Callable[[Source], Awaitable[T]],
+        replay: Callable[[Source], Awaitable[T]] | None = None,
     ) -> tuple[T, float | None]:
         """Return the result of a lookup, from the answers of another replica if there are any.
 
         `accepted` identifies the lookup (`name`), and says how recent shared answers must be: younger than `ttl` seconds,
-        and not from before the time `not_before`.
+        and not from before the time `not_before`. `replay` takes the place of `lookup` for shared answers.
 
         Returns:
             The result, and the earliest time at which that replica may have asked the registry (POSIX seconds). The time is
@@ -113,7 +116,7 @@ class ValkeyCache:
             if isinstance(entry, _NoEntry):
                 self._count_lookup(entry.value)
             else:
-                replayed = await self._replay(entry, caller.source, lookup)
+                replayed = await self._replay(entry, caller.source, replay or lookup)
                 # Check the entry again: this replica may have started a newer lookup during the replay.
                 if replayed is not None and self._is_current(lookup_hash, entry, accepted):
                     self._count_lookup("hit")

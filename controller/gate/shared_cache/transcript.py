@@ -1,8 +1,8 @@
 """Record all answers of a lookup, and replay them in another process. Replayed answers are checked like a registry's.
 
-A *lookup* is the series of registry requests for an image or its evidence. It sends them through a `Source`. In the replica
-that asks the registry, this is a `Recording`, and its answers become an entry of the cache that the replicas share. In the
-remaining replicas, it is a `Playback` of that entry. Both name a request by the same text: `referrers REPOSITORY DIGEST`.
+A lookup sends its requests through a `Source`. In the replica that asks the registry, this is a `Recording`, and its answers
+become an entry of the cache that the replicas share. In the remaining replicas, it is a `Playback` of that entry. Both name
+a request by the same text: `referrers REPOSITORY DIGEST`.
 """
 
 from collections.abc import Awaitable, Callable

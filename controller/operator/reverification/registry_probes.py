@@ -18,13 +18,13 @@ from typing import Final
 
 from msgspec import Struct, field, json
 
-from controller.base.errors import API_SERVER, UNAVAILABLE, SigwardError, Undecided
+from controller.base.errors import API_SERVER, UNANSWERED, UNAVAILABLE, SigwardError, Undecided
 from controller.base.model.reference import Digest, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report
-from controller.gate.pipeline.outage import UNANSWERED, is_outage
+from controller.gate.pipeline.outage import is_outage
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod, PodKey
 from controller.policy.compile.compiled import PolicyId

@@ -18,6 +18,7 @@ from controller.base.model.attachments import EvidenceKind
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.kms import KmsKeyName
+from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Repository
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Limits
@@ -37,10 +38,9 @@ from controller.policy.compile.requirements import (
     config_rules,
     content_verifiers,
 )
+from controller.policy.compile.sources import Sources, find_sources, kinds_of, places_of
 from controller.policy.predicates.validations import PathHashes, ValidationAuthority
 from controller.verify.roots import TrustedRoot
-
-_SIGNATURE_KINDS: Final = frozenset({EvidenceKind.SIGNATURES, EvidenceKind.SIMPLE_SIGNING})
 
 
 class PolicyId(Struct, frozen=True, gc=False):
@@ -243,34 +243,32 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
     @cached_property
     def evidence_kinds(self) -> frozenset[EvidenceKind]:
         """The kinds of evidence that the requirements can use. Nothing else is fetched for this policy."""
-        kinds: set[EvidenceKind] = set()
-        for requirement in self.requirements:
-            rule = requirement.rule
-            if isinstance(rule, CompiledSignature):
-                kinds |= self._verifiable_kinds(rule.of) & _SIGNATURE_KINDS
-            elif isinstance(rule, CompiledAttestation) and rule.reads_attestations:
-                # `authority_indexes` is `rule.of`, plus the authorities for OpenVEX statements in a vulnerability rule.
-                kinds |= self._verifiable_kinds(rule.authority_indexes) & {EvidenceKind.ATTESTATIONS}
-        return frozenset(kinds)
+        return frozenset(kind for requirement in self.requirements for kind in kinds_of(requirement.rule, self.authorities))
 
     @cached_property
-    def document_places(self) -> Mapping[DocumentPlace, frozenset[EvidenceKind]]:
-        """The locations of accepted documents that are not attestations, such as an SBOM inside a signed index.
+    def sources(self) -> Sources:
+        """What is read for the policy."""
+        return find_sources(
+            self.requirements,
+            self.authorities,
+            self.repositories,
+            each_platform=self.each_platform,
+            revokes_digests=bool(self.revoked.digests),
+        )
 
-        The values are the kinds of signatures to fetch for the index or manifest that contains the document.
-        """
-        places: dict[DocumentPlace, frozenset[EvidenceKind]] = {}
-        for requirement in self.requirements:
-            rule = requirement.rule
-            if isinstance(rule, CompiledAttestation):
-                for place in rule.places:
-                    signature_kinds = self._verifiable_kinds(rule.of) & _SIGNATURE_KINDS
-                    places[place] = places.get(place, frozenset()) | signature_kinds
-        return places
+    @property
+    def sources_of_revocation(self) -> Sources:
+        """What is read for the policy if it fails without evaluation. It still denies its revoked digests."""
+        return find_sources((), (), (), each_platform=False, revokes_digests=bool(self.revoked.digests))
 
-    def _verifiable_kinds(self, authority_indexes: Iterable[int]) -> frozenset[EvidenceKind]:
-        """Return the kinds of evidence that any of these authorities can verify."""
-        return frozenset(kind for index in authority_indexes for kind in self.authorities[index].uses)
+    @cached_property
+    def places_by_requirement(self) -> Mapping[str, frozenset[Place | DocumentPlace]]:
+        """The places that each requirement needs, by its name."""
+        return {requirement.name: places_of(requirement.rule, self.authorities) for requirement in self.requirements}
+
+    def accepts(self, location: Location) -> bool:
+        """Whether the evidence in the repository of a location counts for the policy."""
+        return not location.is_signature_repository or location.repository in self.repositories
 
     @cached_property
     def is_cluster(self) -> bool:

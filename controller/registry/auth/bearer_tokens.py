@@ -3,9 +3,8 @@
 A token is cached until shortly before it expires. Concurrent callers share a token request. `challenges.py` decides which
 token a request to a registry needs.
 
-A *lookup* is the set of requests for an image or its evidence. It has a deadline and `Requesters`: the namespaces that wait
-for it. Sigward limits concurrent requests per namespace, so a request may wait in a queue until any of its namespaces is
-below its limit.
+Sigward limits concurrent requests per namespace, so a request may wait in a queue until any of its namespaces is below its
+limit.
 """
 
 import asyncio

@@ -8,10 +8,6 @@ that secret.
 `client.py` calls `AcceptedLogins.try_logins`. The difficulty is that "not found" is ambiguous: some registries answer 404 to
 a login without rights. So a login is *accepted* only after it has read content of the repository. Only the "not found" of
 an accepted login ends the search at once. A login is a `Credential`, or None for the anonymous request.
-
-A *lookup* is all requests for an image or its evidence, with a common deadline. Its `Requesters` object holds the
-namespaces that wait for it. That object also records delays that Sigward itself causes. A timeout from such a delay does not
-count as an outage of the registry.
 """
 
 import asyncio

@@ -23,7 +23,7 @@ from msgspec import Struct
 
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import Descriptor, Manifest, PartialListing, SignatureStore, Source, StoredSignature
+from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source, StoredSignature
 from controller.base.settings import Settings
 from controller.registry.blocks import is_block
 from controller.registry.cosign_tags import cosign_tag
@@ -243,12 +243,7 @@ class ObservedSource(Struct, frozen=True):
             )
 
         key = answer_key(self.scope, "referrers", repository, digest)
-        try:
-            return await self._observe(key, self.source.referrers(repository, digest), content)
-        except PartialListing as error:
-            # An incomplete listing is not stored. But it may have a new entry, which makes the stored listing outdated.
-            self.seen.note(key, self.clock(), content(error.listed))
-            raise
+        return await self._observe(key, self.source.referrers(repository, digest), content)
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository."""
@@ -296,6 +291,9 @@ class ReplayedSource:
     """A `Source` that repeats the stored answers for the credentials of `source`, as of `now`. It contacts no registry.
 
     Use it for a single evaluation. Its `scope` is unique, so that no cache keeps an answer in use after it is outdated.
+
+    Attributes:
+        answered_at: The time of the oldest repeated answer that can change, in POSIX seconds.
     """
 
     def __init__(self, source: Source, read: ReadAnswer, seen: SeenAnswers, settings: Settings, now: float) -> None:
@@ -307,6 +305,7 @@ class ReplayedSource:
         self._max_age = settings.cache.max_stale
         self._now = now
         self._used_answers: list[tuple[bytes, SharedAnswer]] = []
+        self.answered_at = now
 
     @property
     def is_outdated(self) -> bool:
@@ -387,6 +386,8 @@ class ReplayedSource:
         if can_expire and not is_fresh:
             raise _not_stored()
         self._used_answers.append((key, stored))
+        if can_expire:
+            self.answered_at = min(self.answered_at, stored.time)
         with suppress(zlib.error, msgspec.DecodeError, UnicodeDecodeError, Refused):
             stream = zlib.decompressobj()
             raw = await asyncio.to_thread(stream.decompress, stored.packed, max_bytes or self._limits.manifest_bytes)

@@ -101,7 +101,8 @@ class TestDocumentsForTheIndex:
         assert (report.verdict, lines(report)) == (Verdict.DENY, ARM_DENIED)
         assert refusals(report)[0].policy_and_requirement.endswith(f"on {ARM}")
         site.attest(site.index, about(site.arm, CLEAN))
-        assert lines(await site.evaluate(platforms)) == [(AMD, "Pass"), (ARM, "FailingDocumentOutvoted")]
+        report = await site.evaluate(platforms)  # a pass reads no manifest only to name the platform
+        assert (report.verdict, codes(report)) == (Verdict.WARN, ["FailingDocumentOutvoted"])
         assert lines(await site.evaluate(platforms, {"sbom": {**DENY, "select": "All"}})) == ARM_DENIED
 
     async def test_documents_without_a_platform_are_a_group_of_their_own(self, site: Site, platforms: str) -> None:

@@ -203,7 +203,7 @@ async def test_a_statement_that_only_the_operator_saw_overrules_the_memory_of_a_
         site.clock.pass_(HOUR)
         await site.operate()
         site.fail()
-        assert await asked(replica, site.image) == (False, ["ValidationFailed"])
+        assert await asked(replica, site.image) == UNKNOWN, "as for a replica without memory"
 
 
 @pytest.mark.slow

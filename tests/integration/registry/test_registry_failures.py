@@ -175,7 +175,7 @@ async def test_a_failing_referrers_api_is_undecided_and_not_absent(
     Signer(registry).sign(image, signing_key(), style=Style.BUNDLE)
     registry.inject(faults.status(status), Kind.REFERRERS)
     found = await _discover(registry, image)
-    assert found.attachments == ()
+    assert len(found.attachments) == (code is not Code.UNAUTHORIZED), "in an outage of the API, the fallback tag counts"
     assert [(gap.reason.code, gap.is_final) for gap in found.gaps] == [(code, False)]
 
 

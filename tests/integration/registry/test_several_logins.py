@@ -184,7 +184,7 @@ async def test_lookups_that_wait_for_each_others_login_search_end_at_the_deadlin
 
         both = asyncio.gather(ask(*repositories), ask(*reversed(repositories)))
         found = await timed_out(both, 60, lambda: len(begun) == 4)
-    assert [type(each) for answers in found for each in answers] == [Undecided] * 4
+    assert [isinstance(each, Undecided) for answers in found for each in answers] == [True] * 4
 
 
 async def test_the_next_login_is_tried_after_the_accepted_login_is_revoked(closed: FaultyRegistry) -> None:

@@ -10,6 +10,7 @@ from typing import Any, Final
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.evidence import Evidence
+from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Limits, Unmatched
@@ -18,13 +19,13 @@ from controller.gate.admission.subject import Workload
 from controller.gate.decision.findings import (
     Findings,
     PlatformFindings,
-    RepositoryEvidence,
     VerificationResult,
+    VerifiedEvidence,
     VerifiedPiece,
 )
 from controller.gate.decision.matching import MatchedPolicies, match_policies
 from controller.gate.decision.report import ContainerImage, Report
-from controller.gate.decision.verdict import decide
+from controller.gate.decision.verdict import Decision
 from controller.policy.api.files import Document
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import CompiledPolicy, Snapshot
@@ -156,16 +157,24 @@ def verdict(
     reference = Reference.parse(image)
     found = (pieces, tuple(gaps), tuple(unreadable))
     others = {
-        repository: RepositoryEvidence(tuple(piece(each, policies.evaluated, digest) for each in held))
+        Location(repository, digest, reference.repository, Place.SIGNATURE_TAG): VerifiedEvidence(
+            tuple(piece(each, policies.evaluated, digest) for each in held)
+        )
         for repository, held in (further or {}).items()
     }
-    findings = Findings(
-        digest, tuple(children), *found, reference=reference, platforms=tuple(platforms), further_repositories=others
-    )
+    findings = Findings(digest, tuple(children), *found, reference=reference, platforms=tuple(platforms), evidence=others)
     all_rules = [rules for each in policies.evaluated for rules in config_rules(each.requirements)]
     results = {rules.fingerprint: rules.evaluate(config, digest, time.time(), LIMITS) for rules in all_rules if config}
     findings = replace(findings, now=time.time(), config_results=results)
     return decide(ContainerImage(image, "/spec/containers/0/image", "web"), reference, policies, findings, unmatched)
+
+
+def decide(
+    image: ContainerImage, reference: Reference, policies: MatchedPolicies, findings: Findings, unmatched: Unmatched
+) -> Report:
+    """The verdict if all policies see the same findings."""
+    decision = Decision(image, reference, policies, unmatched)
+    return decision.report([decision.of_policy(policy, findings) for policy in policies.all], findings.digest)
 
 
 def reason_codes(report: Report) -> set[Code]:

@@ -12,7 +12,7 @@ from controller.base.settings import Unmatched
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, VerifiedPiece
 from controller.gate.decision.report import ContainerImage, Outcome, Report, RequirementResult, Verdict
-from controller.gate.decision.verdict import decide, unresolved
+from controller.gate.decision.verdict import unresolved
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX
 from tests.support.builders.evidence import IMAGE, OTHER, attestation, image_bundle, signature, statement
 from tests.support.builders.policies import (
@@ -20,6 +20,7 @@ from tests.support.builders.policies import (
     applied,
     at,
     authority_for,
+    decide,
     key,
     policy_document,
     reason_codes,

@@ -10,13 +10,12 @@ from controller.base.model.reference import Digest, Reference
 from controller.base.settings import Unmatched
 from controller.gate.decision.findings import Findings, PlatformFindings, VerifiedPiece
 from controller.gate.decision.report import ContainerImage, Depth, Outcome, Report
-from controller.gate.decision.verdict import decide
-from controller.gate.pipeline.layout import needed_depth
+from controller.gate.pipeline.inquiries import needed_depth
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.compile.compiled import Snapshot
 from tests.support.builders.evidence import attestation, statement
 from tests.support.builders.indexes import CLEAN, DENIED, DENY, platform_cyclonedx
-from tests.support.builders.policies import IMAGE_NAME, applied, piece, policy_document, snapshot_of, spec
+from tests.support.builders.policies import IMAGE_NAME, applied, decide, piece, policy_document, snapshot_of, spec
 from tests.support.signers.keys import signing_key
 
 PLATFORMS: Final = ("amd64", "arm64", "s390x")
@@ -110,7 +109,7 @@ def test_an_index_passes_exactly_if_every_group_passes(documents: list[Document]
 @given(st.lists(DOCUMENTS, max_size=6), SELECTS)
 def test_a_verdict_without_the_manifest_is_the_verdict_with_it(documents: list[Document], select: str) -> None:
     early = report(documents, "Index", select, Depth.DIGEST)
-    if needed_depth(early) is Depth.DIGEST:
+    if max(map(needed_depth, early.policies)) is Depth.DIGEST:
         assert early.verdict is report(documents, "Index", select).verdict
     else:
         assert not early.passed

@@ -6,13 +6,6 @@ that contains it or the index that lists this manifest (a policy's `storedAs`).
 
 The code for fetching and verifying is that of the gate, which decides admissions. But the gate stops as soon as the verdict
 is known, and looks only where a requirement does. A search reads everything, for the index and all platforms.
-
-Further terms:
-
-- The *answer* of a document (`SearchedDocument`) is the result of the query for it, such as the packages that match.
-- A *location* is a repository and a digest for which evidence is fetched.
-- A *piece* is one signature, attestation or stored document, with the results of its verification.
-- A *gap* is evidence that could not be read completely, for example because a download failed.
 """
 
 from collections import defaultdict
@@ -31,17 +24,17 @@ from controller.base.structs import replace
 from controller.cli.commands.find import unverified
 from controller.cli.commands.find.coverage import ImageManifests
 from controller.cli.commands.find.documents import SearchedDocument, TrustedSigners
+from controller.cli.commands.find.locations import SearchLocation
 from controller.cli.commands.find.queries import PredicateQuery, Query, SignerQuery
 from controller.cli.commands.find.unsigned_documents import unsigned_layers
 from controller.gate.decision.findings import Findings, VerifiedPiece
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.pipeline.evidence import EvidenceStore
-from controller.gate.pipeline.fetched import Location
+from controller.gate.pipeline.evidence_parser import EvidenceParser
 from controller.gate.pipeline.lookups import Caller
 from controller.gate.pipeline.verification import Verification
 from controller.registry.document_layers import may_hold_documents
 from controller.registry.rounds import discover_all
-from controller.registry.stored_documents import DocumentSearch
+from controller.registry.stored_documents import DocumentQuery, DocumentSearch
 
 _ATTESTATIONS: Final = frozenset({EvidenceKind.ATTESTATIONS})
 _UNTRUSTED_SIGNER: Final = Reason(Code.WRONG_KEY, "an untrusted or revoked signature names this signer (see --unverified)")
@@ -53,7 +46,7 @@ class SearchTools(Struct, frozen=True):
     query: Query
     reads_unverified: bool
     limits: Limits
-    evidence: EvidenceStore
+    parser: EvidenceParser
     verification: Verification
 
 
@@ -95,7 +88,7 @@ class DocumentCollection:
         wanted_kinds = self._wanted_evidence_kinds()
         for digest in self._digests:
             for repository in self._repositories:
-                location = Location(repository, digest, wanted_kinds, image_repository)
+                location = SearchLocation(repository, digest, image_repository)
                 discovery = await discover_all(source, [repository], digest, limits, wanted_kinds, image_repository)
                 await self._search_location(location, discovery)
                 if isinstance(query, PredicateQuery):
@@ -108,7 +101,7 @@ class DocumentCollection:
             return frozenset(EvidenceKind)
         return self._signers.evidence_kinds
 
-    async def _search_stored_documents(self, query: PredicateQuery, location: Location, discovery: Discovery) -> None:
+    async def _search_stored_documents(self, query: PredicateQuery, location: SearchLocation, discovery: Discovery) -> None:
         """Search the stored documents for the repository and digest of `location`. `discovery` has its referrers."""
         image = self._manifests.image
         referrers = [referrer for referrer in discovery.referrers if may_hold_documents(referrer)]
@@ -119,18 +112,19 @@ class DocumentCollection:
         signature_kinds = self._signers.evidence_kinds - _ATTESTATIONS
         for place in DocumentPlace:  # in a signed index, in a signed entry of the index, or in a signed referrer
             may_have_documents = index_may_hold_documents if place.is_in_index else bool(referrers)
-            stored_location = replace(location, evidence_kinds=signature_kinds, document_place=place)
-            # `stored_location.query` describes the registry lookup. It is never None here, because the place is set.
-            if may_have_documents and signature_kinds and stored_location.query:
-                search = DocumentSearch(self._caller.source, stored_location.query, self._tools.limits)
-                await self._search_location(stored_location, await search.all_rounds())
+            if may_have_documents and signature_kinds:
+                wanted = DocumentQuery(
+                    place, location.digest, location.image_repository, location.repository, signature_kinds
+                )
+                search = DocumentSearch(self._caller.source, wanted, self._tools.limits)
+                await self._search_location(replace(location, document_place=place), await search.all_rounds())
         if self._tools.reads_unverified:
             # The index is only in the image's repository, and not in a further repository from `signatureRepositories`.
             in_index = index_may_hold_documents and not location.is_signature_repository
             await self._search_unsigned_layers(query, location, referrers, in_index=in_index)
 
     async def _search_unsigned_layers(
-        self, query: PredicateQuery, location: Location, referrers: Sequence[Descriptor], *, in_index: bool
+        self, query: PredicateQuery, location: SearchLocation, referrers: Sequence[Descriptor], *, in_index: bool
     ) -> None:
         """Search the stored documents again without requiring a signature, for `--unverified`."""
         limits = self._tools.limits
@@ -146,16 +140,23 @@ class DocumentCollection:
         except (Refused, Undecided) as error:
             self.unread.append(error.reason)
 
-    async def _search_location(self, location: Location, discovery: Discovery) -> None:
+    async def _search_location(self, location: SearchLocation, discovery: Discovery) -> None:
         """Verify and search the evidence of a location, and record the unread and the unsigned documents."""
         tools = self._tools
-        (fetched,) = await tools.evidence.parser.parse(self._caller.source, location, [discovery])
+        if location.document_place:
+            fetched = await tools.parser.parse_documents(discovery)
+        else:
+            image = Reference(location.image_repository, digest=location.digest)
+            (fetched,) = await tools.parser.parse_attachments(self._caller.source, location.repository, image, [discovery])
         self.unread += [_gap_reason(gap) for gap in fetched.gaps if not _is_removed_referrer(gap, location)]
         if tools.reads_unverified:
             self.unread += map(_gap_reason, fetched.unreadable)
-        verified = await tools.verification.verify_pieces(fetched, location.digest, self._signers.verifiers, self._caller)
-        for piece in verified.pieces:
-            self._search_piece(location, piece)
+        verifiers = self._signers.verifiers
+        for evidence in fetched.pieces:
+            results = await tools.verification.verify_piece(evidence, location.digest, verifiers, self._caller)
+            piece = VerifiedPiece(evidence, results)
+            if evidence.defect is None or piece.may_be_trusted(verifiers):
+                self._search_piece(location, piece)
         # `unused_documents` lists stored documents that were seen but not used. Count the unsigned ones in `ignored`.
         for skipped in fetched.unused_documents:
             is_relevant = isinstance(tools.query, PredicateQuery) and tools.query.matching_type(skipped.predicate_type)
@@ -164,7 +165,7 @@ class DocumentCollection:
             if is_relevant and skipped.is_unsigned and not is_duplicate:
                 self._untrusted_ids.add(skipped.holder)
 
-    def _search_piece(self, location: Location, piece: VerifiedPiece) -> None:
+    def _search_piece(self, location: SearchLocation, piece: VerifiedPiece) -> None:
         """Record the answers of one signature, attestation or stored document in `by_digest`.
 
         Evidence without a trusted signer is searched only with `--unverified`. Otherwise it is counted in `ignored`.
@@ -206,7 +207,7 @@ class DocumentCollection:
                 self.unread.append(_UNTRUSTED_SIGNER)
 
 
-def _is_removed_referrer(gap: Gap, location: Location) -> bool:
+def _is_removed_referrer(gap: Gap, location: SearchLocation) -> bool:
     """Whether a gap only means that the registry still lists a deleted referrer. That hides no document.
 
     For a missing referrer, `gap.unfetched` has one digest. For a missing blob it has two: the blob and its manifest. A

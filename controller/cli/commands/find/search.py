@@ -25,7 +25,7 @@ from controller.cli.commands.find.image_query import ImageQuery
 from controller.cli.commands.find.queries import Query, SignerQuery
 from controller.cli.commands.find.targets import SearchTarget
 from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.evidence import EvidenceStore
+from controller.gate.pipeline.evidence_parser import EvidenceParser
 from controller.gate.pipeline.lookups import Caller
 from controller.gate.pipeline.verification import Verification
 from controller.kube.running_images import RunningImage
@@ -45,11 +45,11 @@ class ImageSearch:
         self._source = source
         self._settings = settings
         self._time_limit = time_limit
-        # The lambdas stand in for the webhook's metrics, which a command does not record.
+        # The lambda stands in for the webhook's metrics, which a command does not record.
         self._digests = DigestResolver(settings, time.time, lambda _cache, _result: None)
-        evidence = EvidenceStore(settings, time.time, lambda _cache, _result: None, lambda _step, _seconds: None)
         document_query = SignerQuery(()) if isinstance(query, ImageQuery) else query  # `--image` reads no documents
-        self._tools = SearchTools(document_query, unverified, settings.limits, evidence, Verification(settings, time.time))
+        parser = EvidenceParser(settings.limits)
+        self._tools = SearchTools(document_query, unverified, settings.limits, parser, Verification(settings, time.time))
         self._searches: dict[object, asyncio.Task[SearchedImage]] = {}
         self._rate_limited: dict[str, Reason] = {}
 
@@ -166,7 +166,7 @@ class ImageSearch:
 
     async def _read_manifests(self, target: SearchTarget, reference: Reference, caller: Caller) -> ImageManifests:
         """Resolve a name to its manifest, and for an index also to the manifests of its platforms."""
-        resolved = await self._digests.resolve(caller, reference, allow_stale=False, will_be_pinned=False)
+        resolved = await self._digests.resolve(caller, reference, will_be_pinned=False)
         image = await self._digests.with_children(caller, reference, resolved, revocable=False)
         if not image.is_index:
             return ImageManifests(image)
@@ -213,7 +213,7 @@ class ImageSearch:
         for task in self._searches.values():
             task.cancel()
         await self._digests.close()
-        await self._tools.evidence.close()
+        self._tools.parser.close()
         await self._tools.verification.close()
 
 

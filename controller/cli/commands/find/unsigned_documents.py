@@ -11,8 +11,8 @@ from msgspec import Struct
 from controller.base.model.reference import Digest, Reference
 from controller.base.model.source import Descriptor, Manifest, Source
 from controller.base.settings import Limits
+from controller.cli.commands.find.locations import SearchLocation
 from controller.cli.commands.find.queries import PredicateQuery
-from controller.gate.pipeline.fetched import Location
 from controller.registry.cosign_tags import cosign_tag
 from controller.registry.document_layers import document_layers
 from controller.registry.manifests import over_limit
@@ -41,7 +41,7 @@ class UnsignedLayer(Struct, frozen=True):
 
 async def unsigned_layers(
     source: Source,
-    location: Location,
+    location: SearchLocation,
     referrers: Sequence[Descriptor],
     query: PredicateQuery,
     limits: Limits,
@@ -81,7 +81,7 @@ async def unsigned_layers(
 
 
 async def _fetch_manifests(
-    source: Source, location: Location, referrers: Sequence[Descriptor], limits: Limits, *, in_index: bool
+    source: Source, location: SearchLocation, referrers: Sequence[Descriptor], limits: Limits, *, in_index: bool
 ) -> AsyncIterator[tuple[Digest, Manifest]]:
     """Yield the attestation manifests of an index, the referrers, and the tag of `cosign attach sbom`.
 

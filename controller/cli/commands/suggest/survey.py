@@ -5,7 +5,6 @@ and attestations that verified, with the signers. An image that cannot be read d
 a `problem`.
 
 If an image is in a mirror (setting `remap`), `settings.origin` gives its original repository; otherwise the image's own.
-A *gap* of a `Discovery` is a source of evidence that could not be read completely.
 """
 
 import asyncio

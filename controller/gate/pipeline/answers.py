@@ -1,0 +1,174 @@
+"""What a source has answered, and how much of that still counts.
+
+An answer never changes. It refers to the `Listing` objects that it has read, and every later lookup updates these, whichever
+policy it serves and even if it fails. So no answer needs to be corrected: each use compares it with its listings (law 2).
+"""
+
+from collections.abc import Iterable, Sequence
+from enum import StrEnum
+from typing import Final
+
+from msgspec import Struct
+
+from controller.base.model.attachments import EvidenceKind, ListingEntryId
+from controller.base.model.locations import PLACES, Entries, EntryKey, Listed, Location
+from controller.base.structs import replace
+from controller.gate.pipeline.fetched import FetchedEvidence
+from controller.registry.holder_signatures import is_holder_listing
+
+_NO_ENTRIES: Final[Entries] = {}
+_NO_KEYS: Final[frozenset[EntryKey]] = frozenset()
+_HOLDER_SIGNATURE_PLACES: Final = frozenset({*PLACES[EvidenceKind.SIGNATURES], *PLACES[EvidenceKind.SIMPLE_SIGNING]})
+
+
+class Origin(StrEnum):
+    """Who has asked the registry."""
+
+    REGISTRY = "this process"
+    SHARED_CACHE = "another replica"
+    OPERATOR = "the operator, which has stored the answer in a Secret"
+
+
+class Listing:
+    """The latest knowledge of this process about a listing, for one set of logins.
+
+    Attributes:
+        entries: Its entries. An equal content stays the same object.
+        disputed: Further entries that it may have: only one of two overlapping lookups has found them.
+        deleted: The entries whose content was missing when it was last requested.
+        seen_at: When `entries` was received, in POSIX seconds.
+        ticket: The same as a ticket of the store, which orders events whatever the clock does.
+        changes: Counts the changes of `entries` and `deleted`.
+    """
+
+    __slots__ = ("__weakref__", "changes", "deleted", "disputed", "entries", "seen_at", "ticket")
+
+    def __init__(self, entries: Entries, seen_at: float) -> None:
+        self.entries = entries or _NO_ENTRIES
+        self.disputed = _NO_ENTRIES
+        self.deleted = _NO_KEYS
+        self.seen_at = seen_at
+        self.ticket = 0
+        self.changes = 0
+
+    def replace_entries(self, entries: Entries, seen_at: float) -> None:
+        """Take a content that is newer than `entries`."""
+        if entries != self.entries or self.disputed:
+            self.entries, self.disputed = entries or _NO_ENTRIES, _NO_ENTRIES
+            self.deleted = self.deleted.intersection(entries) or _NO_KEYS
+            self.changes += 1
+        self.seen_at = seen_at
+
+    def dispute(self, entries: Entries) -> None:
+        """Take a content that may be older or newer than `entries`. Only the entries in both are certain."""
+        if entries != self.entries:
+            either = {**self.disputed, **self.entries, **entries}
+            self.entries = {key: places for key, places in self.entries.items() if key in entries}
+            self.disputed = {key: places for key, places in either.items() if key not in self.entries}
+            self.changes += 1
+
+    def set_deleted(self, deleted: frozenset[EntryKey]) -> None:
+        """Replace `deleted`."""
+        if deleted != self.deleted:
+            self.deleted, self.changes = deleted, self.changes + 1
+
+    def lacks(self, key: EntryKey) -> bool:
+        """Whether this process has seen the entry removed."""
+        return key in self.deleted or key not in self.entries
+
+
+class Reading(Struct, frozen=True, gc=False):
+    """A listing, and the content that one lookup has found in it. `name` is that in the lookup's `ListingEntryId`s."""
+
+    name: str
+    listing: Listing
+    entries: Entries
+
+    @classmethod
+    def of(cls, listed: Listed, listing: Listing) -> "Reading":
+        """Return the reading of `listed`, after `listing` was updated with it."""
+        entries = listing.entries if listed.entries == listing.entries else listed.entries
+        return cls(listed.alias or listed.name, listing, entries)
+
+
+class Answer(Struct, frozen=True, gc=False):
+    """An *answer*: what a lookup has found at a source, or in one of its entries. It knows nothing about policies.
+
+    Attributes:
+        evidence: The pieces and gaps.
+        origin: Who has asked the registry.
+        since: When it was asked, in POSIX seconds.
+        readings: The listings that the lookup has read.
+    """
+
+    evidence: FetchedEvidence
+    origin: Origin
+    since: float
+    readings: tuple[Reading, ...] = ()
+
+    @property
+    def is_current(self) -> bool:
+        """Whether this process has seen no change of the source since."""
+        for reading in self.readings:
+            listing = reading.listing
+            if listing.entries is not reading.entries or listing.disputed:
+                return False
+            # An entry with several layers may both hold a piece and lack one. This answer has then seen that by itself.
+            if listing.deleted and self._removed_entries([reading]) - self.evidence.deleted_entries():
+                return False
+        return True
+
+    def is_younger_than(self, seconds: float, now: float) -> bool:
+        """Whether it is younger. An answer from the future is not: the clock was set back."""
+        return 0 <= now - self.since < seconds
+
+    def remaining_evidence(self, further_readings: Iterable[Reading] = ()) -> FetchedEvidence:
+        """Return the evidence without the entries that this process has seen removed."""
+        readings = [*further_readings, *self.readings]
+        unread = [entry.listed for gap in self.evidence.gaps for entry in gap.unread]
+        removed = self._removed_entries(readings, unread)
+        return self.evidence.without(removed) if removed else self.evidence
+
+    def _removed_entries(self, readings: Iterable[Reading], unread: Iterable[ListingEntryId] = ()) -> set[ListingEntryId]:
+        listings = {reading.name: reading.listing for reading in readings}
+        entries = self.evidence.held_entries().union(unread)
+        return {entry for entry in entries if entry.listing in listings and listings[entry.listing].lacks(entry.key)}
+
+    def has_read(self, name: str) -> set[EntryKey]:
+        """Return the entries of a listing that this answer accounts for, with their pieces or with a final gap."""
+        missing = {digest for gap in self.evidence.gaps if not gap.is_final or gap.is_deleted for digest in gap.unfetched}
+        return {key for reading in self.readings if reading.name == name for key in reading.entries if key[0] not in missing}
+
+
+def with_earlier_evidence(location: Location, failed: Answer, earlier: Sequence[Answer]) -> FetchedEvidence:
+    """Return the *earlier evidence* of a source: the pieces of a `failed` lookup, completed by earlier answers.
+
+    The gaps of the failed lookup are closed only if an earlier answer is settled, and if every entry that is known to be
+    listed was read by one of the lookups. An unread entry may be a new scan that fails the image.
+    """
+    remaining = [answer.remaining_evidence() for answer in earlier]
+    merged = failed.evidence.with_pieces_of(*remaining)
+    settled = [pair for pair in zip(earlier, remaining, strict=True) if pair[0].evidence.is_settled]
+    if not settled:
+        return merged
+    newest, evidence = max(settled, key=lambda pair: pair[0].since)
+    is_complete = all(_is_read(location, reading, failed, earlier) for reading in newest.readings)
+    # A limit that has left attestations unread stays in force.
+    open_gaps = [gap for gap in failed.evidence.gaps if gap.hides_attestations or not is_complete]
+    return replace(
+        merged,
+        gaps=(*evidence.gaps, *open_gaps),
+        unreadable=evidence.unreadable,
+        unused_documents=evidence.unused_documents,
+    )
+
+
+def _is_read(location: Location, reading: Reading, failed: Answer, earlier: Sequence[Answer]) -> bool:
+    """Whether the answers account for all entries of a listing that may matter at the location."""
+    listing = reading.listing
+    places = _HOLDER_SIGNATURE_PLACES if is_holder_listing(reading.name) else {location.place}
+    read = failed.has_read(reading.name) | listing.deleted
+    for answer in earlier:
+        read.update(key for key in answer.has_read(reading.name) if not listing.lacks(key))
+    entries = {**listing.entries, **listing.disputed}
+    return all(key in read or places.isdisjoint(entry_places) for key, entry_places in entries.items())

@@ -1,0 +1,123 @@
+"""Resolve a tag to its last known digest while its registry is unavailable.
+
+That is safe only where Pods are pinned to the digest, and then verified. The tag itself may have moved.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Generic, TypeVar
+
+from msgspec import Struct
+
+from controller.base.concurrency.unawaited import not_awaiting
+from controller.base.errors import UNANSWERED, UNAVAILABLE, Undecided
+from controller.base.model.reference import Reference
+from controller.base.structs import replace
+from controller.gate.pipeline.fetching import Suppliers
+from controller.gate.pipeline.lookups import Caller
+from controller.gate.pipeline.resolved import Resolved
+from controller.registry.ping import all_fail
+from controller.registry.tasks import retrieve_exception
+
+T = TypeVar("T")
+
+
+class EarlierDigest(Struct, Generic[T], frozen=True):
+    """The last known digest of a tag, and the result of the work with it."""
+
+    resolved: Resolved
+    result: T
+
+
+class _Fallback(Struct, Generic[T], frozen=True):
+    """An earlier digest, a test whether the registry has not contradicted it meanwhile, and a ping of the registry."""
+
+    digest: EarlierDigest[T]
+    is_valid: Callable[[], bool]
+    ping: asyncio.Task[bool] | None
+
+
+async def resolve_or_fall_back(
+    suppliers: Suppliers,
+    caller: Caller,
+    reference: Reference,
+    work: Callable[[Resolved], Awaitable[T]],
+    *,
+    will_be_pinned: bool,
+) -> Resolved | EarlierDigest[T]:
+    """Return the digest of a tag. In an outage, return its last known digest and the result of `work` with that digest.
+
+    The work starts after half of the time, because a silent registry leaves no time at the end.
+
+    Raises:
+        Refused: As `DigestResolver.resolve` does.
+        Undecided: The registry did not answer, and no earlier digest may be used.
+    """
+    digests, loop = suppliers.registry.digests, asyncio.get_running_loop()
+    fallback: asyncio.Task[_Fallback[T] | None] | None = None
+
+    def start_fallback(*, pings: bool = True) -> asyncio.Task[_Fallback[T] | None]:
+        nonlocal fallback
+        if fallback is None:
+            fallback = loop.create_task(
+                _fall_back(suppliers, caller, reference, work, pings=pings, will_be_pinned=will_be_pinned)
+            )
+            fallback.add_done_callback(retrieve_exception)
+        return fallback
+
+    timer = None if reference.digest else loop.call_at((loop.time() + caller.deadline) / 2, start_fallback)
+    try:
+        return await digests.resolve(caller, reference, will_be_pinned=will_be_pinned)
+    except Undecided as error:
+        code = error.reason.code
+        earlier = await start_fallback(pings=code not in UNAVAILABLE) if timer and code in UNANSWERED else None
+        if earlier is None or not earlier.is_valid():
+            raise
+        # The remaining code is `Busy`, which is an outage only if a ping fails, too.
+        if code not in UNAVAILABLE and not await all_fail([earlier.ping] if earlier.ping else [], caller.deadline):
+            raise
+        await digests.check_block(caller, reference.repository, earlier.digest.resolved.digest)
+        suppliers.count("tag", "stale")
+        return earlier.digest
+    finally:
+        if timer:
+            timer.cancel()
+        if fallback:
+            fallback.cancel()
+
+
+async def _fall_back(
+    suppliers: Suppliers,
+    caller: Caller,
+    reference: Reference,
+    work: Callable[[Resolved], Awaitable[T]],
+    *,
+    pings: bool,
+    will_be_pinned: bool,
+) -> _Fallback[T] | None:
+    """Do the work with the stored digest, or else with that in memory; None if there is neither.
+
+    The stored digest comes first: it is either newer, or the same, or this process knows that it is outdated.
+    """
+    digests, source = suppliers.registry.digests, caller.source
+    stored = suppliers.secrets.replay(source) if suppliers.secrets else None
+    resolved = None
+    if stored:
+        with suppress(Undecided, TimeoutError), not_awaiting(None):
+            async with asyncio.timeout_at(caller.deadline):
+                resolved = Resolved.of(await stored.resolve(reference))
+    if resolved is None:
+        stored, resolved = None, digests.find_earlier(source, reference, will_be_pinned=will_be_pinned)
+    if resolved is None:
+        return None
+    earlier = replace(resolved, stale=True)
+
+    def is_valid() -> bool:
+        if stored:
+            return not stored.is_outdated
+        latest = digests.find_earlier(source, reference, will_be_pinned=will_be_pinned)
+        return latest is not None and latest.digest == earlier.digest
+
+    ping = suppliers.pings.start(reference.repository.registry) if pings and suppliers.pings else None
+    return _Fallback(EarlierDigest(earlier, await work(earlier)), is_valid, ping)

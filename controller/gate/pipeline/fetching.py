@@ -1,0 +1,397 @@
+"""Turn the needs of an image into answers or failures. Only this module tells "Sigward is busy" from an outage.
+
+All needs run at the same time. A need that is *overdue* gets a provisional failure while it continues. So the evaluation
+verifies what has arrived, and starts its next needs while there is time for them.
+"""
+
+import asyncio
+import math
+import time
+from collections.abc import Callable, Coroutine, Hashable, Iterable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from msgspec import Struct
+
+from controller.base.concurrency.unawaited import not_awaiting
+from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.model.attachments import Gap
+from controller.base.model.locations import REFERRERS, Location
+from controller.base.model.reference import Reference
+from controller.base.model.source import Source
+from controller.base.model.verified import EvidenceVerifier
+from controller.base.structs import replace
+from controller.gate.pipeline.answers import Answer, Origin
+from controller.gate.pipeline.configs import ImageConfigs
+from controller.gate.pipeline.digests import DigestResolver
+from controller.gate.pipeline.evidence import EvidenceLookups, Locations, Lookup, Round
+from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep
+from controller.gate.pipeline.needs import (
+    ConfigNeed,
+    Content,
+    ContentNeed,
+    EvidenceNeed,
+    ExplanationNeed,
+    Known,
+    ManifestNeed,
+    Need,
+    PingNeed,
+    PlatformNeed,
+    RenewalNeed,
+    RoundNeed,
+    Rounds,
+)
+from controller.registry.ping import RegistryPings, all_fail
+from controller.registry.replay.shared_answers import ReplayedSource
+
+_OVERDUE_TIME_SHARE: Final = 1 / 10
+"""A need is overdue after this share of the evaluation's time."""
+_LATE_TIME_SHARE: Final = 1 / 4
+"""A registry that is asked after this share of the time has too little left to be blamed for a timeout."""
+_SHORTEST_WAIT_SHARE: Final = 1 / 100
+_NO_ANSWER_YET: Final = Reason(Code.DEADLINE, "no answer yet")
+_ASKED_LATE: Final = Reason(Code.BUSY, "no time was left to read further evidence; the next attempt continues")
+"""If this counted as an outage, a tenant could use up the time with a slow policy, and `onUnavailable: Warn` would admit."""
+
+
+class Readers(NamedTuple):
+    """Reads manifests, configurations and evidence, with caches and limits of their own."""
+
+    digests: DigestResolver
+    configs: ImageConfigs
+    evidence: EvidenceLookups
+
+    async def close(self) -> None:
+        """Cancel all lookups."""
+        await self.digests.close()
+        await self.configs.close()
+        await self.evidence.close()
+
+
+class Secrets(NamedTuple):
+    """The answers that the operator has stored (ADR 0023).
+
+    Attributes:
+        readers: Separate readers, because lookups that wait for a silent registry use up the limits of the others.
+        replay: Returns a source that repeats the stored answers for the logins of a source.
+    """
+
+    readers: Readers
+    replay: Callable[[Source], ReplayedSource]
+
+
+class Suppliers(Struct, frozen=True):
+    """Everything that can answer a need, and the metrics that count it."""
+
+    registry: Readers
+    secrets: Secrets | None
+    pings: RegistryPings | None
+    count: CountCacheLookup
+    observe: ObserveStep
+
+
+class _Job:
+    """A task that answers needs. For a first round, `lookups` has the lookup of each source."""
+
+    task: asyncio.Task[None]
+
+    def __init__(self, needs: Sequence[Need], started: float, *, is_late: bool) -> None:
+        self.needs = needs
+        self.started = started
+        self.is_late = is_late
+        self.lookups: dict[Location, Lookup] = {}
+        self.is_overdue = False
+
+
+class Fetcher:
+    """Fetches for one image, and writes the results into `known`."""
+
+    def __init__(
+        self, suppliers: Suppliers, known: Known, caller: Caller, authorities: Sequence[EvidenceVerifier], *, is_volume: bool
+    ) -> None:
+        self._suppliers = suppliers
+        self._known = known
+        self._caller = caller
+        self._authorities = authorities
+        self._is_volume = is_volume
+        self._loop = asyncio.get_running_loop()
+        self._started = self._loop.time()
+        self._seconds = caller.deadline - self._started
+        self._late_from = math.inf  # counts from the first need for evidence
+        self._rounds_caller: Caller | None = None
+        self._jobs: dict[Need, _Job] = {}
+
+    async def fetch(self, needs: Iterable[Need]) -> None:
+        """Start the new needs, and return when each has a result. If all are overdue, return when something has changed."""
+        needs = dict.fromkeys(needs)
+        self._start([need for need in needs if need not in self._jobs])
+        jobs = [job for job in dict.fromkeys(map(self._jobs.get, needs)) if job]
+        known = self._known
+        has_new_results = len(jobs) == 0
+        while not has_new_results:
+            awaited = [job for job in jobs if not job.is_overdue] or jobs
+            await asyncio.wait([job.task for job in awaited], timeout=self._seconds_to_wait())
+            was_half_time = known.is_half_time
+            known.is_half_time |= self._loop.time() >= self._started + self._seconds / 2
+            has_changed = known.is_half_time and not was_half_time
+            for job in jobs:
+                if job.task.done():
+                    job.task.result()  # raises an unexpected exception
+                    has_changed = True
+                else:
+                    has_changed |= self._note_progress(job)
+            has_new_results = has_changed and all(job.task.done() or job.is_overdue for job in jobs)
+
+    def _seconds_to_wait(self) -> float | None:
+        remaining = self._caller.deadline - self._loop.time()
+        if remaining <= self._seconds * _SHORTEST_WAIT_SHARE or math.isinf(remaining):
+            return None  # every task ends at the deadline
+        return min(self._seconds * _OVERDUE_TIME_SHARE, remaining / 2)
+
+    def close(self) -> None:
+        """Stop waiting. The lookups continue, so that the next request finds their answers."""
+        for job in self._jobs.values():
+            job.task.cancel()
+        self._jobs.clear()
+
+    # Starting.
+
+    def _start(self, needs: Sequence[Need]) -> None:
+        first_rounds: dict[Hashable, list[EvidenceNeed | RenewalNeed]] = {}
+        for need in needs:
+            match need:
+                case EvidenceNeed(location, stored=True):
+                    listing = "referrers" if location.place in REFERRERS else location
+                    first_rounds.setdefault((location.repository, location.digest, listing, "stored"), []).append(need)
+                case EvidenceNeed(location) | RenewalNeed(location):
+                    documents = location if location.holds_documents else None
+                    first_rounds.setdefault((location.repository, location.digest, documents, type(need)), []).append(need)
+                case RoundNeed():
+                    self._run([need], partial(self._read_round, need))
+                case PingNeed():
+                    self._run([need], partial(self._ping, need))
+                case _:
+                    self._run([need], partial(self._read_content, need))
+        for group in first_rounds.values():
+            self._start_first_round(group)
+
+    def _run(self, needs: Sequence[Need], work: Callable[[_Job], Coroutine[Any, Any, None]]) -> None:
+        now = self._loop.time()
+        job = _Job(needs, now, is_late=now > self._late_from)
+        job.task = asyncio.create_task(work(job))
+        self._jobs.update(dict.fromkeys(needs, job))
+
+    def _start_first_round(self, needs: list[EvidenceNeed | RenewalNeed]) -> None:
+        first = needs[0]
+        if isinstance(first, EvidenceNeed) and first.stored:
+            self._run(needs, partial(self._read_stored, needs))
+            return
+        if math.isinf(self._late_from):
+            now = self._loop.time()
+            self._late_from = now + max(self._caller.deadline - now, 0) * _LATE_TIME_SHARE
+        if isinstance(first, EvidenceNeed):
+            needs = [need for need in needs if not self._take_from_memory(need)]
+            self._suppliers.count("evidence", "miss" if needs else "hit")
+        if needs:
+            self._run(needs, partial(self._read_first_round, needs))
+
+    def _take_from_memory(self, need: EvidenceNeed | RenewalNeed) -> bool:
+        known, store = self._known, self._suppliers.registry.evidence.store
+        remembered = known.remembered[need.location] = store.find(self._caller.source.scope, need.location)
+        answer = remembered.answer
+        if answer is None or answer.since < store.expired_at(need.location) or not answer.is_current:
+            return False
+        if not answer.is_younger_than(known.settings.cache.evidence_ttl, known.now):
+            return False
+        known.answers[need] = answer
+        return True
+
+    # Results.
+
+    def _note_progress(self, job: _Job) -> bool:
+        """Give the needs of a running job provisional results, if it is overdue. Return whether they have changed."""
+        known, need = self._known, job.needs[0]
+        if isinstance(need, RoundNeed):  # it has a deadline of its own, and nothing can stand in for it
+            return False
+        # A lookup in Sigward's own queue says nothing about the registry, and further lookups would only lengthen the queue.
+        started = max([job.started, *(lookup.started for lookup in job.lookups.values())])
+        is_queued = math.isinf(started)
+        if self._loop.time() - started < self._seconds * _OVERDUE_TIME_SHARE * 0.99 and not known.is_half_time:
+            return False
+        has_changed = not job.is_overdue or is_queued != (need in known.queued)
+        job.is_overdue = True
+        known.queued.difference_update(job.needs)
+        if job.lookups:
+            before = [known.answers.get(each) for each in job.needs if isinstance(each, EvidenceNeed | RenewalNeed)]
+            after = self._take_answers(job, _NO_ANSWER_YET, is_provisional=True)
+            has_changed = has_changed or list(map(_size, before)) != list(map(_size, after))
+        else:
+            known.overdue.update(job.needs)
+            for each in job.needs:
+                if isinstance(each, EvidenceNeed | RenewalNeed):
+                    known.answers[each] = None
+                elif not isinstance(each, RoundNeed | PingNeed):
+                    known.contents[each] = Undecided(_NO_ANSWER_YET.code, _NO_ANSWER_YET.message)
+        if is_queued:
+            known.queued.update(job.needs)
+        return has_changed
+
+    def _finish(self, job: _Job) -> None:
+        if job.is_overdue:
+            self._known.overdue.difference_update(job.needs)
+            self._known.queued.difference_update(job.needs)
+
+    def _reason_for(self, error: Undecided, job: _Job) -> Reason:
+        return _ASKED_LATE if job.is_late and error.reason.code is Code.DEADLINE else error.reason
+
+    async def _read_first_round(self, needs: Sequence[EvidenceNeed | RenewalNeed], job: _Job) -> None:
+        started, caller = time.perf_counter(), self._caller
+        locations = tuple([need.location for need in needs])
+        if locations[0].is_signature_repository:
+            # It gets only a part of the time, so that it cannot delay the policies that do not name it.
+            caller = caller.with_time_share(self._known.settings.limits.further_share)
+        reason = _NO_ANSWER_YET
+        try:
+            lookups = self._suppliers.registry.evidence
+            await lookups.first_round(caller, locations, job.lookups, accepts_shared=isinstance(needs[0], EvidenceNeed))
+        except Undecided as error:
+            reason = self._reason_for(error, job)
+        self._take_answers(job, reason, is_provisional=False)
+        self._finish(job)
+        self._suppliers.observe("evidence", time.perf_counter() - started)
+
+    def _take_answers(self, job: _Job, reason: Reason, *, is_provisional: bool) -> list[Answer]:
+        """Record the answers of a job's lookups. A source without an answer gets a gap with `reason`."""
+        known = self._known
+        answers: dict[Location, Answer] = {}
+        for lookup in dict.fromkeys(job.lookups.values()):
+            answers |= lookup.answers if lookup.is_finished else lookup.so_far(reason)
+        taken = []
+        for need in job.needs:
+            if isinstance(need, EvidenceNeed | RenewalNeed):
+                location = need.location
+                answer = known.answers[need] = answers[location]
+                taken.append(answer)
+                if is_provisional and location not in job.lookups[location].answers:
+                    known.overdue.add(need)
+                elif job.is_overdue:
+                    known.overdue.discard(need)
+                if isinstance(need, EvidenceNeed) and answer.origin is Origin.REGISTRY:
+                    known.asked.add(location)
+                if job.is_late:
+                    known.late.add(location)
+        return taken
+
+    async def _read_stored(self, needs: Sequence[EvidenceNeed | RenewalNeed], job: _Job) -> None:
+        answers: dict[Location, Answer] = {}
+        if secrets := self._suppliers.secrets:
+            locations: Locations = tuple(need.location for need in needs)
+            # The caller may have chosen not to wait for a silent registry. Its stored answers must still be read.
+            with suppress(Undecided), not_awaiting(None):
+                source = secrets.replay(self._caller.source)
+                answers = await secrets.readers.evidence.stored_first_round(self._caller, source, locations)
+        for need in needs:
+            self._known.answers[need] = answers.get(need.location)
+        self._finish(job)
+
+    async def _read_content(self, need: ContentNeed, job: _Job) -> None:
+        secrets = self._suppliers.secrets
+        if not isinstance(need, ExplanationNeed) and need.stored and secrets:
+            with not_awaiting(None):
+                stored_caller = self._caller._replace(source=secrets.replay(self._caller.source))
+                content = await self._content(need, secrets.readers, stored_caller)
+        else:
+            content = await self._content(need, self._suppliers.registry, self._caller)
+        if isinstance(content, Undecided) and self._reason_for(content, job) is _ASKED_LATE:
+            content = Undecided(_ASKED_LATE.code, _ASKED_LATE.message)
+        self._known.contents[need] = content
+        self._finish(job)
+
+    async def _content(self, need: ContentNeed, readers: Readers, caller: Caller) -> Content:
+        reference = self._known.reference
+        try:
+            match need:
+                case ManifestNeed():
+                    return await readers.digests.with_children(caller, reference, self._known.resolved, revocable=False)
+                case PlatformNeed(digest):
+                    return await readers.digests.platform(caller, reference.repository, digest, is_volume=self._is_volume)
+                case ConfigNeed(manifest):
+                    return await readers.configs.get(caller, reference.repository, manifest)
+                case ExplanationNeed(digest):
+                    name = reference if digest == reference.digest else Reference(reference.repository, digest=digest)
+                    return await readers.digests.manifest(caller.with_time_share(1 / 2), name)
+        except (Refused, Undecided) as error:
+            return error
+
+    async def _read_round(self, need: RoundNeed, _job: _Job) -> None:
+        known, location, secrets = self._known, need.location, self._suppliers.secrets
+        if self._rounds_caller is None:
+            self._rounds_caller = self._caller.with_time_share(known.settings.limits.further_share)
+        # An entry among the referrers may hold both kinds of evidence, and is fetched once for both.
+        first_answers = {location: need.answer}
+        if location.place in REFERRERS:
+            siblings = [replace(location, place=place) for place in REFERRERS]
+            first_answers = {each: need.answer for each in siblings if each in known.remembered}
+        rounds = known.rounds.setdefault((location, need.stored), Rounds())
+        rounds.count += 1
+        try:
+            if need.stored and secrets:
+                with not_awaiting(None):
+                    result = await secrets.readers.evidence.further_round(
+                        self._caller, first_answers, need.entries, self._authorities, secrets.replay(self._caller.source)
+                    )
+            else:
+                result = await self._suppliers.registry.evidence.further_round(
+                    self._rounds_caller, first_answers, need.entries, self._authorities
+                )
+            problem = self._take_round(need, result)
+        except Undecided as error:
+            problem = error.reason
+        if problem:
+            # Never an outage: an attacker could cause one by pushing evidence until the time or the quota is used up.
+            reason = Reason(Code.BUSY, "older evidence is not read yet, the next attempt continues", found=str(problem))
+            rounds.interruption = Gap(str(location.repository), reason, is_final=False)
+        del self._jobs[need]
+
+    def _take_round(self, need: RoundNeed, result: Round) -> Reason | None:
+        """Record the complete entries of a round. Return why an entry of the needed source is not complete."""
+        known = self._known
+        problem = None
+        for location, answers in result.answers.items():
+            rounds = known.rounds.setdefault((location, need.stored), Rounds())
+            for entry_id, answer in answers.items():
+                if reason := _find_interruption(answer, result):
+                    problem = problem or (reason if location == need.location else None)
+                else:
+                    rounds.answers[entry_id] = answer
+                    for piece in answer.evidence.pieces:
+                        known.results[piece.id, location.digest] = result.results[piece.id]
+        return problem
+
+    async def _ping(self, need: PingNeed, job: _Job) -> None:
+        pings = self._suppliers.pings
+        is_down = pings is not None and await all_fail([pings.start(need.registry)], self._caller.deadline)
+        self._known.is_down[need.registry] = is_down
+        self._finish(job)
+
+
+def _size(answer: Answer | None) -> tuple[int, bool]:
+    """Return a value that changes when a running lookup makes progress."""
+    return (
+        (answer.evidence.item_count, any(gap.reason is _NO_ANSWER_YET for gap in answer.evidence.gaps))
+        if answer
+        else (0, True)
+    )
+
+
+def _find_interruption(answer: Answer, round_result: Round) -> Reason | None:
+    """Return why an entry was not fetched, or not verified in time; None if it is complete."""
+    for gap in answer.evidence.gaps:
+        if not gap.is_final:
+            return gap.reason
+    for piece in answer.evidence.pieces:
+        for result in round_result.results[piece.id].values():
+            if isinstance(result, Undecided) and result.reason.code is Code.DEADLINE:
+                return result.reason
+    return None

@@ -1,0 +1,191 @@
+"""The memory of a process: what each source has answered to each set of logins.
+
+The store does not decide how old an answer may be. It keeps answers beyond their time in the cache, for an outage.
+"""
+
+import itertools
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from typing import Final
+from weakref import WeakValueDictionary
+
+from msgspec import Struct
+
+from controller.base.concurrency.cache import LruCache
+from controller.base.model.locations import Listed, Location
+from controller.base.model.reference import Digest, Repository
+from controller.base.settings import CacheSettings
+from controller.base.structs import replace
+from controller.base.units import KIB
+from controller.gate.pipeline.answers import Answer, Listing, Origin, Reading
+from controller.gate.pipeline.fetched import ITEM_BYTES, FetchedEvidence
+
+_PIECE_BYTES: Final = KIB
+"""The memory of a piece without its payload."""
+
+
+class Remembered(Struct, gc=False):
+    """What the store has of a source.
+
+    Attributes:
+        answer: The latest settled answer.
+        older_entries: The answers for the entries that the first round has left unread, by `UnreadEntry.id`.
+        failed_readings: The listings of a later lookup that failed. A `Listing` lasts only while something refers to it.
+    """
+
+    answer: Answer | None = None
+    older_entries: Mapping[str, Answer] | None = None
+    failed_readings: tuple[Reading, ...] = ()
+
+
+_Sources = dict[Location, Remembered]
+
+
+class EvidenceStore:
+    """Keeps answers and listings. A `scope` identifies the logins, and all times are POSIX seconds."""
+
+    def __init__(self, settings: CacheSettings, clock: Callable[[], float]) -> None:
+        self._settings = settings
+        self._clock = clock
+        # The sources of a digest in a repository are one entry of the cache, and leave it together.
+        self._digests: LruCache[Hashable, _Sources] = LruCache(settings.entries, settings.bytes)
+        self._listings: WeakValueDictionary[Hashable, Listing] = WeakValueDictionary()
+        self._tickets = itertools.count(1)
+        # When `expire` was last called for an image's repository. The key None stands for all repositories.
+        self._expired_at: dict[Repository | None, float] = {}
+
+    def of_digest(self, scope: str, repository: Repository, digest: Digest) -> Mapping[Location, Remembered]:
+        """Return what is known of the sources of a digest in a repository, whatever its age."""
+        entry = self._digests.get((scope, repository, digest))
+        return entry.value if entry else {}
+
+    def find(self, scope: str, location: Location) -> Remembered:
+        """Return what is known of a source, whatever its age."""
+        return self.of_digest(scope, location.repository, location.digest).get(location) or Remembered()
+
+    def changes(self, scope: str, location: Location) -> int:
+        """Return a number that grows whenever a listing of the digest is seen to change."""
+        total = 0
+        for remembered in self.of_digest(scope, location.repository, location.digest).values():
+            for reading in remembered.failed_readings + (remembered.answer.readings if remembered.answer else ()):
+                total += reading.listing.changes
+        return total
+
+    def ticket(self) -> int:
+        """Return a number that is greater than all earlier ones. A lookup takes it before it asks the registry."""
+        return next(self._tickets)
+
+    def note_listing(self, scope: str, listed: Listed, ticket: int) -> Reading:
+        """Record a listing that the registry has just sent to the lookup with this ticket."""
+        now = self._clock()
+        listing = self._listing(scope, listed, now)
+        if ticket > listing.ticket:
+            listing.replace_entries(listed.entries, now)
+        else:  # another lookup got its answer after this one had started, so either answer may be the newer one
+            listing.dispute(listed.entries)
+        listing.ticket = self.ticket()
+        return Reading.of(listed, listing)
+
+    def note_repeated_listing(self, scope: str, listed: Listed, since: float) -> Reading:
+        """Record a listing that another process has received at `since`, unless this process knows a newer one."""
+        listing = self._listing(scope, listed, since)
+        if since > listing.seen_at:
+            listing.replace_entries(listed.entries, since)
+        return Reading.of(listed, listing)
+
+    def _listing(self, scope: str, listed: Listed, seen_at: float) -> Listing:
+        key = (scope, listed.repository, listed.digest, listed.name)
+        listing = self._listings.get(key)
+        if listing is None:
+            listing = self._listings[key] = Listing(listed.entries, seen_at)
+        return listing
+
+    def put(self, scope: str, answers: Mapping[Location, Answer]) -> None:
+        """Keep answers for one digest in one repository. An answer with a temporary gap replaces no earlier answer."""
+        sources: _Sources = {}
+        for location, answer in answers.items():
+            remembered = sources[location] = self.find(scope, location)
+            if not answer.evidence.is_settled:
+                known = {reading.name: reading for reading in (*remembered.failed_readings, *answer.readings)}
+                remembered.failed_readings = answer.readings if location.holds_documents else tuple(known.values())
+            elif self._is_newer(answer, remembered.answer):
+                remembered.answer, remembered.failed_readings = answer, ()
+                if older := remembered.older_entries:
+                    unread = [entry.id for gap in answer.evidence.gaps for entry in gap.unread]
+                    remembered.older_entries = {entry_id: older[entry_id] for entry_id in unread if entry_id in older}
+        self._save(scope, sources)
+
+    def _is_newer(self, answer: Answer, kept: Answer | None) -> bool:
+        if kept is None or kept.since > self._clock():  # an answer from the future: the clock was set back
+            return True
+        return answer.since >= kept.since and (answer.is_current or not kept.is_current)
+
+    def put_older_entries(self, scope: str, location: Location, answers: Mapping[str, Answer]) -> None:
+        """Keep the settled answers for entries of a further round."""
+        remembered = self.find(scope, location)
+        settled = {entry_id: answer for entry_id, answer in answers.items() if answer.evidence.is_settled}
+        remembered.older_entries = {**(remembered.older_entries or {}), **settled}
+        self._save(scope, {location: remembered})
+
+    def drop_long_payloads(self, scope: str, locations: Iterable[Location]) -> None:
+        """Drop the long payloads of these sources, which only the verification has needed."""
+        for location in locations:
+            remembered = self.find(scope, location)
+            if answer := remembered.answer:
+                shortened = answer.evidence.without_long_payloads(self._settings.payload_kept_bytes)
+                if shortened is not answer.evidence:
+                    remembered.answer = replace(answer, evidence=shortened)
+                    self._save(scope, {location: remembered})
+
+    def _save(self, scope: str, changed: _Sources) -> None:
+        location = next(iter(changed))
+        sources = {**self.of_digest(scope, location.repository, location.digest), **changed}
+        key = (scope, location.repository, location.digest)
+        self._digests.forget(key)  # if the new value is too large to keep, the old value must not stay in use
+        self._digests.put(key, sources, since=0.0, weight=_weight(sources.values()))
+
+    def expire(self, repository: Repository | None) -> None:
+        """Let the answers about the images in a repository expire at once; None stands for all repositories."""
+        if repository is None:
+            self._expired_at.clear()
+        self._expired_at[repository] = self._clock()
+
+    def expired_at(self, location: Location) -> float:
+        """Return when `expire` was last called for a source; 0 if never."""
+        if not self._expired_at:
+            return 0.0
+        return max(self._expired_at.get(None, 0.0), self._expired_at.get(location.image_repository, 0.0))
+
+
+def note_contents(evidence: FetchedEvidence, origin: Origin, readings: Iterable[Reading]) -> None:
+    """Record which listed entries the registry has served, and which it has reported as missing."""
+    if origin is not Origin.REGISTRY and not evidence.gaps:
+        return
+    for reading in readings:
+        listing = reading.listing
+        if evidence.gaps or listing.deleted:
+            deleted = {entry.key for entry in evidence.deleted_entries() if entry.listing == reading.name}
+            # Only an answer to this process is certainly newer than the deletion that this process has seen.
+            held = evidence.held_entries() if origin is Origin.REGISTRY else ()
+            served = {entry.key for entry in held if entry.listing == reading.name}
+            listing.set_deleted(listing.deleted - served | deleted)
+
+
+def _weight(sources: Iterable[Remembered]) -> int:
+    """Return the bytes of the payloads and records. A payload or listing that two sources share counts once."""
+    shared_bytes: dict[object, int] = {}
+    total = 0
+    for remembered in sources:
+        readings = remembered.failed_readings
+        if answer := remembered.answer:
+            evidence = answer.evidence
+            readings += answer.readings
+            for piece in evidence.pieces:
+                if piece.id not in evidence.ids_without_payload:
+                    shared_bytes[piece.id] = piece.size
+            total += ITEM_BYTES * (len(evidence.holdings) + len(evidence.signature_holdings))
+            total += ITEM_BYTES * len(evidence.unused_documents) + sum(gap.weight for gap in evidence.gaps)
+        for reading in readings:
+            shared_bytes[id(reading.entries)] = ITEM_BYTES * len(reading.entries)
+        if remembered.older_entries:
+            total += _PIECE_BYTES * sum(max(older.evidence.item_count, 1) for older in remembered.older_entries.values())
+    return total + sum(shared_bytes.values())

@@ -1,0 +1,415 @@
+"""Select from all that is known the part that a policy may see. This module does no I/O.
+
+A policy sees only its own sources, at its own depth, whatever was fetched for further policies (law 1).
+"""
+
+from collections.abc import Container, Mapping
+
+from msgspec import Struct
+
+from controller.base.errors import UNANSWERED, Reason, Refused, Undecided
+from controller.base.model.attachments import UnreadEntry
+from controller.base.model.document_places import DocumentPlace, UnusedDocument
+from controller.base.model.locations import Location
+from controller.base.model.reference import Digest
+from controller.base.structs import replace
+from controller.gate.decision.findings import Findings, PlatformFindings, VerifiedEvidence, VerifiedPiece
+from controller.gate.decision.report import Depth
+from controller.gate.pipeline.answers import Answer, Origin, with_earlier_evidence
+from controller.gate.pipeline.fetched import FetchedEvidence
+from controller.gate.pipeline.needs import (
+    ConfigNeed,
+    Content,
+    EvidenceNeed,
+    ExplanationNeed,
+    Known,
+    ManifestNeed,
+    Need,
+    PlatformNeed,
+    RenewalNeed,
+    Rounds,
+)
+from controller.gate.pipeline.place_hints import SIGNATURE_PLACES
+from controller.gate.pipeline.resolved import PlatformManifest, Resolved
+from controller.policy.compile.sources import Places, Sources
+from controller.policy.predicates.image_config import ImageConfig
+from controller.registry.holder_signatures import is_holder_signature_entry
+from controller.registry.manifests import unsupported_digest
+from controller.registry.rounds import remaining_gaps
+
+
+class Inquiry(Struct, frozen=True):
+    """How much of an image a policy reads. It starts with the least, and `inquiries.py` widens it.
+
+    Attributes:
+        sources: The sources of the policy.
+        depth: The depth that its results need.
+        explained_at: A depth that only improves its messages. It is not used if a manifest does not answer.
+        uses_hints: Whether signatures are read only from the place to ask first.
+        names_documents: Whether a refusal names the documents inside the index.
+        renewed: The sources whose answer must come from the registry, because the policy cannot use an older one.
+        without_payload: The renewed sources whose older answer cannot be verified.
+        with_older: The sources whose entries beyond the first round count.
+        refetched_ids: The older entries that must not come from memory, by the IDs of their pieces.
+        refetches_deciding: Whether `refetched_ids` has the expired entries that have decided a result.
+        refetches_expired: Whether no older entry may come from memory after `cache.evidenceTtl`.
+        uses_earlier: Whether earlier evidence stands in for the sources that do not answer (law 3).
+    """
+
+    sources: Sources
+    depth: Depth = Depth.DIGEST
+    explained_at: Depth = Depth.DIGEST
+    uses_hints: bool = False
+    names_documents: bool = False
+    renewed: frozenset[Location] = frozenset()
+    without_payload: frozenset[Location] = frozenset()
+    with_older: frozenset[Location] = frozenset()
+    refetched_ids: frozenset[str] = frozenset()
+    refetches_deciding: bool = False
+    refetches_expired: bool = False
+    uses_earlier: bool = False
+
+
+class Failure(Struct, frozen=True):
+    """A need without an answer. `is_of_image` is false for a signature repository."""
+
+    registry: str
+    reason: Reason
+    is_of_image: bool
+    is_overdue: bool
+
+
+class View:
+    """What an inquiry sees. It can be evaluated if `needs` is empty.
+
+    Attributes:
+        needs: What must be fetched first.
+        overdue: The needs for which it has provisional failures.
+        failures: The needs without an answer.
+        manifest: The digest, and the manifest if it was read.
+        depth: How much was read.
+        error: Why the manifest could not be read.
+        platforms: The platforms of an index.
+        configs: The configurations, by the digests of their manifests.
+        evidence: The evidence of each source.
+        answers: The answers for the first rounds in `evidence`.
+        older_since: When the pieces of older entries in memory were fetched, by their IDs.
+        skips_places: Whether a hint has left out a place.
+        bridged: The failures for which earlier evidence stands in.
+        earlier_origins: Where this earlier evidence is from.
+    """
+
+    def __init__(self, inquiry: Inquiry, known: Known) -> None:
+        self._inquiry = inquiry
+        self._known = known
+        self.needs: list[Need] = []
+        self.overdue: list[Need] = []
+        self.failures: list[Failure] = []
+        self.manifest = known.resolved
+        self.depth = Depth.DIGEST
+        self.error: Refused | Undecided | None = None
+        self.platforms: tuple[PlatformManifest, ...] = ()
+        self.configs: dict[Digest, ImageConfig | Refused | Undecided] = {}
+        self.evidence: dict[Location, FetchedEvidence] = {}
+        self.answers: dict[Location, Answer] = {}
+        self.older_since: dict[str, float] = {}
+        self.skips_places = False
+        self.bridged: list[Failure] = []
+        self.earlier_origins: set[Origin] = set()
+        self._unused_documents: tuple[UnusedDocument, ...] = ()
+
+        # The manifests come first, because they name the digests whose evidence is needed.
+        self._read_manifests(max(inquiry.depth, inquiry.explained_at))
+        if inquiry.explained_at > inquiry.depth and self.failures and not self.needs:
+            self.failures.clear()
+            self._read_manifests(inquiry.depth)
+        if self.needs or self.unreadable:
+            return
+        if inquiry.sources.reads_configs and not self.error:
+            self._read_configs()
+        for location in self._locations():
+            self._read_source(location)
+        if inquiry.names_documents and self.manifest.attestation_manifests:
+            self._read_unused_documents()
+
+    @property
+    def unreadable(self) -> Refused | Undecided | None:
+        """The error of a manifest without which the policy has no result."""
+        sources = self._inquiry.sources
+        if sources.revokes_digests and self.manifest.unsupported and not self.error:
+            return unsupported_digest(self.manifest.unsupported[0])  # that child might be a revoked image
+        return self.error if sources.needs_manifest else None
+
+    # Manifests and configurations.
+
+    def _read_manifests(self, depth: Depth) -> None:
+        resolved = self.manifest = self._known.resolved
+        self.depth, self.error, self.platforms = Depth.DIGEST, None, ()
+        if not resolved.is_complete:
+            if depth is Depth.DIGEST:
+                return
+            content = self._content(ManifestNeed())
+            if not isinstance(content, Resolved):
+                self.depth = Depth.PLATFORM_EVIDENCE  # the greatest depth: nothing more can be read
+                self.error = content if isinstance(content, Refused | Undecided) else None
+                return
+            self.manifest = content
+        manifest = self.manifest
+        self.depth = max(depth, Depth.MANIFEST) if manifest.platforms or manifest.unsupported else Depth.PLATFORM_EVIDENCE
+        if self.depth >= Depth.PLATFORM_MANIFESTS and manifest.is_index and not self.unreadable:
+            readable, refused = manifest.platforms_to_read(self._known.settings.limits)
+            platforms = []
+            for name, digest in readable:
+                content = self._content(PlatformNeed(digest))
+                if isinstance(content, Resolved | Refused | Undecided):
+                    platforms.append(PlatformManifest(name, content, digest))
+            self.platforms = (*platforms, *refused)
+
+    def _read_configs(self) -> None:
+        for manifest in self._platform_manifests() if self.manifest.is_index else [self.manifest]:
+            content = self._content(ConfigNeed(manifest))
+            if isinstance(content, ImageConfig | Refused | Undecided):
+                self.configs[manifest.digest] = content
+
+    def _platform_manifests(self) -> list[Resolved]:
+        return [platform.manifest for platform in self.platforms if isinstance(platform.manifest, Resolved)]
+
+    def _content(self, need: ManifestNeed | PlatformNeed | ConfigNeed) -> Content:
+        """Return the result of a need; None if it is not known yet."""
+        known = self._known
+        if not self._has(need, known.contents):
+            return None
+        content = known.contents[need]
+        if not isinstance(content, Undecided):
+            return content
+        failure = Failure(known.reference.repository.registry, content.reason, True, need in known.overdue)  # noqa: FBT003 - a record
+        self.failures.append(failure)
+        if self._inquiry.uses_earlier and known.has_secrets and content.reason.code in UNANSWERED:
+            stored_need = replace(need, stored=True)
+            if self._has(stored_need, known.contents) and not isinstance(known.contents[stored_need], Undecided):
+                self.bridged.append(failure)
+                self.earlier_origins.add(Origin.OPERATOR)
+                return known.contents[stored_need]
+        return content
+
+    def _has(self, need: Need, results: Container[object]) -> bool:
+        """Whether a need has a result, which may be provisional. If not, add it to `needs`."""
+        if need not in results:
+            self.needs.append(need)
+            return False
+        if self._known.overdue and need in self._known.overdue:
+            self.overdue.append(need)
+        return True
+
+    def _read_unused_documents(self) -> None:
+        need, known = ExplanationNeed(self.manifest.attestation_manifests[0]), self._known
+        if self._has(need, known.contents) and isinstance(manifest := known.contents[need], Resolved):
+            self._unused_documents = tuple(
+                UnusedDocument(DocumentPlace.SIGNED_INDEX, predicate_type, known.reference.repository, self.manifest.digest)
+                for predicate_type in manifest.document_types
+            )
+
+    # Evidence.
+
+    def _locations(self) -> list[Location]:
+        sources, digest = self._inquiry.sources, self.manifest.digest
+        if not self.manifest.is_index or self.depth < Depth.PLATFORM_EVIDENCE:
+            return self._locations_of(digest, sources.of_image)
+        locations = self._locations_of(digest, sources.of_index)
+        for manifest in self._platform_manifests():
+            locations += self._locations_of(manifest.digest, sources.of_platforms)
+        return list(dict.fromkeys(locations))
+
+    def _locations_of(self, digest: Digest, places: Places) -> list[Location]:
+        """Return the locations of a digest. The image's repository comes first, because it is verified first."""
+        image_repository = self._known.origin.repository
+        locations = []
+        for repository in dict.fromkeys((image_repository, *self._inquiry.sources.repositories)):
+            first_place = self._known.first_places.get(repository) if self._inquiry.uses_hints else None
+            for place, holder_kinds in places:
+                if first_place and place is not first_place and place in SIGNATURE_PLACES:
+                    self.skips_places = True
+                elif not isinstance(place, DocumentPlace) or not place.is_in_index or self.manifest.attestation_manifests:
+                    locations.append(Location(repository, digest, image_repository, place, holder_kinds))
+        return locations
+
+    def _read_source(self, location: Location) -> None:
+        need, answer = self._first_round(location)
+        if answer is None:
+            return
+        evidence = answer.evidence
+        if not evidence.is_settled:
+            registry, is_overdue = location.repository.registry, need in self._known.overdue
+            failures = [
+                Failure(registry, gap.reason, not location.is_signature_repository, is_overdue)
+                for gap in evidence.gaps
+                if not gap.is_final
+            ]
+            self.failures += failures
+            may_bridge = self._inquiry.uses_earlier and all(failure.reason.code in UNANSWERED for failure in failures)
+            if may_bridge and (earlier := self._earlier_answers(location)):
+                evidence = with_earlier_evidence(location, answer, earlier)
+                answer = replace(answer, readings=tuple(each for other in (*earlier, answer) for each in other.readings))
+                self.bridged += failures
+                self.earlier_origins.update(other.origin for other in earlier)
+        self.answers[location] = answer
+        self.evidence[location] = (
+            self._with_older(location, answer, evidence) if location in self._inquiry.with_older else evidence
+        )
+
+    def _first_round(self, location: Location) -> tuple[Need, Answer | None]:
+        """Return the answer of a source with its need; None if it is not known yet."""
+        known, inquiry = self._known, self._inquiry
+        need = EvidenceNeed(location)
+        answer = known.answers[need] if self._has(need, known.answers) else None
+        if (
+            answer is None
+            or not answer.evidence.is_settled
+            or (answer.origin is Origin.REGISTRY and location in known.asked)
+        ):
+            return need, answer
+
+        # The answer is from memory or from another replica.
+        renewal_need = RenewalNeed(location)
+        renewal = known.answers.get(renewal_need)
+        if renewal and renewal.evidence.is_settled:
+            return renewal_need, renewal
+        is_current = answer.is_current
+        if is_current and location not in inquiry.renewed:
+            return need, answer
+        if not self._has(renewal_need, known.answers) or renewal is None:
+            return renewal_need, None
+        # The registry has not answered. That must not turn a failure into an outage while the failure may still be cached,
+        # or if the registry was given too little time.
+        is_recent = known.now - answer.since < known.settings.cache.refusal_ttl
+        if is_current and location not in inquiry.without_payload and (is_recent or location in known.late):
+            return need, answer
+        if answer.origin is Origin.SHARED_CACHE:
+            # The failed request hides no statement that another replica has just received (ADR 0039).
+            shared = answer.remaining_evidence()
+            evidence = renewal.evidence.with_pieces_of(shared)
+            renewal = replace(renewal, evidence=replace(evidence, gaps=(*evidence.gaps, *shared.gaps)))
+        return renewal_need, renewal
+
+    def _earlier_answers(self, location: Location) -> list[Answer]:
+        """Return the answers in memory and in the operator's Secrets that are at most `cache.maxStale` old."""
+        known = self._known
+        answers = []
+        answer = known.remembered[location].answer
+        if answer and answer.is_younger_than(known.settings.cache.max_stale, known.now):
+            answers.append(answer)
+        stored_need = EvidenceNeed(location, stored=True)
+        if known.has_secrets and self._has(stored_need, known.answers):
+            stored = known.answers[stored_need]
+            if stored and (stored.evidence.is_settled or stored.evidence.pieces):
+                answers.append(stored)
+        return answers
+
+    def _with_older(self, location: Location, first: Answer, evidence: FetchedEvidence) -> FetchedEvidence:
+        """Replace unread entries by their content, as far as it is known."""
+        known = self._known
+        rounds = known.rounds.get((location, False)) or Rounds()
+        stored_rounds = known.rounds.get((location, True)) if self._inquiry.uses_earlier else None
+        remembered = known.remembered[location].older_entries or {}
+        contents: dict[str, FetchedEvidence] = {}
+        for entry in (entry for gap in evidence.gaps for entry in gap.unread):
+            if answer := rounds.answers.get(entry.id):
+                contents[entry.id] = answer.evidence
+            elif (answer := remembered.get(entry.id)) and self._may_use_older(location, entry, answer, first):
+                contents[entry.id] = answer.remaining_evidence(first.readings)
+                self.older_since.update((piece.id, answer.since) for piece in answer.evidence.pieces)
+            elif stored_rounds and (answer := stored_rounds.answers.get(entry.id)):
+                contents[entry.id] = answer.remaining_evidence(first.readings)
+        gaps = remaining_gaps(evidence.gaps, contents)
+        if rounds.interruption and any(gap.unread for gap in gaps):
+            gaps.append(rounds.interruption)
+        return replace(
+            evidence.with_pieces_of(*contents.values()),
+            gaps=(*gaps, *(gap for content in contents.values() for gap in content.gaps)),
+            unreadable=(*evidence.unreadable, *(gap for content in contents.values() for gap in content.unreadable)),
+        )
+
+    def _may_use_older(self, location: Location, entry: UnreadEntry, answer: Answer, first: Answer) -> bool:
+        """Whether the content of an older entry may come from memory."""
+        inquiry, cache, content = self._inquiry, self._known.settings.cache, answer.evidence
+        if any(piece.id in inquiry.refetched_ids for piece in content.pieces):
+            return False
+        if inquiry.uses_earlier:  # the earlier listing has the entry, and the content of a digest never changes
+            return answer.is_current or not location.holds_documents
+        if answer.remaining_evidence(first.readings) is not content:  # the removed content may be back
+            return False
+        ttl = cache.evidence_ttl if inquiry.refetches_expired else max(cache.evidence_ttl, cache.max_stale)
+        if content.gaps:  # missing content may appear
+            ttl = cache.refusal_ttl
+        if location.holds_documents and content.pieces:  # the holder's signature may be removed
+            ttl = min(ttl, cache.evidence_ttl)
+        elif location.holds_documents and not is_holder_signature_entry(
+            entry.listed
+        ):  # the holder may be signed at any time
+            ttl = min(ttl, cache.refusal_ttl)
+        return answer.is_current and answer.is_younger_than(ttl, self._known.now)
+
+    def expired_ids(self) -> set[str]:
+        """Return the pieces of older entries that were fetched at least `cache.evidenceTtl` ago."""
+        ttl, now = self._known.settings.cache.evidence_ttl, self._known.now
+        return {piece_id for piece_id, since in self.older_since.items() if since + ttl <= now}
+
+    # The input of the decision.
+
+    def findings(self, now: float, without_ids: Container[str] = ()) -> Findings:
+        """Return the verified evidence, after `Known` has received its results. `without_ids` names pieces to leave out."""
+        by_digest: dict[Digest, dict[Location, VerifiedEvidence]] = {}
+        results = self._known.results
+        for location, evidence in self.evidence.items():
+            by_digest.setdefault(location.digest, {})[location] = VerifiedEvidence(
+                tuple(
+                    [
+                        VerifiedPiece(each, results[each.id, location.digest])
+                        for each in evidence.pieces
+                        if each.id not in without_ids
+                    ]
+                ),
+                # Evidence that is listed but deleted is absent, and not unknown.
+                tuple([gap for gap in evidence.gaps if not gap.is_deleted]),
+                evidence.unreadable,
+                evidence.unused_documents,
+            )
+        platforms = tuple(
+            PlatformFindings(
+                name,
+                self._findings_of(manifest, by_digest, now, self.manifest.digest)
+                if isinstance(manifest, Resolved)
+                else manifest,
+                digest,
+            )
+            for name, manifest, digest in self.platforms
+        )
+        return replace(
+            self._findings_of(self.manifest, by_digest, now, index=None),
+            platforms=platforms,
+            is_index=self.manifest.is_index,
+            depth=self.depth,
+            manifest_error=self.error,
+        )
+
+    def _findings_of(
+        self,
+        manifest: Resolved,
+        by_digest: Mapping[Digest, Mapping[Location, VerifiedEvidence]],
+        now: float,
+        index: Digest | None,
+    ) -> Findings:
+        config = self.configs.get(manifest.digest)
+        return Findings(
+            manifest.digest,
+            children=(*manifest.children, *manifest.nested_aliases),
+            evidence=by_digest.get(manifest.digest, {}),
+            reference=self._known.origin,
+            aliases=manifest.aliases,
+            config=manifest.config,
+            index=index,
+            now=now,
+            config_results=self._known.config_results.get(manifest.digest, {}),
+            config_error=config if isinstance(config, Refused | Undecided) else None,
+            unused_documents=self._unused_documents,
+        )
