@@ -60,7 +60,8 @@ class VersionFinder(RegistryClient):
             SigwardError: The tags cannot be listed, or none is a version.
         """
         versions = {}
-        for tag in await self._read(repository, _list_tags, ask_mirrors=False) or ():
+        registry = self._transport.endpoints.of(repository.registry)[-1]  # a mirror may lack the newest tag
+        for tag in await self._read(repository, _list_tags, only_from=registry) or ():
             if version := _VERSION.fullmatch(tag):
                 versions[tuple(map(int, version.groups()))] = tag
         if not versions:

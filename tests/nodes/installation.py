@@ -85,7 +85,7 @@ class Installation:
 
     def warnings(self) -> list[str]:
         """Return the warnings of `sigward status`."""
-        return list(json.loads(self._status("--output=json").stdout)["warnings"])
+        return list(json.loads(self.attempt_status("--output=json").stdout)["warnings"])
 
     def run_pod(self, namespace: str, name: str, image: Image, **spec: Any) -> Object:
         """Create a Pod, and return it once its container has printed the image's greeting."""
