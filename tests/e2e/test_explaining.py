@@ -63,6 +63,7 @@ def test_a_key_in_a_secret_needs_permission_to_read_it(shop: Shop, developer: Pa
     assert f"ask a user who may get Secrets in namespace {shop.namespace}" in " ".join(ran.out.split())
     ran = run("explain", signed.reference, "-n", shop.namespace, "--kubeconfig", shop.cluster.kubeconfig)
     assert (ran.code, ran.err) == (0, "")
+    assert "Enforcement:" not in ran.out  # the chart's webhook configuration receives every Pod of this namespace
 
 
 def test_a_namespaced_policy_applies_in_its_namespace_only(shop: Shop) -> None:
