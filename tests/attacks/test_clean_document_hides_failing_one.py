@@ -16,15 +16,16 @@ from controller.operator.reverification.image_results import summarize_report
 from controller.policy.api.predicate_types import CYCLONEDX, SPDX, VULN
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
-from controller.tools.demo.signer import Signer
+from controller.tools.demo.signer import Signer, Style, cosign_tag
 from tests.support.builders import scans
 from tests.support.builders.evidence import attachment, attestation, bill, single_evidence, statement
 from tests.support.builders.indexes import CLEAN, DENIED, manifest_of, platform_cyclonedx
+from tests.support.builders.nightly import ADMITTED, SMALL, STYLES, Nightly, nightly
 from tests.support.builders.policies import authority_for, policy_document, reason_codes, spec, trust_root, verdict
 from tests.support.builders.reviews import pod, review
 from tests.support.builders.stored_documents import scanned
 from tests.support.drivers.commandline import sigward
-from tests.support.drivers.gates import authority, local, policy
+from tests.support.drivers.gates import authority, local, policy, snapshot
 from tests.support.drivers.webhook import Webhook
 from tests.support.scenes.stored_documents import (
     ALLOWED,
@@ -186,6 +187,57 @@ async def test_an_outvoted_sbom_of_a_platform() -> None:
             scene.signer.attest(index, RELEASE, predicate_type=CYCLONEDX, predicate=document)
         for platforms in ("Index", "IndexOrEach"):
             assert await scene.result(index, stored_sbom_policy("Attestation", platforms=platforms)) == OUTVOTED
+
+
+REQUIRE: Final = [{"name": "contents", "sbom": DENY}]
+
+
+def bury(night: Nightly, document: dict[str, Any], style: Style) -> None:
+    """Attest a document, and then so many clean SBOMs that the first round does not reach it."""
+    for each in (document, *({**WITHOUT_EXPRESS, "comment": str(number)} for number in range(9))):
+        night.signer.attest(night.image, RELEASE, predicate_type=SPDX, predicate=each, style=style)
+
+
+@STYLES
+async def test_a_failing_sbom_beyond_the_first_round_is_named(style: Style) -> None:
+    async with nightly() as night:
+        bury(night, WITH_EXPRESS, style)
+        assert await night.result(require=REQUIRE) == (Verdict.WARN, ["FailingDocumentOutvoted"])
+
+
+@pytest.mark.parametrize("requirement", [{"sbom": {}}, {"sbom": DENY, "onFailure": "Ignore"}])
+async def test_no_further_round_is_read_if_it_cannot_cause_a_warning(requirement: dict[str, Any]) -> None:
+    async with nightly() as night:
+        bury(night, WITH_EXPRESS, Style.TAG)
+        assert await night.result(require=[{"name": "contents", **requirement}]) == ADMITTED
+        assert night.blobs == SMALL.attestations_per_image
+
+
+@pytest.mark.parametrize("fault", [faults.status(503), faults.status(404), faults.hang()], ids=["503", "404", "no answer"])
+async def test_a_further_round_that_fails_changes_no_verdict(fault: faults.Behaviour) -> None:
+    async with nightly() as night:
+        bury(night, WITH_EXPRESS, Style.TAG)
+        stored = night.registry.manifest(night.image.path, cosign_tag(night.image.digest, "att"))
+        assert stored is not None
+        night.registry.inject(fault, path=json.loads(stored.content)["layers"][0]["digest"])
+        policies = snapshot(policy(authorities=[authority("release", RELEASE)], require=REQUIRE))
+        report = await night.running_gate.evaluate(night.image.reference, policies, within=4)
+        assert (report.verdict, report.stale) == (Verdict.ALLOW, False)
+
+
+async def test_more_documents_than_all_rounds_read_change_no_verdict() -> None:
+    async with nightly(SMALL.model_copy(update={"evidence_rounds": 2})) as night:
+        bury(night, WITH_EXPRESS, Style.TAG)
+        assert await night.result(require=REQUIRE) == ADMITTED
+
+
+async def test_a_pass_with_the_warning_bridges_an_outage_and_keeps_the_warning() -> None:
+    async with nightly() as night:
+        bury(night, WITH_EXPRESS, Style.TAG)
+        await night.result(require=REQUIRE)
+        night.running_gate.clock.pass_(3600)
+        night.registry.inject(faults.status(503))
+        assert await night.result(require=REQUIRE) == (Verdict.WARN, ["FailingDocumentOutvoted"])
 
 
 def attach_files(scene: DocumentScene, image: Image, *packages: str) -> list[Digest]:

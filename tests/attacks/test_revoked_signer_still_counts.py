@@ -16,6 +16,7 @@ from controller.policy.api.predicate_types import CYCLONEDX, SPDX, VULN
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.tools.demo import payloads
 from controller.tools.demo.media_types import SIGSTORE_BUNDLE
+from controller.tools.demo.signing_keys import SigningKey
 from tests.support.builders.evidence import IMAGE, attachment, attestation, single_evidence, statement
 from tests.support.builders.indexes import CLEAN, platform_cyclonedx
 from tests.support.builders.policies import authority_for, policy_document, spec, verdict
@@ -59,6 +60,17 @@ def test_revoking_a_key_is_like_removing_it(fault: str, predicate_type: str, sig
     for written in (revoking, removing):
         report = verdict(policy_document(written), evidence)
         assert (report.verdict, report.policies[0].outcome) == expected
+
+
+@pytest.mark.parametrize("revoked", [GOOD, LEAKED], ids=["first", "second"])
+async def test_an_unreadable_statement_counts_while_one_of_its_signers_is_not_revoked(revoked: SigningKey) -> None:
+    async with document_scene() as scene:
+        image, _ = scene.documents.platforms()
+        content = statement(SPDX, {"a": "MARK"}, image.digest).replace(b'"MARK"', b"NaN")
+        scene.signer.add_attestation(image, payloads.envelope(content, GOOD, LEAKED), SPDX)
+        trusted, require = [authority("ci", GOOD, LEAKED)], [{"name": "a", "sbom": {}}]
+        wanted = policy(authorities=trusted, require=require, revoked={"keys": [revoked.fingerprint]})
+        assert await scene.result(image, wanted) == ("Deny", {"Malformed"})
 
 
 async def test_a_document_about_another_image_in_a_manifest_that_a_revoked_key_signed() -> None:

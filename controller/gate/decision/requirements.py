@@ -128,8 +128,7 @@ def _evaluate_rule(
     has_failing_statement = outcome is Outcome.FAILED and bool(evaluation.facts)
     effects = outcome_effects(policy, requirement, outcome, reason, has_failing_statement=has_failing_statement)
     if outcome is Outcome.PASS:
-        # The `reason` of a pass is about an outvoted document. That needs no warning if a failure would get none.
-        outvoted = reason if requirement.enforced_failure >= Effect.WARN else None
+        outvoted = reason if requirement.warns_of_outvoted else None  # the only `reason` that an evaluated pass can have
         if reason := outvoted or _summarize_warnings(evaluation.facts):
             effects = Effects(effect=min(Effect.WARN, requirement.ceiling), enforced=Effect.WARN)
     # With `select: All`, every statement must pass. Adding a passing one does not help: the failing one must be removed.

@@ -90,7 +90,7 @@ def run_check(check: Check, authority_name: str, key: CheckKey) -> VerificationR
     except NeedsStatus as needs:
         return needs
     except UnreadableStatement as error:
-        facts = (error.fact,)  # the signature is valid, and this fact records that its statement is unreadable
+        facts = (error.fact, *error.cosigned)  # the signatures are valid; these facts record the unreadable statement
     except (Refused, Undecided) as error:
         # The error is cached for minutes. Its traceback and its causes would keep their stack frames in memory.
         error.__traceback__ = error.__context__ = error.__cause__ = None

@@ -6,6 +6,7 @@ A policy starts with the narrowest `Inquiry`. `next_step` tries these steps in o
     rests on a piece that has lost its payload    fetch the piece again
     does not pass with the hinted place alone     read the second place of signatures (ADR 0056)
     may change with unread entries                read them from memory, or in a further round (ADR 0026)
+    passes, but may outvote an unread document    the same (ADR 0060)
     rests on an expired older entry               fetch the entry again
     needs the manifest or the platforms           read deeper
     does not pass with an old or shared answer    ask the registry
@@ -27,7 +28,12 @@ from controller.gate.pipeline.views import Inquiry, View
 from controller.policy.api.field_types import Select
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
-from controller.policy.compile.requirements import CompiledAttestation, CompiledSignature, CompiledVulnerabilities, Rule
+from controller.policy.compile.requirements import (
+    CompiledAttestation,
+    CompiledRequirement,
+    CompiledSignature,
+    CompiledVulnerabilities,
+)
 from controller.policy.compile.sources import Sources
 from controller.registry.rounds import next_round
 
@@ -61,7 +67,7 @@ def next_step(
     passed = result.outcome is Outcome.PASS
     if not passed and view.skips_places:
         return replace(inquiry, uses_hints=False)
-    if not passed and (step := _with_unread_entries(policy, inquiry, view, result, known)):
+    if step := _with_unread_entries(policy, inquiry, view, result, known):
         return step
     if view.older_since and (wider := _without_expired_entries(inquiry, view, result, decide_without)):
         return wider
@@ -100,7 +106,7 @@ def _with_payloads(policy: CompiledPolicy, inquiry: Inquiry, view: View, known: 
 def _with_unread_entries(
     policy: CompiledPolicy, inquiry: Inquiry, view: View, result: PolicyResult, known: Known
 ) -> Inquiry | RoundNeed | None:
-    """Read unread entries while they may change a result.
+    """Read unread entries while they may change a result, or add the warning about an outvoted document to a pass.
 
     A limit or the deadline may end the rounds early. That is safe: a requirement does not pass while an unread entry could
     make it fail.
@@ -108,35 +114,51 @@ def _with_unread_entries(
     limits = known.settings.limits
     # Fetching expired entries again starts the count anew. The first round is already done.
     allowed_rounds = (limits.evidence_rounds - 1) * (1 + inquiry.refetches_deciding + inquiry.refetches_expired)
+    deciding = list(_locations_that_matter(policy, view, result, _may_change))
+    # A denial needs no warning.
+    warning = [] if result.effect is Effect.DENY else list(_locations_that_matter(policy, view, result, _may_get_warning))
     # A signature repository must not delay the policies that do not name it, so it comes last.
-    for location in sorted(_locations_that_matter(policy, view, result), key=lambda each: each.is_signature_repository):
+    for location in sorted(dict.fromkeys(deciding + warning), key=lambda each: each.is_signature_repository):
         if location not in inquiry.with_older:
             return replace(inquiry, with_older=inquiry.with_older | {location})
         evidence = view.evidence[location]
         for stored in (True, False) if inquiry.uses_earlier and known.has_secrets else (False,):
+            if inquiry.uses_earlier and not stored and location not in deciding:
+                continue  # a warning is not worth waiting for a registry in an outage
             rounds = known.rounds.get((location, stored)) or Rounds()
             if rounds.count < allowed_rounds and not rounds.interruption and evidence.item_count < limits.evidence_per_image:
                 return RoundNeed(location, view.answers[location], tuple(next_round(evidence.gaps)), stored)
     return None
 
 
-def _locations_that_matter(policy: CompiledPolicy, view: View, result: PolicyResult) -> Iterator[Location]:
-    """Yield the sources with unread entries that may change a result."""
+def _locations_that_matter(
+    policy: CompiledPolicy,
+    view: View,
+    result: PolicyResult,
+    needs_more: Callable[[CompiledRequirement, RequirementResult], bool],
+) -> Iterator[Location]:
+    """Yield the sources with unread entries, of the requirements for which `needs_more` is true."""
     for location, evidence in view.evidence.items():
         if not any(gap.unread for gap in evidence.gaps):
             continue
-        rules = {requirement.name: requirement.rule for requirement in policy.requirements}
+        requirements = {requirement.name: requirement for requirement in policy.requirements}
         if any(
             location.place in policy.places_by_requirement[each.name]
             and location.digest in each.coverage.source_digests
-            and _may_change(rules[each.name], each)
+            and needs_more(requirements[each.name], each)
             for each in result.requirements
         ):
             yield location
 
 
-def _may_change(rule: Rule, result: RequirementResult) -> bool:
-    """Whether further evidence may change the result of a requirement."""
+def _may_get_warning(requirement: CompiledRequirement, result: RequirementResult) -> bool:
+    """Whether a pass may outvote an unread document, or lose its warning through an unread newer scan (ADR 0060)."""
+    return requirement.warns_of_outvoted and result.outcome is Outcome.PASS
+
+
+def _may_change(requirement: CompiledRequirement, result: RequirementResult) -> bool:
+    """Whether further evidence may change the outcome of a requirement."""
+    rule = requirement.rule
     # A pass is final, because a requirement does not pass while an unread statement could fail it. And only the rules for
     # signatures and attestations use entries.
     if result.outcome is Outcome.PASS or not isinstance(rule, CompiledSignature | CompiledAttestation):

@@ -195,6 +195,11 @@ class CompiledRequirement(Struct, frozen=True):
     enforced_failure: Effect = Effect.DENY
     platforms: Platforms = Platforms.INDEX
 
+    @property
+    def warns_of_outvoted(self) -> bool:
+        """Whether a pass warns of a failing document that it outvotes. It does not if a failure would get no warning."""
+        return isinstance(self.rule, CompiledAttestation) and self.rule.may_outvote and self.enforced_failure >= Effect.WARN
+
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledRequirement":
         """Return a copy in which CEL validations see the variables of an admission request.
 
