@@ -10,6 +10,7 @@ from controller.base.errors import Code
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits
+from controller.cli.commands.report.states import reported_image
 from controller.gate.decision.report import Outcome, Report, Verdict
 from controller.kube.events import Regarding
 from controller.operator.reverification.image_results import summarize_report
@@ -176,6 +177,12 @@ def test_the_policy_report_of_the_operator_warns() -> None:
     report = evaluate({"sbom": DENY}, sbom(WITHOUT_EXPRESS), sbom(WITH_EXPRESS))
     (entry,) = summarize_report(Regarding("v1", "Pod", "web"), report).results
     assert (entry.result, entry.message) == ("warn", warning(report))
+
+
+def test_the_report_of_the_cluster_does_not_show_the_image_as_verified() -> None:
+    image = reported_image(evaluate({"sbom": DENY}, sbom(WITHOUT_EXPRESS), sbom(WITH_EXPRESS)))
+    assert image.state == "Warned"
+    assert "PackageDenied: pkg:npm/express@4.21.2" in image.problems[0].why
 
 
 async def test_an_outvoted_sbom_of_a_platform() -> None:
