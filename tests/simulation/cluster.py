@@ -1,0 +1,337 @@
+"""Runs a history. The engines are connected as in `webhook/process.py` and `operator/leader.py`."""
+
+import asyncio
+import atexit
+import contextvars
+import itertools
+import json
+import tempfile
+import time
+from collections.abc import Coroutine, Mapping, Sequence
+from functools import cache, lru_cache, partial
+from pathlib import Path as File
+from types import SimpleNamespace
+from typing import Any, Final, assert_never, cast
+from unittest.mock import patch
+
+from msgspec import Struct
+
+from controller.base import settings as settings_file
+from controller.base.concurrency.unawaited import not_awaiting
+from controller.base.model.source import Source
+from controller.base.settings import Limits, Settings
+from controller.base.telemetry import Telemetry
+from controller.gate.admission.subject import Subject, Workload
+from controller.gate.decision.report import Report
+from controller.gate.engine import Engine
+from controller.gate.shared_cache.connections import Command, Connections
+from controller.kube.client import ClusterClient
+from controller.kube.shared_evidence import EvidenceSecrets
+from controller.kube.writer import Writer
+from controller.operator.reverification.evidence_writer import EvidenceWriter
+from controller.policy.compile import compile_policies
+from controller.policy.compile.compiled import Snapshot
+from controller.registry.auth.credentials import DockerConfig
+from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
+from controller.registry.transport import RegistryTransport
+from tests.simulation import content, history, virtual_time
+from tests.simulation.history import Ask, Fail, History, Key, Piece, Policy, Process, Setup, Step
+from tests.simulation.registry import THE_TAG, Location, Registry, Sent, Served, View, login_of
+
+_PROCESS: Final[contextvars.ContextVar[str]] = contextvars.ContextVar("process")
+"""The process to which a task belongs. The name changes with each restart."""
+_SNAPSHOT_NUMBERS: Final = itertools.count(1)
+
+
+class State(Struct, frozen=True):
+    """The registry from the time `since`."""
+
+    since: float
+    views: Mapping[Location, View]
+    faults: tuple[Fail, ...]
+
+
+class Admission(Struct, frozen=True):
+    """The answer about an image.
+
+    Attributes:
+        step: The position of `ask` in the history.
+        ask: The request.
+        name: The item of `ask.images`.
+        image: The image that was evaluated; None if the tag was not resolved.
+        process: The name of the process, with the number of its start.
+        login: The user in the namespace's pull secret.
+        policies: The policies for the namespace.
+        revoked: The revoked keys.
+        started: The time of the request.
+        ended: The time of the answer.
+        report: The answer.
+    """
+
+    step: int
+    ask: Ask
+    name: str
+    image: str | None
+    process: str
+    login: str
+    policies: tuple[Policy, ...]
+    revoked: tuple[Key, ...]
+    started: float
+    ended: float
+    report: Report
+
+
+class Trace(Struct, frozen=True):
+    """All that happened in a history. `errors` are the exceptions that reached the event loop."""
+
+    setup: Setup
+    admissions: Sequence[Admission]
+    states: Sequence[State]
+    ledger: Sequence[Served]
+    requests: Sequence[Sent]
+    errors: Sequence[str]
+
+
+def run(story: History) -> Trace:
+    cluster = _Cluster(story.setup)
+
+    def session(*_: object, **__: object) -> object:
+        return SimpleNamespace(request=partial(cluster.registry.request, _PROCESS.get()))
+
+    with (
+        patch.object(RegistryTransport, "_session", session),
+        patch.object(Connections, "_send_on_any_connection", cluster.shared_cache.send),
+    ):
+        return virtual_time.run(cluster.run(story.steps))
+
+
+@cache
+def _folder() -> tempfile.TemporaryDirectory[str]:
+    folder = tempfile.TemporaryDirectory(prefix="sigward-simulation-")
+    atexit.register(folder.cleanup)
+    File(folder.name, "keys").write_text("k" * 44)
+    return folder
+
+
+@cache
+def _settings(setup: Setup) -> Settings:
+    times = {
+        "tagTtl": history.TAG_TTL,
+        "evidenceTtl": history.EVIDENCE_TTL,
+        "refusalTtl": history.REFUSAL_TTL,
+        "maxStale": history.MAX_STALE,
+    }
+    mirrors = [] if setup.mirror == "none" else [content.MIRROR]
+    document: dict[str, Any] = {
+        "registries": {content.REGISTRY: {"mirrors": mirrors}},
+        "roots": {"refresh": "0s"},
+        "cache": {name: f"{seconds:.0f}s" for name, seconds in times.items()},
+        "limits": {"lookupTimeout": f"{history.LOOKUP_TIMEOUT:.0f}s"},
+    }
+    if setup.has_short_rounds:
+        document["limits"] |= {"signaturesPerImage": 1, "attestationsPerImage": 1, "referrersPerImage": 1}
+    if setup.drops_payloads:
+        document["cache"]["payloadKeptBytes"] = 1
+    if setup.has_shared_cache:
+        document["sharedCache"] = {"host": "cache.example.com", "keysFile": f"{_folder().name}/keys", "insecure": True}
+    return settings_file.parse(document)
+
+
+@lru_cache(4096)
+def _snapshot(policies: tuple[Policy, ...], revoked: tuple[Key, ...]) -> Snapshot:
+    snapshot = compile_policies(content.documents_of(policies, revoked), next(_SNAPSHOT_NUMBERS), Limits())
+    assert not [policy.invalid_reason for policy in snapshot.policies if policy.invalid_reason]
+    return snapshot
+
+
+@cache
+def _telemetry() -> Telemetry:
+    telemetry = Telemetry()
+    telemetry.add_operator_metrics()
+    return telemetry
+
+
+@cache
+def _pull_secret(login: str) -> PullSecret:
+    auths = {host: {"username": login, "password": "secret"} for host in (content.REGISTRY, content.MIRROR)}
+    return PullSecret(login, DockerConfig.parse(json.dumps({"auths": auths}).encode()))
+
+
+class _Secrets:
+    """The Secrets of the API server, for `ClusterClient.get` and `Writer.apply`."""
+
+    def __init__(self) -> None:
+        self._documents: dict[str, Mapping[str, Any]] = {}
+
+    async def get(self, path: str, **_: object) -> object:
+        document = self._documents.get(path.rpartition("/")[2])
+        return SimpleNamespace(status=200 if document else 404, json=lambda: document)
+
+    async def apply(self, _resource: object, document: Mapping[str, Any], _namespace: str) -> None:
+        self._documents[document["metadata"]["name"]] = document
+
+
+class _SharedCache:
+    """The commands of Valkey that Sigward's user may send."""
+
+    def __init__(self) -> None:
+        self._entries: dict[object, tuple[object, float]] = {}
+        self.is_down = False
+
+    async def send(self, commands: Sequence[Command]) -> list[object]:
+        await asyncio.sleep(0.001)
+        if self.is_down:
+            raise ConnectionRefusedError
+        return [self._reply(*command) for command in commands]
+
+    def _reply(self, verb: object, name: object, *arguments: Any) -> object:
+        value, expires = self._entries.get(name, (None, 0.0))
+        exists = time.monotonic() < expires
+        match verb:
+            case "GETRANGE":
+                return value if exists else b""
+            case "EXISTS":
+                return int(exists)
+            case "DEL":
+                self._entries.pop(name, None)
+                return int(exists)
+            case "SET" if exists and "NX" in arguments:
+                return None
+            case "SET":
+                self._entries[name] = arguments[0], time.monotonic() + arguments[-1] / 1000
+                return b"OK"
+        raise NotImplementedError(verb)
+
+
+class _Running:
+    """A replica or the operator, from its start to its end."""
+
+    def __init__(self, name: str, setup: Setup, secrets: _Secrets, *, is_replica: bool) -> None:
+        self.name = name
+        self.requests: list[asyncio.Task[None]] = []
+        self._is_replica = is_replica
+        self._snapshot: Snapshot | None = None
+        self._writing: asyncio.Task[None] | None = None
+        settings = _settings(setup)
+        self._engine = Engine(settings, _telemetry(), time.time, in_cluster=setup.has_operator, is_replica=is_replica)
+        if gate := self._engine.outage_gate:
+            stored = EvidenceSecrets(cast("ClusterClient", secrets), "sigward", "evidence", settings.limits)
+            gate.read = stored.answer
+            if not is_replica:
+                gate.writer = writer = EvidenceWriter(
+                    stored, cast("Writer", secrets), gate.seen, settings, _telemetry(), time.time
+                )
+                self._writing = self.start(writer.run())
+
+    def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        context = contextvars.Context()
+        context.run(_PROCESS.set, self.name)
+        return asyncio.create_task(work, context=context)
+
+    async def evaluate(self, ask: Ask, login: str, snapshot: Snapshot) -> Sequence[Report]:
+        """Answer as `/mutate` and `/validate` do, each with its own deadline, or as a re-verification does."""
+        engine, now = self._engine, asyncio.get_running_loop().time
+        if snapshot is not self._snapshot:
+            self._snapshot = snapshot
+            engine.use(snapshot)
+        source: Source = engine.source
+        if login:
+            source = engine.source_with(PullSecrets([_pull_secret(login)], engine.credentials, max_logins=4))
+        workload = Workload(namespace=ask.namespace, kind=ask.kind, name="web")
+
+        def subjects(names: Sequence[str]) -> list[Subject]:
+            return [Subject(name, f"/{number}", workload, f"c{number}") for number, name in enumerate(names)]
+
+        tag = f"{content.NAME}:{content.TAG}"
+        names = [tag if image == "tag" else f"{content.NAME}@{content.manifest_of(image).digest}" for image in ask.images]
+        if not self._is_replica:
+            with not_awaiting(engine.gate.unawaited):
+                return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
+        if ask.kind == "Pod" and tag in names:
+            (digest,) = await engine.gate.pin(subjects([tag]), snapshot, source, now() + history.REQUEST_TIME)
+            names = [f"{name}@{digest}" if name == tag and digest else name for name in names]
+        return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
+
+    async def stop(self) -> None:
+        await asyncio.gather(*self.requests)
+        if self._writing:
+            self._writing.cancel()
+        await self._engine.close()
+
+
+class _Cluster:
+    def __init__(self, setup: Setup) -> None:
+        self.registry = Registry(setup)
+        self.shared_cache = _SharedCache()
+        self._setup = setup
+        self._secrets = _Secrets()
+        self._running: dict[Process, _Running] = {}
+        self._starts = itertools.count(1)
+        self._policies: dict[str, Policy] = {}
+        self._revoked: tuple[Key, ...] = ()
+        self._admissions: list[Admission] = []
+
+    async def run(self, steps: Sequence[Step]) -> Trace:
+        loop, registry = asyncio.get_running_loop(), self.registry
+        errors: list[str] = []
+        loop.set_exception_handler(lambda _, context: errors.append(f"{context['message']}: {context.get('exception')!r}"))
+        states = [State(0.0, dict(registry.views), ())]
+        for position, step in enumerate(steps):
+            await self._do(position, step)
+            state = State(loop.time(), dict(registry.views), tuple(registry.faults))
+            if (state.views, state.faults) != (states[-1].views, states[-1].faults):
+                states.append(state)
+            await asyncio.sleep(0.001)  # no two steps have the same time
+        for running in self._running.values():
+            await running.stop()
+        return Trace(self._setup, self._admissions, states, registry.ledger, registry.requests, errors)
+
+    async def _do(self, position: int, step: Step) -> None:  # noqa: C901, PLR0912 - a case for each kind of step
+        match step:
+            case history.Push(piece):
+                self.registry.push(piece)
+            case history.Delete(piece):
+                self.registry.delete(piece)
+            case history.MoveTag(image):
+                self.registry.views[THE_TAG] = (Piece(image),)
+            case history.Apply(policy):
+                self._policies[policy.name] = policy
+            case history.Remove(name):
+                self._policies.pop(name, None)
+            case history.Revoke(keys):
+                self._revoked = keys
+            case history.Wait(seconds):
+                await asyncio.sleep(seconds)
+            case Fail():
+                self.registry.faults.append(step)
+            case history.FailSharedCache():
+                self.shared_cache.is_down = True
+            case history.Heal():
+                self.registry.faults.clear()
+                self.shared_cache.is_down = False
+            case history.Restart(process):
+                if process in self._running:
+                    await self._running.pop(process).stop()
+            case Ask(process=process):
+                if process not in self._running:
+                    name = f"{process}-{next(self._starts)}"
+                    self._running[process] = _Running(name, self._setup, self._secrets, is_replica=process != "operator")
+                running = self._running[process]
+                running.requests.append(running.start(self._ask(position, step, running)))
+                if not step.overlaps:
+                    await running.requests[-1]
+            case _:
+                assert_never(step)
+
+    async def _ask(self, position: int, ask: Ask, running: _Running) -> None:
+        now = asyncio.get_running_loop().time
+        started, login, revoked = now(), login_of(self._setup, ask.namespace), self._revoked
+        policies = tuple(self._policies.values())
+        reports = await running.evaluate(ask, login, _snapshot(policies, revoked))
+        own = tuple(policy for policy in policies if policy.namespace in {None, ask.namespace})
+        images = {content.manifest_of(image).digest: image for image in content.IMAGES}
+        for name, report in zip(ask.images, reports, strict=True):
+            image = images.get(str(report.digest)) if name == "tag" else name
+            self._admissions.append(
+                Admission(position, ask, name, image, running.name, login, own, revoked, started, now(), report)
+            )

@@ -1,0 +1,238 @@
+"""A history from a seed.
+
+Each history uses only a few images, places, requirements and kinds of steps, chosen by the seed. So its steps meet on the
+same cache entries, and over many seeds every combination of features appears (Groce et al., "Swarm Testing", 2012).
+"""
+
+import random
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any, Final, TypeVar, get_args
+
+from tests.simulation import content
+from tests.simulation.history import (
+    EVIDENCE_TTL,
+    LOOKUP_TIMEOUT,
+    MAX_STALE,
+    REFUSAL_TTL,
+    TAG_TTL,
+    Apply,
+    Ask,
+    Delete,
+    Fail,
+    FailSharedCache,
+    Heal,
+    History,
+    Key,
+    Kind,
+    MoveTag,
+    Part,
+    Path,
+    Piece,
+    Place,
+    Policy,
+    Process,
+    Push,
+    Remove,
+    Requirement,
+    Restart,
+    Revoke,
+    Setup,
+    Step,
+    Wait,
+)
+
+T = TypeVar("T")
+
+_KINDS: Final[Mapping[Requirement, tuple[Kind, ...]]] = {
+    "signature": ("signature",),
+    "two-signatures": ("signature",),
+    "sbom": ("sbom", "bad-sbom", "foreign-sbom"),
+    "optional-sbom": ("sbom", "bad-sbom", "foreign-sbom"),
+    "all-sboms": ("sbom", "bad-sbom", "foreign-sbom"),
+    "stored-sbom": ("document", "bad-document", "sbom"),
+    "newest-scan": ("scan", "bad-scan"),
+    "all-scans": ("scan", "bad-scan"),
+    "approval": ("approval", "rejection"),
+    "config": ("signature",),
+}
+"""The evidence that a requirement reads. The first kind meets it."""
+_AFTER_EACH_TIME: Final = tuple(time + LOOKUP_TIMEOUT + 5 for time in (REFUSAL_TTL, TAG_TTL, EVIDENCE_TTL, MAX_STALE))
+HOWS: Final[Mapping[Any, float]] = {503: 5, 429: 1, "refuse": 2, "hang": 2, "late": 1.5, 401: 0.5}
+"""The kinds of faults, with their weights."""
+
+
+def generate(seed: int) -> History:
+    return _Generator(random.Random(seed)).history()
+
+
+class _Generator:
+    def __init__(self, chance: random.Random) -> None:
+        self._chance = chance
+        self._setup = Setup(
+            logins=self._pick({"none": 4, "equal": 3, "different": 2, "blind": 1}),
+            has_referrers_api=self._maybe(0.8),
+            mirror=self._pick({"none": 8, "everything": 1, "images": 1}),
+            has_operator=self._maybe(0.35),
+            has_shared_cache=self._maybe(0.2),
+            has_short_rounds=self._maybe(0.15),
+            drops_payloads=self._maybe(0.15),
+        )
+        self._images: Sequence[str] = self._pick(
+            {("app",): 8, ("multi",): 6, ("app", "next"): 3, ("app", "multi"): 2, ("multi", "amd64"): 1}
+        )
+        self._requirements: list[Requirement] = ["signature", *self._some(get_args(Requirement), 3)]
+        places: tuple[Place, ...] = (
+            ("tag", "fallback", "referrers") if self._setup.has_referrers_api else ("tag", "fallback")
+        )
+        self._places = self._some(places, 3)
+        self._processes: list[Process] = ["first"]
+        if self._setup.has_shared_cache or self._maybe(0.25):
+            self._processes.append("second")
+        if self._setup.has_operator:
+            self._processes.append("operator")
+        self._uses_tag = self._maybe(0.3)
+        self._overlap = self._pick({0.0: 3, 0.4: 1})
+        self._has_signature_repository = self._maybe(0.15)
+        self._pieces: list[Piece] = []
+        self._policies: dict[str, Policy] = {}
+
+    def _maybe(self, probability: float) -> bool:
+        return self._chance.random() < probability
+
+    def _pick(self, weights: Mapping[Any, float]) -> Any:
+        return self._chance.choices(list(weights), list(weights.values()))[0]
+
+    def _some(self, items: Sequence[T], most: int) -> list[T]:
+        return self._chance.sample(items, self._chance.randint(1, min(most, len(items))))
+
+    def history(self) -> History:
+        steps: list[Step] = [MoveTag(self._images[0])] if self._uses_tag else []
+        for name in ("p", "q", "r")[: self._pick({1: 2, 2: 5, 3: 2})]:
+            steps += self._apply(name)
+        for image in self._images:
+            for requirement in dict.fromkeys(name for policy in self._policies.values() for name in policy.requires):
+                if self._maybe(0.75):
+                    steps += self._meet(image, requirement)
+        events: dict[Callable[[], Iterator[Step]], float] = {
+            self._change_evidence: 4,
+            self._wait: 3,
+            self._fault: 3,
+            self._outage: 3,
+            self._change_policy: 1,
+            self._restart: 0.7,
+        }
+        if self._uses_tag:
+            events[self._move_tag] = 2
+        events = {event: weight * self._chance.choice((0.2, 1, 1, 2)) for event, weight in events.items()}
+        steps += self._asks()
+        for _ in range(self._chance.randint(2, 7)):
+            steps += self._pick(events)()
+            if self._maybe(0.8):
+                steps += self._asks()
+        return History(tuple(steps), self._setup)
+
+    def _asks(self) -> Iterator[Step]:
+        names = [*self._images, "tag", "tag"] if self._uses_tag else self._images
+        for _ in range(self._pick({1: 3, 2: 3, 3: 1})):
+            process = self._chance.choice(self._processes)
+            ask = Ask(
+                images=tuple(self._chance.choices(names, k=self._pick({1: 5, 2: 1}))),
+                namespace=self._pick({"shop": 3, "bank": 2}),
+                process=process,
+                kind="Deployment" if process != "operator" and self._uses_tag and self._maybe(0.3) else "Pod",
+                overlaps=self._maybe(self._overlap),
+            )
+            yield ask
+            if ask.overlaps and self._maybe(0.6):
+                yield Wait(self._chance.choice((0.005, 0.015, 0.025, 1, 5)))
+
+    def _apply(self, name: str) -> Iterator[Step]:
+        namespace = None if name == "p" else self._pick({None: 2, "shop": 2, "bank": 3})
+        self._policies[name] = Policy(
+            name,
+            requires=tuple(dict.fromkeys(self._some(self._requirements, 2))),
+            namespace=namespace,
+            mode=self._pick({"Enforce": 8, "Warn": 1, "Audit": 1 if name == "p" else 4}),
+            on_unavailable=self._pick({"Deny": 3, "Warn": 1}),
+            platforms=self._pick({"Index": 3, "Each": 1, "IndexOrEach": 2}),
+            keys=self._pick({("a",): 6, ("a", "b"): 2, ("b",): 1}),
+            has_signature_repository=self._has_signature_repository and namespace is None and self._maybe(0.7),
+        )
+        yield Apply(self._policies[name])
+
+    def _change_policy(self) -> Iterator[Step]:
+        name = self._chance.choice(("p", "q", "r"))
+        if self._maybe(0.25):
+            yield Revoke(self._chance.choice((("a",), ("b",), ())))
+        elif name != "p" and self._maybe(0.4):
+            yield Remove(name)
+        else:
+            yield from self._apply(name)
+
+    def _meet(self, image: str, requirement: Requirement) -> Iterator[Step]:
+        subjects = (image,)
+        if image == "multi":
+            subjects = self._pick({(image,): 3, content.PLATFORMS: 2, (image, *content.PLATFORMS): 2})
+        keys: tuple[Key, ...] = ("a", "b") if requirement == "two-signatures" else ("a",)
+        for subject in subjects:
+            for key in keys:
+                yield from self._push(subject, _KINDS[requirement][0], key, age=1)
+
+    def _push(self, subject: str, kind: Kind, key: Key, age: int) -> Iterator[Step]:
+        place = self._chance.choice(self._places)
+        if kind in content.DOCUMENTS:
+            piece = Piece(subject, kind, "referrers" if self._setup.has_referrers_api else "fallback")
+            yield from self._push(f"{subject}/{kind}", "signature", key, age)
+        else:
+            is_elsewhere = self._has_signature_repository and self._maybe(0.5)
+            piece = Piece(subject, kind, place, key, "signatures" if is_elsewhere else "app", age if "scan" in kind else 0)
+        if piece not in self._pieces:
+            self._pieces.append(piece)
+            yield Push(piece)
+
+    def _subject(self) -> str:
+        image = self._chance.choice(self._images)
+        return self._chance.choice((image, image, *content.PLATFORMS)) if image == "multi" else image
+
+    def _change_evidence(self) -> Iterator[Step]:
+        if self._pieces and self._maybe(0.5):
+            yield Delete(self._pieces.pop(self._chance.randrange(len(self._pieces))))
+        else:
+            kind = self._chance.choice(_KINDS[self._chance.choice(self._requirements)])
+            yield from self._push(
+                self._subject(), kind, self._pick({"a": 6, "b": 2, "stranger": 1}), self._pick({0: 3, 2: 1})
+            )
+        if self._maybe(0.5):
+            yield from self._wait()
+
+    def _move_tag(self) -> Iterator[Step]:
+        yield MoveTag(self._chance.choice((*self._images, "next")))
+        if self._maybe(0.5):
+            yield from self._wait()
+
+    def _wait(self) -> Iterator[Step]:
+        yield Wait(self._chance.choices((2.0, *_AFTER_EACH_TIME), (1, 3, 1, 5, 0.7))[0])
+
+    def _restart(self) -> Iterator[Step]:
+        yield Restart(self._chance.choice(self._processes))
+
+    def _fault(self) -> Iterator[Step]:
+        if self._setup.has_shared_cache and self._maybe(0.2):
+            yield from self._during(FailSharedCache())
+            return
+        part: Part = self._chance.choice(get_args(Part))
+        has_subject = part not in {"ping", "token", "tag", "content"} and self._maybe(0.4)
+        repository = self._pick({None: 1, "signatures": 1}) if self._has_signature_repository else None
+        yield from self._during(Fail(self._pick(HOWS), Path(part, self._subject() if has_subject else None, repository)))
+
+    def _outage(self) -> Iterator[Step]:
+        host = None if self._setup.mirror == "none" else self._pick({None: 2, "registry": 1, "mirror": 1})
+        yield from self._during(Fail(self._pick(HOWS), Path(host=host)))
+
+    def _during(self, fault: Step) -> Iterator[Step]:
+        if self._maybe(0.7):
+            yield from self._wait()
+        yield fault
+        yield from self._asks()
+        if self._maybe(0.7):
+            yield Heal()

@@ -1,0 +1,198 @@
+"""A history: an installation, and what happens to it. Its `repr` is Python, so a printed failure can become a test."""
+
+from typing import Final, Literal
+
+from msgspec import Struct
+from msgspec.structs import fields
+
+TAG_TTL: Final = 30.0
+EVIDENCE_TTL: Final = 100.0
+REFUSAL_TTL: Final = 15.0
+MAX_STALE: Final = 600.0
+LOOKUP_TIMEOUT: Final = 20.0
+"""The settings of the same names, in seconds. They are shorter than the defaults, so that fewer probes run in an outage."""
+REQUEST_TIME: Final = 9.5
+"""The API server's default timeout, less `limits.deadlineMargin`."""
+
+Namespace = Literal["shop", "bank"]
+Key = Literal["a", "b", "stranger"]
+Process = Literal["first", "second", "operator"]
+Repository = Literal["app", "signatures"]
+Place = Literal["tag", "referrers", "fallback"]
+"""Where evidence is listed. `tag` is `.sig` for a signature, and `.att` for a statement."""
+Kind = Literal[
+    "signature", "sbom", "bad-sbom", "foreign-sbom", "scan", "bad-scan", "approval", "rejection", "document", "bad-document"
+]
+"""A `foreign-sbom` is about another image. A `document` is an SBOM without a signature of its own (`storedAs`)."""
+Requirement = Literal[
+    "signature",
+    "two-signatures",
+    "sbom",
+    "optional-sbom",
+    "all-sboms",
+    "stored-sbom",
+    "newest-scan",
+    "all-scans",
+    "approval",
+    "config",
+]
+"""`content.REQUIREMENTS` has their fields."""
+Part = Literal["ping", "token", "tag", "manifest", "config", "referrers", "fallback", ".sig", ".att", "content"]
+"""What a request asks for. `content` is a manifest or blob that a place lists."""
+
+
+class Value(Struct, frozen=True):
+    """The base of all parts of a history."""
+
+    def __repr__(self) -> str:
+        """The shortest call that makes the value."""
+        arguments: list[str] = []
+        for position, field in enumerate(fields(self)):
+            value = getattr(self, field.name)
+            if value != field.default:
+                is_positional = position == 0 or field.required
+                arguments.append(repr(value) if is_positional else f"{field.name}={value!r}")
+        return f"{type(self).__name__}({', '.join(arguments)})"
+
+
+class Setup(Value):
+    """The installation.
+
+    Attributes:
+        logins: `none` is a public registry. Otherwise the namespaces have `equal` or `different` pull secrets. With
+            `blind`, they differ, and the registry shows no evidence to the login of `bank`.
+        has_referrers_api: Whether the registry has it.
+        mirror: A mirror has `everything`, or only the `images`.
+        has_operator: Whether the operator stores evidence for outages.
+        has_shared_cache: Whether the replicas share lookups.
+        has_short_rounds: Whether a round reads only one entry of each place.
+        drops_payloads: Whether every payload is too long for the cache.
+    """
+
+    logins: Literal["none", "equal", "different", "blind"] = "none"
+    has_referrers_api: bool = True
+    mirror: Literal["none", "everything", "images"] = "none"
+    has_operator: bool = False
+    has_shared_cache: bool = False
+    has_short_rounds: bool = False
+    drops_payloads: bool = False
+
+
+class Piece(Value):
+    """A piece of evidence.
+
+    `subject` is an image (`app`, `next`, or the index `multi` with `amd64` and `arm64`), or a document of an image, such
+    as `app/bad-document`. A higher `age` gives a scan an earlier proven time.
+    """
+
+    subject: str
+    kind: Kind = "signature"
+    place: Place = "tag"
+    key: Key = "a"
+    repository: Repository = "app"
+    age: int = 0
+
+
+class Policy(Value):
+    """A ClusterTrustPolicy for all images, or a TrustPolicy if it has a namespace."""
+
+    name: str
+    requires: tuple[Requirement, ...] = ("signature",)
+    namespace: Namespace | None = None
+    mode: Literal["Enforce", "Warn", "Audit"] = "Enforce"
+    on_unavailable: Literal["Deny", "Warn"] = "Deny"
+    platforms: Literal["Index", "Each", "IndexOrEach"] = "Index"
+    keys: tuple[Key, ...] = ("a",)
+    has_signature_repository: bool = False
+
+
+class Path(Value):
+    """A request to a registry. In a `Fail`, an empty field stands for all values."""
+
+    part: Part | None = None
+    subject: str | None = None
+    repository: Repository | None = None
+    host: Literal["registry", "mirror"] | None = None
+    digest: str | None = None
+    """For `content`: the start of its digest."""
+
+    def covers(self, request: "Path") -> bool:
+        return all(getattr(self, name) in {None, getattr(request, name)} for name in self.__struct_fields__)
+
+
+class Push(Value):
+    piece: Piece
+
+
+class Delete(Value):
+    piece: Piece
+
+
+class MoveTag(Value):
+    """The only tag names `app` at the start."""
+
+    image: str
+
+
+class Apply(Value):
+    """Create a policy, or replace the one with its name."""
+
+    policy: Policy
+
+
+class Remove(Value):
+    name: str
+
+
+class Revoke(Value):
+    """Set the keys that a further cluster policy revokes."""
+
+    keys: tuple[Key, ...]
+
+
+class Wait(Value):
+    seconds: float
+
+
+class Fail(Value):
+    """Until `Heal`, answer with a status, refuse the connection, never answer, or answer after some seconds."""
+
+    how: Literal[401, 429, 503, "refuse", "hang", "late"] = 503
+    path: Path = Path()
+
+
+class FailSharedCache(Value):
+    """Until `Heal`, the server of the shared cache refuses connections."""
+
+
+class Heal(Value):
+    """End all faults."""
+
+
+class Restart(Value):
+    process: Process = "first"
+
+
+class Ask(Value):
+    """A workload with these images, by digest or as `tag`. The operator asks about a Pod that is running.
+
+    With `overlaps`, the history goes on without waiting for the answer.
+    """
+
+    images: tuple[str, ...] = ("app",)
+    namespace: Namespace = "shop"
+    process: Process = "first"
+    kind: Literal["Pod", "Deployment"] = "Pod"
+    overlaps: bool = False
+
+
+Step = Push | Delete | MoveTag | Apply | Remove | Revoke | Wait | Fail | FailSharedCache | Heal | Restart | Ask
+
+
+class History(Value):
+    steps: tuple[Step, ...]
+    setup: Setup = Setup()
+
+    def __str__(self) -> str:
+        steps = "".join(f"        {step!r},\n" for step in self.steps)
+        return f"History(\n    (\n{steps}    ),\n    {self.setup!r},\n)"

@@ -1,0 +1,443 @@
+"""The laws of docs/explanation/rules.md, as checks of a trace.
+
+The *reference* for a policy is a newly started gate that has only this policy, and a healthy registry. The ledger says
+which views of each location a process may still use. A result is *explained* if the reference gives one that is no
+stricter, for some choice of these views.
+
+The documented exceptions are named where they apply, in comments that start with "Exception".
+"""
+
+import itertools
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import astuple, replace
+
+from controller.gate.decision.report import VERDICTS, Outcome, Report
+from controller.policy.compile.effect import Effect
+from tests.simulation import cluster, content
+from tests.simulation.cluster import Admission, State, Trace
+from tests.simulation.history import (
+    EVIDENCE_TTL,
+    LOOKUP_TIMEOUT,
+    MAX_STALE,
+    REFUSAL_TTL,
+    REQUEST_TIME,
+    TAG_TTL,
+    Apply,
+    Ask,
+    Fail,
+    History,
+    Key,
+    Path,
+    Piece,
+    Policy,
+    Push,
+    Requirement,
+    Revoke,
+    Setup,
+    Step,
+)
+from tests.simulation.registry import PLACES, THE_TAG, Location, Served, View, is_blind
+
+_SLACK: Final = LOOKUP_TIMEOUT + 2
+"""A cache time may count from the end of a lookup, and so end this much later than its oldest answer suggests."""
+_RENEWAL: Final = MAX_STALE / 48
+"""The operator does not renew the time of an unchanged answer sooner."""
+_SIGNATURES: Final = frozenset({"signature", "two-signatures"})
+_OUTCOMES: Final = (Outcome.PASS, Outcome.UNDECIDED, Outcome.MISSING, Outcome.FAILED)
+"""From the best to the worst."""
+
+
+class Violation(Struct, frozen=True):
+    """`check` names the law and the way in which it is broken. `step` is the position of the request."""
+
+    check: str
+    step: int
+    message: str
+
+
+class Result(Struct, frozen=True):
+    """The results of a requirement for all platforms. `effect` is the effect in the mode `Enforce`."""
+
+    outcome: Outcome
+    effect: Effect
+    codes: tuple[str, ...]
+    is_undecided: bool
+
+    def __str__(self) -> str:
+        return f"{self.outcome} ({', '.join((self.effect.name, *self.codes))})"
+
+
+def results_of(report: Report, policy: Policy) -> dict[Requirement, Result]:
+    """A failure of the whole policy, such as an unresolved tag, is the result of each requirement without one."""
+    (whole,) = (result for result in report.policies if result.policy.name == policy.name)
+    results = {}
+    for name in policy.requires:
+        parts = [part for part in whole.requirements if part.name == name] or [whole]
+        outcomes = [part.outcome for part in parts]
+        codes = tuple(sorted({str(part.reason.code) for part in parts if part.reason}))
+        effect = max(part.enforced for part in parts)
+        results[name] = Result(max(outcomes, key=_OUTCOMES.index), effect, codes, Outcome.UNDECIDED in outcomes)
+    return results
+
+
+@lru_cache(20_000)
+def _new_gate(
+    setup: Setup,
+    policies: tuple[Policy, ...],
+    revoked: tuple[Key, ...],
+    pieces: tuple[Piece, ...],
+    faults: tuple[Fail, ...],
+    ask: Ask,
+) -> tuple[dict[Requirement, Result], ...]:
+    steps: list[Step] = [*map(Apply, policies), Revoke(revoked), *map(Push, pieces), *faults, ask]
+    (admission,) = cluster.run(History(tuple(steps), setup)).admissions
+    return tuple(results_of(admission.report, policy) for policy in policies)
+
+
+def _reference(admission: Admission, policy: Policy, name: Requirement, views: Iterable[View]) -> Result:
+    """The place of a piece, its order and the evidence of other kinds must not matter, so the reference leaves them out."""
+    assert admission.image
+    alone = Policy("p", (name,), platforms=policy.platforms, keys=policy.keys)
+    pieces = {
+        replace(piece, place="referrers" if piece.kind in content.DOCUMENTS else "tag", repository="app")
+        for view in views
+        for piece in view
+        if "/" in piece.subject or (piece.kind == "signature") == (name in _SIGNATURES)
+    }
+    ordered = tuple(sorted(pieces, key=astuple))
+    return _new_gate(Setup(), (alone,), admission.revoked, ordered, (), Ask((admission.image,)))[0][name]
+
+
+def _locations(policy: Policy, name: Requirement, image: str) -> list[Location]:
+    """The table of sources: the places that can hold the evidence of a requirement."""
+    if name == "config":
+        return []
+    locations = []
+    for subject in sorted(content.family(image)):
+        is_document = "/" in subject
+        if is_document and name != "stored-sbom":
+            continue
+        if name in _SIGNATURES | {"approval"} and policy.platforms == "Index" and subject != image:
+            continue
+        for part in PLACES:
+            is_for_signatures = name in _SIGNATURES or is_document
+            if part != (".att" if is_for_signatures else ".sig"):
+                locations.append(Location(part, subject, "app"))
+                if policy.has_signature_repository:
+                    locations.append(Location(part, subject, "signatures"))
+    return locations
+
+
+def _is_enough_without_the_rest(name: Requirement, image: str) -> bool:
+    """Whether evidence that meets the requirement is enough, whatever else there is."""
+    return name in _SIGNATURES or name == "approval" or (name in {"sbom", "optional-sbom"} and image != "multi")
+
+
+def check(trace: Trace) -> Iterator[Violation]:
+    for error in trace.errors:
+        yield Violation("an exception in the background", -1, error)
+    ledger: dict[tuple[str, Location], list[Served]] = defaultdict(list)
+    for served in trace.ledger:
+        ledger[served.login, served.location].append(served)
+    for admission in sorted(trace.admissions, key=lambda admission: admission.step):
+        if admission.policies:
+            for name, message in _Judge(trace, ledger, admission).violations():
+                yield Violation(name, admission.step, f"{admission.name}: {message}")
+
+
+_Finding = tuple[str, str]
+"""The name of a check, and a message."""
+
+
+class _Judge:
+    """Checks one admission."""
+
+    def __init__(self, trace: Trace, ledger: Mapping[tuple[str, Location], Sequence[Served]], admission: Admission) -> None:
+        self._trace = trace
+        self._ledger = ledger
+        self._admission = admission
+        self._is_replica = admission.ask.process != "operator"
+        # A request may join a lookup that met a fault before, and a host stays silent until a probe is answered.
+        self._faults = {fault for state in self._states(LOOKUP_TIMEOUT) for fault in state.faults}
+
+    def violations(self) -> Iterator[_Finding]:
+        admission = self._admission
+        yield from self._check_verdict()
+        if admission.name == "tag":
+            yield from self._check_tag()
+        for policy in admission.policies:
+            results = results_of(admission.report, policy)
+            for name, result in results.items():
+                for check_name, message in self._check_requirement(policy, name, result):
+                    yield check_name, f"{policy.name}/{name} is {result}, {message}"
+            yield from self._check_bridging(policy, results)
+        yield from self._check_independence()
+
+    # What the registry held, and what the process was told.
+
+    def _states(self, seconds_before: float) -> list[State]:
+        """The states of the registry from some seconds before the request to its answer."""
+        states = [state for state in self._trace.states if state.since <= self._admission.ended]
+        first = sum(state.since <= self._admission.started - seconds_before for state in states) - 1
+        return states[max(first, 0) :]
+
+    def _actual(self, location: Location, seconds_before: float = 0) -> list[View]:
+        if location != THE_TAG and is_blind(self._trace.setup, self._admission.login):
+            return [()]
+        return list(dict.fromkeys(state.views.get(location, ()) for state in self._states(seconds_before)))
+
+    def _served(self, location: Location) -> list[Served]:
+        entries = self._ledger.get((self._admission.login, location), ())
+        return [served for served in entries if served.delivered <= self._admission.ended]
+
+    def _usable(self, location: Location, ttl: float, *, even_if_replaced: bool) -> list[View]:
+        """The views of a location that the result may rest on."""
+        admission, setup = self._admission, self._trace.setup
+        served = self._served(location)
+        own = [entry for entry in served if entry.process == admission.process and entry.delivered < admission.started]
+        last_seen = 0.0 if even_if_replaced else max((entry.read for entry in own), default=0.0)
+        views = self._actual(location)
+        for entry in served:
+            is_stored = entry.process.startswith("operator")
+            if is_stored and entry.process != admission.process:
+                is_reachable = setup.has_operator and bool(self._faults)
+            else:
+                is_reachable = entry.process == admission.process or (setup.has_shared_cache and self._is_replica)
+            if is_reachable and entry.read >= last_seen and admission.started - entry.read <= ttl + _SLACK:
+                views.append(entry.view)
+                if location.part in {"referrers", "fallback"}:
+                    # Exception: a referrer that is deleted but still listed counts as missing.
+                    views += [tuple(piece for piece in entry.view if piece in now) for now in self._actual(location)]
+        return list(dict.fromkeys(views))
+
+    def _needs(self, policy: Policy, name: Requirement, path: Path) -> bool:
+        """Whether a requirement needs a request that a fault of `path` hits."""
+        image = self._admission.image
+        if path.part in {None, "token"} or image is None:
+            return True
+        if path.part == "tag":
+            return self._admission.name == "tag"
+        if path.subject and path.subject not in content.family(image):
+            return False
+        if path.part == "manifest":
+            # Exception: with several logins, a 404 counts as absent only if the login can read the image's manifest.
+            return bool(self._admission.login) or policy.platforms != "Index" or name not in _SIGNATURES | {"approval"}
+        if path.part == "config":
+            return name == "config" or image == "multi"
+        locations = _locations(policy, name, image)
+        if path.part == "content":
+            return any(path.repository in {None, location.repository} for location in locations)
+        return any(replace(path, host=None).covers(Path(at.part, at.subject, at.repository)) for at in locations)
+
+    def _on_a_new_gate(self, policies: tuple[Policy, ...], state: State) -> tuple[dict[Requirement, Result], ...]:
+        admission = self._admission
+        assert admission.image
+        subjects = content.family(admission.image)
+        pieces = tuple(piece for at, view in state.views.items() if at.subject in subjects for piece in view)
+        setup = replace(self._trace.setup, has_operator=False, has_shared_cache=False)
+        return _new_gate(
+            setup, policies, admission.revoked, pieces, state.faults, Ask((admission.image,), admission.ask.namespace)
+        )
+
+    # The checks.
+
+    def _check_verdict(self) -> Iterator[_Finding]:
+        admission, report = self._admission, self._admission.report
+        ceilings = {"Enforce": Effect.DENY, "Warn": Effect.WARN, "Audit": Effect.AUDIT}
+        effects = [
+            min(result.effect, ceilings[policy.mode])
+            for policy in admission.policies
+            for result in results_of(report, policy).values()
+        ]
+        if report.verdict is not VERDICTS[max(effects)]:
+            yield "law 1: the verdict is not that of the strictest policy", f"{report.verdict}, not {VERDICTS[max(effects)]}"
+        if report.stale and not self._faults:
+            yield "law 5: earlier evidence without an outage", "the report is stale"
+        if admission.ended - admission.started > REQUEST_TIME * (2 if "tag" in admission.ask.images else 1) + 0.1:
+            yield "the answer is too late", f"it took {admission.ended - admission.started:.2f} s"
+
+    def _check_tag(self) -> Iterator[_Finding]:
+        image = self._admission.image
+        if image is None:
+            return
+        # Exception: in an outage, a tag is pinned to its last known digest.
+        ttl = MAX_STALE if self._faults else TAG_TTL
+        if (Piece(image),) not in self._usable(THE_TAG, ttl, even_if_replaced=True):
+            yield "law 5: the digest of a tag is too old", f"it is {image}"
+        elif (Piece(image),) not in self._usable(THE_TAG, ttl, even_if_replaced=False):
+            yield "law 2: a tag that was seen to move has its earlier digest", f"it is {image}"
+
+    def _check_requirement(self, policy: Policy, name: Requirement, result: Result) -> Iterator[_Finding]:
+        needed_faults = [fault for fault in self._faults if self._needs(policy, name, fault.path)]
+        if result.is_undecided and not needed_faults:
+            how = "helps" if result.effect < Effect.DENY else "denies"
+            yield f"law 1: a source that the requirement does not need {how}", "but its sources answer"
+            return
+        # Exception: `onUnavailable` decides. It is never stricter than a missing or failed result, which here can deny.
+        if result.is_undecided and result.effect < (Effect.WARN if policy.on_unavailable == "Warn" else Effect.DENY):
+            yield "law 4: an unknown result is milder than onUnavailable", f"with onUnavailable: {policy.on_unavailable}"
+        if self._admission.image is None:
+            return
+        locations = _locations(policy, name, self._admission.image)
+        if not result.is_undecided and result.effect < Effect.DENY:
+            yield from self._check_explained(policy, name, result, locations)
+        if not needed_faults:
+            yield from self._check_like_a_new_gate(policy, name, result, locations)
+        elif result.outcome is not Outcome.PASS:
+            yield from self._check_not_hurt(policy, name, result, locations)
+
+    def _check_explained(
+        self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location]
+    ) -> Iterator[_Finding]:
+        """Laws 2, 4 and 5: a result that admits rests on views that the process may use."""
+
+        def is_explained(ttl: float, *, even_if_replaced: bool) -> bool:
+            choices = [self._usable(location, ttl, even_if_replaced=even_if_replaced) for location in locations]
+            references = (_reference(self._admission, policy, name, views) for views in itertools.product(*choices))
+            return any(
+                reference.effect <= result.effect
+                and (reference.outcome is Outcome.PASS or result.outcome is not Outcome.PASS)
+                for reference in references
+            )
+
+        # Exception: earlier evidence counts in an outage, with a warning.
+        ttl = MAX_STALE if self._admission.report.stale else EVIDENCE_TTL
+        if is_explained(ttl, even_if_replaced=False):
+            return
+        if is_explained(ttl, even_if_replaced=True):
+            when = "in an outage" if self._admission.report.stale else "from a cache"
+            yield f"law 2: what was seen removed or replaced counts {when}", "but the process has seen newer answers"
+        elif self._faults:
+            yield "law 4: a fault helps", "and no usable answers explain that"
+        else:
+            yield "law 5: a cache helps", "and no usable answers explain that"
+
+    def _check_like_a_new_gate(
+        self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location]
+    ) -> Iterator[_Finding]:
+        """Law 5: after the documented times, the result is that of a new gate."""
+        ttl = REFUSAL_TTL if result.effect is Effect.DENY and policy.mode == "Enforce" else EVIDENCE_TTL
+        views = [self._actual(location, ttl + _SLACK) for location in locations]
+        if any(len(actual) > 1 for actual in views):
+            # The evidence changed recently. But a process that has never been told otherwise must know the present state.
+            views = [
+                list(dict.fromkeys((*self._actual(location), *(served.view for served in self._served(location)))))
+                for location in locations
+            ]
+        if all(len(actual) == 1 for actual in views):
+            reference = _reference(self._admission, policy, name, (actual[0] for actual in views))
+            if (result.outcome, result.effect) != (reference.outcome, reference.effect):
+                yield "law 5: a new gate has another result", f"and {reference} on a new gate"
+            elif result.codes and len(self._states(EVIDENCE_TTL + _SLACK)) == 1:
+                # A reason also describes the evidence that did not count, so this gate gets all of it.
+                results = self._on_a_new_gate(self._admission.policies, self._states(0)[0])
+                if result != (new := results[self._admission.policies.index(policy)][name]):
+                    yield "law 5: a new gate has another reason", f"and {new} on a new gate"
+
+    def _check_not_hurt(
+        self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location]
+    ) -> Iterator[_Finding]:
+        """Rule 10: a requirement passes on the evidence that was found, and fails only after every source has answered."""
+        assert self._admission.image
+        views = [self._actual(location, MAX_STALE + _SLACK) for location in locations]
+        served = [list(dict.fromkeys((*self._actual(at), *(entry.view for entry in self._served(at))))) for at in locations]
+        if any(len(actual) > 1 for actual in views):
+            views = served
+        if any(len(actual) > 1 for actual in views):
+            return
+        present = {location: actual[0] for location, actual in zip(locations, views, strict=True)}
+        if _reference(self._admission, policy, name, present.values()).outcome is not Outcome.PASS:
+            return
+        if not result.is_undecided:
+            yield "rule 10: a fault makes a requirement fail", "but it passes on a healthy registry"
+            return
+        faults = [fault for fault in self._faults if self._needs(policy, name, fault.path)]
+        # Exception: a slow source uses up the time of the request.
+        if any(fault.path.part not in PLACES or fault.how in {"hang", "late", 401} for fault in faults):
+            return
+        paths = [replace(fault.path, host=None) for fault in faults]
+        reachable = [
+            view
+            for at, view in present.items()
+            if not any(path.covers(Path(at.part, at.subject, at.repository)) for path in paths)
+        ]
+        is_enough = _is_enough_without_the_rest(name, self._admission.image)
+        if is_enough and _reference(self._admission, policy, name, reachable).outcome is Outcome.PASS:
+            yield "rule 10: sufficient evidence is not enough", "but the sources that answer meet it"
+
+    def _check_bridging(self, policy: Policy, results: Mapping[Requirement, Result]) -> Iterator[_Finding]:
+        """Law 3: an outage does not deny what the same policy has admitted with the answers that are still the latest."""
+        admission = self._admission
+        denying = [result for result in results.values() if result.is_undecided and result.effect is Effect.DENY]
+        if not denying or not self._is_replica:
+            return
+        for earlier in self._trace.admissions:
+            if self._bridges(earlier, policy):
+                others = [other for other in earlier.policies if other != policy]
+                if any(result.outcome is not Outcome.PASS for result in results_of(earlier.report, policy).values()):
+                    beside = "a tolerated failure"
+                elif not earlier.report.passed and others:
+                    beside = "the failure of another policy"
+                else:
+                    beside = "a pass"
+                store = "memory" if earlier.process == admission.process else "stored evidence"
+                extent = "an outage" if any(fault.path == Path() for fault in self._faults) else "a partial outage"
+                message = f"{policy.name} is {denying[0]}, but did not deny in step {earlier.step}"
+                yield f"law 3: {store} does not bridge {extent} after {beside}", message
+                return
+
+    def _bridges(self, earlier: Admission, policy: Policy) -> bool:
+        """Whether the evidence of an earlier admission is still there, and does not deny."""
+        admission = self._admission
+        is_stored = self._trace.setup.has_operator and earlier.ask.process == "operator"
+        # Exception: what was never fetched is unknown. So the earlier request had the same policy, keys and login.
+        if (earlier.login, earlier.revoked) != (admission.login, admission.revoked) or policy not in earlier.policies:
+            return False
+        if earlier.process != admission.process and not is_stored:
+            return False
+        oldest = earlier.started - EVIDENCE_TTL - _SLACK
+        if earlier.ended >= admission.started or admission.ended - oldest + _RENEWAL >= MAX_STALE or not earlier.image:
+            return False
+        locations = [location for name in policy.requires for location in _locations(policy, name, earlier.image)]
+        if admission.name == "tag" and earlier.name == "tag":
+            locations.append(THE_TAG)
+        if earlier.image != admission.image and (admission.image or THE_TAG not in locations):
+            return False
+        results = results_of(earlier.report, policy).values()
+        if earlier.report.stale or any(result.is_undecided or result.effect is Effect.DENY for result in results):
+            return False
+        # Exception: a rejected login ends the use of earlier evidence.
+        since_then = self._states(admission.started - oldest)
+        if any(fault.how == 401 for state in since_then for fault in state.faults):
+            return False
+        # Exception: a replica reads a Secret at most every five seconds.
+        if earlier.process != admission.process and admission.started - earlier.ended < 6:
+            return False
+        return all(len({served.view for served in self._served(at) if served.read >= oldest}) <= 1 for at in locations)
+
+    def _check_independence(self) -> Iterator[_Finding]:
+        """Law 1: with the same faults, a new gate gives each policy the same result with and without the others."""
+        admission, state = self._admission, self._states(0)[0]
+        if len(admission.policies) < 2 or not state.faults or admission.image is None:
+            return
+        # A fault of all paths leaves a new gate nothing to decide with.
+        if any(fault.path == Path() and fault.how != "late" for fault in state.faults):
+            return
+        # Exception: the time of a request is a limit that all its policies share.
+        if any(fault.how == "late" for fault in state.faults):
+            return
+        together = self._on_a_new_gate(admission.policies, state)
+        for policy, results in zip(admission.policies, together, strict=True):
+            (alone,) = self._on_a_new_gate((policy,), state)
+            for name, result in results.items():
+                if (result.outcome, result.effect) != (alone[name].outcome, alone[name].effect):
+                    how = "helps" if result.effect < alone[name].effect else "changes a result"
+                    message = (
+                        f"on a new gate, {policy.name}/{name} is {result}, and {alone[name]} without the other policies"
+                    )
+                    yield f"law 1: another policy {how}", message

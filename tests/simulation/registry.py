@@ -1,0 +1,249 @@
+"""A registry and its mirror in place of aiohttp's session, so that Sigward's logins, retries and deadlines take part."""
+
+import asyncio
+import base64
+import errno
+import json
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from functools import cache
+from typing import Final
+
+from aiohttp import ClientTimeout
+from msgspec import Struct
+from multidict import CIMultiDict, CIMultiDictProxy
+from yarl import URL
+
+from tests.simulation import content
+from tests.simulation.content import Content
+from tests.simulation.history import Fail, Part, Path, Piece, Repository, Setup
+
+ROUND_TRIP: Final = 0.01
+LATE: Final = 4.0
+"""Seconds of a late answer. A request has time for two of them in a row, and not for three."""
+PLACES: Final[tuple[Part, ...]] = ("referrers", "fallback", ".sig", ".att")
+
+View = tuple[Piece, ...]
+"""What a place lists."""
+
+
+class Location(Struct, frozen=True):
+    """A place of a subject in a repository. The mirror has the same locations as the registry."""
+
+    part: Part
+    subject: str
+    repository: Repository
+
+    @classmethod
+    def of(cls, piece: Piece) -> "Location":
+        cosign_tag: Part = ".sig" if piece.kind == "signature" else ".att"
+        return cls(cosign_tag if piece.place == "tag" else piece.place, piece.subject, piece.repository)
+
+
+THE_TAG: Final = Location("tag", "", "app")
+"""The location of the tag. Its view has a single piece, whose subject is the image that the tag names."""
+
+
+class Served(Struct, frozen=True):
+    """An entry of the ledger: a process was told what a location held at the time `read`."""
+
+    process: str
+    login: str
+    location: Location
+    view: View
+    read: float
+    delivered: float
+
+
+class Sent(Struct, frozen=True):
+    """A request, and the fault that it met."""
+
+    process: str
+    path: Path
+    at: float
+    fault: Fail | None
+
+
+class _Response:
+    """The part of aiohttp's `ClientResponse` that Sigward reads."""
+
+    reason = ""
+    connection = None
+
+    def __init__(self, status: int, body: bytes = b'{"errors":[]}', headers: Mapping[str, str] | None = None) -> None:
+        self.status = status
+        self.headers = CIMultiDictProxy(CIMultiDict({"Content-Type": "application/json", **(headers or {})}))
+        self.content_length = len(body)
+        self.content = self
+        self.body = body
+
+    async def readany(self) -> bytes:
+        body, self.body = self.body, b""
+        return body
+
+    def close(self) -> None:
+        pass
+
+
+def _found(item: Content | None) -> _Response:
+    if item is None:
+        return _Response(404, b'{"errors":[{"code":"MANIFEST_UNKNOWN"}]}')
+    headers = {"Content-Type": item.media_type, "Docker-Content-Digest": item.digest, "Content-Length": str(len(item.raw))}
+    return _Response(200, item.raw, headers)
+
+
+@cache
+def _subjects() -> dict[str, str]:
+    return {content.manifest_of(subject).digest: subject for subject in content.SUBJECTS}
+
+
+@cache
+def _configs() -> dict[str, str]:
+    return {content.manifest_of(image).blobs[0].digest: image for image in content.IMAGES if image != "multi"}
+
+
+@cache
+def _parse(host: str, url_path: str) -> tuple[Path, str]:
+    """Return what a request asks for, and the digest in it."""
+    at: Final = "mirror" if host == content.MIRROR else "registry"
+    if url_path in {"/v2/", "/token"}:
+        return Path("ping" if url_path == "/v2/" else "token", host=at), ""
+    name_of_repository, route, name = url_path.removeprefix("/v2/shop/").split("/")
+    repository: Repository = "app" if name_of_repository == "app" else "signatures"
+    if name == content.TAG:
+        return Path("tag", "", repository, at), ""
+    digest, _, suffix = name.replace("-", ":").partition(".")
+    subject = _subjects().get(digest)
+    if route == "referrers":
+        return Path("referrers", subject, repository, at), digest
+    if name.startswith("sha256-"):
+        places: dict[str, Part] = {"": "fallback", "sig": ".sig", "att": ".att"}
+        return Path(places[suffix], subject, repository, at), digest
+    if subject in content.IMAGES:
+        return Path("manifest", subject, repository, at), digest
+    if digest in _configs():
+        return Path("config", _configs()[digest], repository, at), digest
+    return Path("content", None, repository, at, digest[7:15]), digest
+
+
+class Registry:
+    """Holds the evidence and the faults, and writes down all requests and answers.
+
+    A deleted referrer is gone. Its blobs stay, as in a registry that has not collected its garbage.
+    """
+
+    def __init__(self, setup: Setup) -> None:
+        self._setup = setup
+        self._blobs: dict[str, Content] = {}
+        self.views: dict[Location, View] = {THE_TAG: (Piece("app"),)}
+        self.faults: list[Fail] = []
+        self.ledger: list[Served] = []
+        self.requests: list[Sent] = []
+
+    def push(self, piece: Piece) -> None:
+        """Add a piece, unless the registry has no such place for it."""
+        if piece.place == "referrers" and not self._setup.has_referrers_api:
+            return
+        if piece.place == "tag" and piece.kind in content.DOCUMENTS:
+            return
+        location = Location.of(piece)
+        if piece not in self.views.get(location, ()):
+            self.views[location] = (*self.views.get(location, ()), piece)
+            self._blobs |= {blob.digest: blob for blob in content.blobs_of(piece)}
+
+    def delete(self, piece: Piece) -> None:
+        location = Location.of(piece)
+        self.views[location] = tuple(other for other in self.views.get(location, ()) if other != piece)
+
+    @asynccontextmanager
+    async def request(
+        self,
+        process: str,
+        method: str,
+        url: URL,
+        *,
+        headers: Mapping[str, str],
+        timeout: ClientTimeout,
+        **_: object,  # noqa: ASYNC109 - aiohttp's argument
+    ) -> AsyncIterator[_Response]:
+        now = asyncio.get_running_loop().time
+        path, digest = _parse(url.host or "", url.path)
+        fault = next((fault for fault in reversed(self.faults) if fault.path.covers(path)), None)
+        how = fault.how if fault else None
+        read = now()
+        self.requests.append(Sent(process, path, read, fault))
+        login = _login(headers.get("Authorization", ""))
+        if how == "refuse":
+            await asyncio.sleep(ROUND_TRIP)
+            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
+        if how == "hang" or (how == "late" and (timeout.sock_read or LATE) < LATE):
+            await asyncio.sleep(timeout.sock_read or 0)
+            raise TimeoutError
+
+        view = None
+        if how == 401 or (self._setup.logins != "none" and not login and how in {None, "late"}):
+            challenge = f'Bearer realm="{url.origin()}/token",service="{url.host}"'
+            response = _Response(401, headers={"WWW-Authenticate": challenge})
+        elif isinstance(how, int):
+            response = _Response(how)
+        else:
+            response, view = self._answer(path, digest, login)
+        if method == "HEAD":
+            response.body = b""
+        await asyncio.sleep(LATE if how == "late" else ROUND_TRIP)
+        if view is not None and path.part and path.subject is not None and path.repository:
+            self.ledger.append(Served(process, login, Location(path.part, path.subject, path.repository), view, read, now()))
+        yield response
+
+    def _answer(self, path: Path, digest: str, login: str) -> tuple[_Response, View | None]:
+        """Return the answer of a healthy host, and the view that it shows. A mirror's 404 shows nothing."""
+        match path.part:
+            case "ping":
+                return _Response(200, b"{}"), None
+            case "token":
+                return _Response(200, json.dumps({"token": login or "anonymous", "expires_in": 300}).encode()), None
+            case "tag":
+                view = self.views[THE_TAG]
+                return _found(content.manifest_of(view[0].subject)), view
+            case "manifest":
+                return _found(content.manifest_of(_subjects()[digest]) if path.repository == "app" else None), None
+            case "config":
+                return _found(content.manifest_of(_configs()[digest]).blobs[0]), None
+        if path.host == "mirror" and self._setup.mirror == "images":
+            return _found(None), None
+        if path.part == "content":
+            return _found(self._content(digest, path.repository)), None
+        if path.part == "referrers" and not self._setup.has_referrers_api:
+            return _found(None), () if path.host == "registry" else None
+        assert path.part
+        assert path.repository
+        view = self.views.get(Location(path.part, path.subject or "", path.repository), ())
+        if is_blind(self._setup, login):
+            view = ()
+        if not view and path.part != "referrers":
+            return _found(None), () if path.host == "registry" else None
+        return _found(content.cosign_tag_of(view) if path.part in {".sig", ".att"} else content.listing_of(view)), view
+
+    def _content(self, digest: str, repository: Repository | None) -> Content | None:
+        if digest in self._blobs:
+            return self._blobs[digest]
+        for location, view in self.views.items():
+            if location.part in {"referrers", "fallback"} and location.repository == repository:
+                for referrer in map(content.referrer_of, view):
+                    if referrer.digest == digest:
+                        return referrer
+        return None
+
+
+def _login(authorization: str) -> str:
+    """The user of a request. A token is the name of its user."""
+    scheme, _, value = authorization.partition(" ")
+    return base64.b64decode(value).decode().partition(":")[0] if scheme == "Basic" else value
+
+
+def login_of(setup: Setup, namespace: str) -> str:
+    return {"none": "", "equal": "shop"}.get(setup.logins, namespace)
+
+
+def is_blind(setup: Setup, login: str) -> bool:
+    return setup.logins == "blind" and login == "bank"

@@ -1,0 +1,100 @@
+"""Checks the histories of a seed, and shortens one that fails."""
+
+import random
+from collections.abc import Iterator
+from typing import Any, Final
+
+from msgspec import NODEFAULT, Struct
+from msgspec.structs import fields, replace
+
+from tests.simulation import cluster, laws
+from tests.simulation.cluster import Trace
+from tests.simulation.generate import HOWS, generate
+from tests.simulation.history import Ask, Fail, History, Value
+from tests.simulation.laws import Violation
+
+_DISSECTED: Final = 0.15
+"""The share of the seeds in which each request of an admission fails in turn."""
+
+
+class Failure(Struct, frozen=True):
+    seed: int
+    history: History
+    violation: Violation
+
+    def __str__(self) -> str:
+        violation = self.violation
+        return f"seed {self.seed}: {violation.check}\nstep {violation.step}, {violation.message}\n{self.history}"
+
+
+def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
+    """Run the history of a seed. For some seeds, run it again up to an admission, once for each request of it that fails."""
+    history = generate(seed)
+    trace = cluster.run(history)
+    yield history, trace
+
+    chance = random.Random(f"faults of {seed}")
+    if chance.random() >= _DISSECTED:
+        return
+    recorded = {}
+    for admission in trace.admissions:
+        own = (sent for sent in trace.requests if sent.process == admission.process and not sent.fault)
+        paths = [sent.path for sent in own if admission.started <= sent.at < admission.ended and sent.path.part != "ping"]
+        if paths:
+            recorded[admission.step] = paths
+    if not recorded:
+        return
+    position = chance.choice(sorted(recorded))
+    ask = history.steps[position]
+    assert isinstance(ask, Ask)
+    for path in sorted(set(recorded[position]), key=repr):
+        fault = Fail(chance.choices(list(HOWS), list(HOWS.values()))[0], path)
+        # The second request meets what the failed lookup has left behind.
+        variant = replace(history, steps=(*history.steps[:position], fault, ask, ask))
+        yield variant, cluster.run(variant)
+
+
+def shortest(failure: Failure) -> Failure:
+    """Remove steps and simplify values for as long as the same check fails."""
+    is_shorter = True
+    while is_shorter:
+        is_shorter = False
+        if failure.violation.step >= 0:
+            cut = replace(failure.history, steps=failure.history.steps[: failure.violation.step + 1])
+            failure = _if_it_fails(failure, cut) or failure
+        for position in reversed(range(len(failure.history.steps))):
+            steps = failure.history.steps
+            if shorter := _if_it_fails(failure, replace(failure.history, steps=(*steps[:position], *steps[position + 1 :]))):
+                failure, is_shorter = shorter, True
+        tried = 0
+        while tried < len(candidates := list(_simpler(failure.history))):
+            if simpler := _if_it_fails(failure, candidates[tried]):
+                failure, is_shorter = simpler, True
+            else:
+                tried += 1
+    return failure
+
+
+def _if_it_fails(failure: Failure, history: History) -> Failure | None:
+    for violation in laws.check(cluster.run(history)):
+        if violation.check == failure.violation.check:
+            return Failure(failure.seed, history, violation)
+    return None
+
+
+def _simpler(value: Any) -> Iterator[Any]:
+    """Yield the value with one field at its default, or with one name less in a list of names."""
+    if isinstance(value, tuple):
+        for position, item in enumerate(value):
+            if isinstance(item, str) and len(value) > 1:
+                yield (*value[:position], *value[position + 1 :])
+            for simpler in _simpler(item):
+                yield (*value[:position], simpler, *value[position + 1 :])
+    elif isinstance(value, Value):
+        for field in fields(value):
+            present = getattr(value, field.name)
+            if present != field.default:
+                if field.default is not NODEFAULT:
+                    yield replace(value, **{field.name: field.default})
+                for simpler in _simpler(present):
+                    yield replace(value, **{field.name: simpler})
