@@ -8,6 +8,8 @@ import random
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, TypeVar, get_args
 
+from msgspec.structs import replace
+
 from tests.simulation import content
 from tests.simulation.history import (
     EVIDENCE_TTL,
@@ -94,6 +96,7 @@ class _Generator:
         self._overlap = self._pick({0.0: 3, 0.4: 1})
         self._has_signature_repository = self._maybe(0.15)
         self._pieces: list[Piece] = []
+        self._asked: list[Ask] = []
         self._policies: dict[str, Policy] = {}
 
     def _maybe(self, probability: float) -> bool:
@@ -109,15 +112,16 @@ class _Generator:
         steps: list[Step] = [MoveTag(self._images[0])] if self._uses_tag else []
         for name in ("p", "q", "r")[: self._pick({1: 2, 2: 5, 3: 2})]:
             steps += self._apply(name)
+        completeness = self._chance.choice((0.5, 0.8, 1, 1))
         for image in self._images:
             for requirement in dict.fromkeys(name for policy in self._policies.values() for name in policy.requires):
-                if self._maybe(0.75):
+                if self._maybe(completeness):
                     steps += self._meet(image, requirement)
         events: dict[Callable[[], Iterator[Step]], float] = {
-            self._change_evidence: 4,
-            self._wait: 3,
+            self._change_evidence: 7,
+            self._wait: 2,
             self._fault: 3,
-            self._outage: 3,
+            self._outage: 2,
             self._change_policy: 1,
             self._restart: 0.7,
         }
@@ -125,10 +129,12 @@ class _Generator:
             events[self._move_tag] = 2
         events = {event: weight * self._chance.choice((0.2, 1, 1, 2)) for event, weight in events.items()}
         steps += self._asks()
-        for _ in range(self._chance.randint(2, 7)):
+        for _ in range(self._chance.randint(1, 6)):
             steps += self._pick(events)()
             if self._maybe(0.8):
                 steps += self._asks()
+        if self._maybe(0.6):  # an outage shows what the stores hold
+            steps += self._outage()
         return History(tuple(steps), self._setup)
 
     def _asks(self) -> Iterator[Step]:
@@ -137,17 +143,18 @@ class _Generator:
             process = self._chance.choice(self._processes)
             ask = Ask(
                 images=tuple(self._chance.choices(names, k=self._pick({1: 5, 2: 1}))),
-                namespace=self._pick({"shop": 3, "bank": 2}),
+                namespace=self._pick({"shop": 1, "bank": 1}),
                 process=process,
                 kind="Deployment" if process != "operator" and self._uses_tag and self._maybe(0.3) else "Pod",
                 overlaps=self._maybe(self._overlap),
             )
+            self._asked.append(ask)
             yield ask
             if ask.overlaps and self._maybe(0.6):
                 yield Wait(self._chance.choice((0.005, 0.015, 0.025, 1, 5)))
 
     def _apply(self, name: str) -> Iterator[Step]:
-        namespace = None if name == "p" else self._pick({None: 2, "shop": 2, "bank": 3})
+        namespace = None if name == "p" else self._pick({None: 2, "shop": 1, "bank": 4})
         self._policies[name] = Policy(
             name,
             requires=tuple(dict.fromkeys(self._some(self._requirements, 2))),
@@ -195,7 +202,7 @@ class _Generator:
         return self._chance.choice((image, image, *content.PLATFORMS)) if image == "multi" else image
 
     def _change_evidence(self) -> Iterator[Step]:
-        if self._pieces and self._maybe(0.5):
+        if self._pieces and self._maybe(0.6):
             yield Delete(self._pieces.pop(self._chance.randrange(len(self._pieces))))
         else:
             kind = self._chance.choice(_KINDS[self._chance.choice(self._requirements)])
@@ -233,6 +240,10 @@ class _Generator:
         if self._maybe(0.7):
             yield from self._wait()
         yield fault
-        yield from self._asks()
+        if self._maybe(0.6):  # workloads start again, also on a replica that has not seen them
+            for ask in self._some(list(dict.fromkeys(self._asked)), 4):
+                yield replace(ask, process="first") if ask.process == "operator" else ask
+        else:
+            yield from self._asks()
         if self._maybe(0.7):
             yield Heal()

@@ -1,7 +1,7 @@
 """Checks the histories of a seed, and shortens one that fails."""
 
 import random
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 from msgspec import NODEFAULT, Struct
@@ -13,7 +13,7 @@ from tests.simulation.generate import HOWS, generate
 from tests.simulation.history import Ask, Fail, History, Value
 from tests.simulation.laws import Violation
 
-_DISSECTED: Final = 0.15
+_DISSECTED: Final = 0.1
 """The share of the seeds in which each request of an admission fails in turn."""
 
 
@@ -55,31 +55,32 @@ def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
 
 
 def shortest(failure: Failure) -> Failure:
-    """Remove steps and simplify values for as long as the same check fails."""
-    is_shorter = True
-    while is_shorter:
-        is_shorter = False
-        if failure.violation.step >= 0:
-            cut = replace(failure.history, steps=failure.history.steps[: failure.violation.step + 1])
-            failure = _if_it_fails(failure, cut) or failure
-        for position in reversed(range(len(failure.history.steps))):
-            steps = failure.history.steps
-            if shorter := _if_it_fails(failure, replace(failure.history, steps=(*steps[:position], *steps[position + 1 :]))):
-                failure, is_shorter = shorter, True
+    """Return the shortest history that was found in which the same check fails."""
+
+    def violation_in(history: History) -> Violation | None:
+        return next((found for found in laws.check(cluster.run(history)) if found.check == failure.violation.check), None)
+
+    cut = replace(failure.history, steps=failure.history.steps[: failure.violation.step + 1])
+    history = shorten(cut if violation_in(cut) else failure.history, lambda history: violation_in(history) is not None)
+    return Failure(failure.seed, history, violation_in(history) or failure.violation)
+
+
+def shorten(history: History, fails: Callable[[History], bool]) -> History:
+    """Remove steps and simplify values for as long as the history fails."""
+    before = None
+    while history != before:
+        before = history
+        for position in reversed(range(len(history.steps))):
+            shorter = replace(history, steps=(*history.steps[:position], *history.steps[position + 1 :]))
+            if fails(shorter):
+                history = shorter
         tried = 0
-        while tried < len(candidates := list(_simpler(failure.history))):
-            if simpler := _if_it_fails(failure, candidates[tried]):
-                failure, is_shorter = simpler, True
+        while tried < len(candidates := list(_simpler(history))):
+            if fails(candidates[tried]):
+                history = candidates[tried]
             else:
                 tried += 1
-    return failure
-
-
-def _if_it_fails(failure: Failure, history: History) -> Failure | None:
-    for violation in laws.check(cluster.run(history)):
-        if violation.check == failure.violation.check:
-            return Failure(failure.seed, history, violation)
-    return None
+    return history
 
 
 def _simpler(value: Any) -> Iterator[Any]:
