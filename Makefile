@@ -14,11 +14,11 @@ PARALLEL = -n $(WORKERS) --dist worksteal
 # with few workers of their own, and on a small machine in a single process.
 SHORT_WORKERS ?= $(shell expr $(WORKERS) / 3 | sed 's/^1$$/0/')
 SHORT_SUITES  := tests/unit tests/conformance
-OTHER_SUITES  := tests/attacks tests/compatibility tests/integration tests/repository
+OTHER_SUITES  := tests/attacks tests/compatibility tests/integration tests/repository tests/simulation
 QUICK_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 
 .DEFAULT_GOAL := help
-.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-package fuzz lint format types contracts dockerfile image image-archive image-test bench growth soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-package simulate fuzz lint format types contracts dockerfile image image-archive image-test bench growth soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -68,6 +68,10 @@ test-other-suites:
 
 test-long: dev ## Run the same tests with longer searches
 	SIGWARD_LONG=1 $(PYTEST) $(PARALLEL) $(QUICK_SUITES)
+
+# The order of sets must be the same in every run, so that a seed can be repeated.
+simulate: dev ## Check the laws on new generated histories (options: MINUTES=10, ARGS=--help)
+	PYTHONHASHSEED=0 $(BIN)/python -m tests.simulation --seconds $$((60 * $(or $(MINUTES),10))) $(ARGS)
 
 conformance: dev ## Run the tests with data of other projects
 	$(PYTEST) tests/conformance

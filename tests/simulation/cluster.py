@@ -11,23 +11,20 @@ from collections.abc import Coroutine, Mapping, Sequence
 from functools import cache, lru_cache, partial
 from pathlib import Path as File
 from types import SimpleNamespace
-from typing import Any, Final, assert_never, cast
+from typing import Any, Final, assert_never
 from unittest.mock import patch
 
 from msgspec import Struct
 
 from controller.base import settings as settings_file
 from controller.base.concurrency.unawaited import not_awaiting
-from controller.base.model.source import Source
 from controller.base.settings import Limits, Settings
 from controller.base.telemetry import Telemetry
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
 from controller.gate.shared_cache.connections import Command, Connections
-from controller.kube.client import ClusterClient
 from controller.kube.shared_evidence import EvidenceSecrets
-from controller.kube.writer import Writer
 from controller.operator.reverification.evidence_writer import EvidenceWriter
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
@@ -35,7 +32,7 @@ from controller.registry.auth.credentials import DockerConfig
 from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
 from controller.registry.transport import RegistryTransport
 from tests.simulation import content, history, virtual_time
-from tests.simulation.history import Ask, Fail, History, Key, Piece, Policy, Process, Setup, Step
+from tests.simulation.history import Ask, Fail, History, Piece, Policy, Process, Revoke, Setup, Step
 from tests.simulation.registry import THE_TAG, Location, Registry, Sent, Served, View, login_of
 
 _PROCESS: Final[contextvars.ContextVar[str]] = contextvars.ContextVar("process")
@@ -62,7 +59,7 @@ class Admission(Struct, frozen=True):
         process: The name of the process, with the number of its start.
         login: The user in the namespace's pull secret.
         policies: The policies for the namespace.
-        revoked: The revoked keys.
+        revoked: The revoked keys and images.
         started: The time of the request.
         ended: The time of the answer.
         report: The answer.
@@ -75,7 +72,7 @@ class Admission(Struct, frozen=True):
     process: str
     login: str
     policies: tuple[Policy, ...]
-    revoked: tuple[Key, ...]
+    revoked: Revoke
     started: float
     ended: float
     report: Report
@@ -138,7 +135,7 @@ def _settings(setup: Setup) -> Settings:
 
 
 @lru_cache(4096)
-def _snapshot(policies: tuple[Policy, ...], revoked: tuple[Key, ...]) -> Snapshot:
+def _snapshot(policies: tuple[Policy, ...], revoked: Revoke) -> Snapshot:
     snapshot = compile_policies(content.documents_of(policies, revoked), next(_SNAPSHOT_NUMBERS), Limits())
     assert not [policy.invalid_reason for policy in snapshot.policies if policy.invalid_reason]
     return snapshot
@@ -200,13 +197,14 @@ class _SharedCache:
             case "SET":
                 self._entries[name] = arguments[0], time.monotonic() + arguments[-1] / 1000
                 return b"OK"
-        raise NotImplementedError(verb)
+            case _:
+                raise NotImplementedError(verb)
 
 
 class _Running:
     """A replica or the operator, from its start to its end."""
 
-    def __init__(self, name: str, setup: Setup, secrets: _Secrets, *, is_replica: bool) -> None:
+    def __init__(self, name: str, setup: Setup, secrets: Any, *, is_replica: bool) -> None:
         self.name = name
         self.requests: list[asyncio.Task[None]] = []
         self._is_replica = is_replica
@@ -215,12 +213,10 @@ class _Running:
         settings = _settings(setup)
         self._engine = Engine(settings, _telemetry(), time.time, in_cluster=setup.has_operator, is_replica=is_replica)
         if gate := self._engine.outage_gate:
-            stored = EvidenceSecrets(cast("ClusterClient", secrets), "sigward", "evidence", settings.limits)
+            stored = EvidenceSecrets(secrets, "sigward", "evidence", settings.limits)
             gate.read = stored.answer
             if not is_replica:
-                gate.writer = writer = EvidenceWriter(
-                    stored, cast("Writer", secrets), gate.seen, settings, _telemetry(), time.time
-                )
+                gate.writer = writer = EvidenceWriter(stored, secrets, gate.seen, settings, _telemetry(), time.time)
                 self._writing = self.start(writer.run())
 
     def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -228,13 +224,13 @@ class _Running:
         context.run(_PROCESS.set, self.name)
         return asyncio.create_task(work, context=context)
 
-    async def evaluate(self, ask: Ask, login: str, snapshot: Snapshot) -> Sequence[Report]:
+    async def evaluate(self, ask: Ask, login: str, snapshot: Snapshot, *, is_pinned: bool) -> Sequence[Report]:
         """Answer as `/mutate` and `/validate` do, each with its own deadline, or as a re-verification does."""
         engine, now = self._engine, asyncio.get_running_loop().time
         if snapshot is not self._snapshot:
             self._snapshot = snapshot
             engine.use(snapshot)
-        source: Source = engine.source
+        source = engine.source
         if login:
             source = engine.source_with(PullSecrets([_pull_secret(login)], engine.credentials, max_logins=4))
         workload = Workload(namespace=ask.namespace, kind=ask.kind, name="web")
@@ -247,7 +243,7 @@ class _Running:
         if not self._is_replica:
             with not_awaiting(engine.gate.unawaited):
                 return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
-        if ask.kind == "Pod" and tag in names:
+        if is_pinned and tag in names:
             (digest,) = await engine.gate.pin(subjects([tag]), snapshot, source, now() + history.REQUEST_TIME)
             names = [f"{name}@{digest}" if name == tag and digest else name for name in names]
         return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
@@ -268,7 +264,7 @@ class _Cluster:
         self._running: dict[Process, _Running] = {}
         self._starts = itertools.count(1)
         self._policies: dict[str, Policy] = {}
-        self._revoked: tuple[Key, ...] = ()
+        self._revoked = Revoke()
         self._admissions: list[Admission] = []
 
     async def run(self, steps: Sequence[Step]) -> Trace:
@@ -298,8 +294,8 @@ class _Cluster:
                 self._policies[policy.name] = policy
             case history.Remove(name):
                 self._policies.pop(name, None)
-            case history.Revoke(keys):
-                self._revoked = keys
+            case Revoke():
+                self._revoked = step
             case history.Wait(seconds):
                 await asyncio.sleep(seconds)
             case Fail():
@@ -327,8 +323,9 @@ class _Cluster:
         now = asyncio.get_running_loop().time
         started, login, revoked = now(), login_of(self._setup, ask.namespace), self._revoked
         policies = tuple(self._policies.values())
-        reports = await running.evaluate(ask, login, _snapshot(policies, revoked))
         own = tuple(policy for policy in policies if policy.namespace in {None, ask.namespace})
+        pins = bool(revoked.images) or any(policy.mode != "Audit" and not policy.keeps_tag for policy in own)
+        reports = await running.evaluate(ask, login, _snapshot(policies, revoked), is_pinned=pins and ask.kind == "Pod")
         images = {content.manifest_of(image).digest: image for image in content.IMAGES}
         for name, report in zip(ask.images, reports, strict=True):
             image = images.get(str(report.digest)) if name == "tag" else name

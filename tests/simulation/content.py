@@ -17,7 +17,7 @@ from controller.base.model.validity import format_time
 from controller.policy.api.files import Document
 from controller.tools.demo import media_types, payloads
 from controller.tools.demo.signing_keys import SigningKey
-from tests.simulation.history import Key, Kind, Piece, Policy, Requirement
+from tests.simulation.history import Key, Kind, Piece, Policy, Requirement, Revoke
 from tests.simulation.virtual_time import EPOCH
 from tests.support.signers import rekor
 
@@ -266,7 +266,7 @@ def _policy(policy: Policy) -> Document:
         authorities.append({"name": "logged", "keys": keys(*policy.keys), "trustRoot": "own"})
     if "two-signatures" in policy.requires:
         authorities += [{"name": "a", "keys": keys("a")}, {"name": "b", "keys": keys("b")}]
-    spec = {
+    spec: dict[str, Any] = {
         "match": {"images": [f"{REGISTRY}/shop/*"]},
         "mode": policy.mode,
         "onUnavailable": policy.on_unavailable,
@@ -276,15 +276,18 @@ def _policy(policy: Policy) -> Document:
     }
     if policy.has_signature_repository:
         spec["signatureRepositories"] = [f"{REGISTRY}/shop/signatures"]
+    if policy.keeps_tag:
+        spec["unsafeKeepTag"] = {"reason": "an operator compares image names"}
     return _document("TrustPolicy" if policy.namespace else "ClusterTrustPolicy", policy.name, spec, policy.namespace)
 
 
-def documents_of(policies: Sequence[Policy], revoked: Sequence[Key]) -> list[Document]:
+def documents_of(policies: Sequence[Policy], revoked: Revoke) -> list[Document]:
     documents = [_policy(policy) for policy in policies]
     if any("newest-scan" in policy.requires for policy in policies):
         documents.append(_trust_root())
-    if revoked:
-        keys = [f"sha256:{_key(name).fingerprint}" for name in revoked]
-        spec = {"match": {"images": [f"{REGISTRY}/shop/*"]}, "revoked": {"keys": keys}}
+    if revoked != Revoke():
+        keys = [f"sha256:{_key(name).fingerprint}" for name in revoked.keys]
+        digests = [manifest_of(image).digest for image in revoked.images]
+        spec = {"match": {"images": [f"{REGISTRY}/shop/*"]}, "revoked": {"keys": keys, "digests": digests}}
         documents.append(_document("ClusterTrustPolicy", "revocations", spec))
     return documents

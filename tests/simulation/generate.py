@@ -93,6 +93,7 @@ class _Generator:
         if self._setup.has_operator:
             self._processes.append("operator")
         self._uses_tag = self._maybe(0.3)
+        self._keeps_tag = self._uses_tag and self._maybe(0.2)
         self._overlap = self._pick({0.0: 3, 0.4: 1})
         self._has_signature_repository = self._maybe(0.15)
         self._pieces: list[Piece] = []
@@ -164,13 +165,16 @@ class _Generator:
             platforms=self._pick({"Index": 3, "Each": 1, "IndexOrEach": 2}),
             keys=self._pick({("a",): 6, ("a", "b"): 2, ("b",): 1}),
             has_signature_repository=self._has_signature_repository and namespace is None and self._maybe(0.7),
+            keeps_tag=self._keeps_tag and namespace is None,
         )
         yield Apply(self._policies[name])
 
     def _change_policy(self) -> Iterator[Step]:
         name = self._chance.choice(("p", "q", "r"))
-        if self._maybe(0.25):
-            yield Revoke(self._chance.choice((("a",), ("b",), ())))
+        if self._maybe(0.35):
+            yield self._chance.choice(
+                (Revoke(("a",)), Revoke(("b",)), Revoke(), Revoke(images=(self._subject(),)), Revoke(images=("next",)))
+            )
         elif name != "p" and self._maybe(0.4):
             yield Remove(name)
         else:

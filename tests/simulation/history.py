@@ -55,7 +55,7 @@ class Value(Struct, frozen=True):
         return f"{type(self).__name__}({', '.join(arguments)})"
 
 
-class Setup(Value):
+class Setup(Value, frozen=True):
     """The installation.
 
     Attributes:
@@ -78,7 +78,7 @@ class Setup(Value):
     drops_payloads: bool = False
 
 
-class Piece(Value):
+class Piece(Value, frozen=True):
     """A piece of evidence.
 
     `subject` is an image (`app`, `next`, or the index `multi` with `amd64` and `arm64`), or a document of an image, such
@@ -93,7 +93,7 @@ class Piece(Value):
     age: int = 0
 
 
-class Policy(Value):
+class Policy(Value, frozen=True):
     """A ClusterTrustPolicy for all images, or a TrustPolicy if it has a namespace."""
 
     name: str
@@ -104,9 +104,10 @@ class Policy(Value):
     platforms: Literal["Index", "Each", "IndexOrEach"] = "Index"
     keys: tuple[Key, ...] = ("a",)
     has_signature_repository: bool = False
+    keeps_tag: bool = False
 
 
-class Path(Value):
+class Path(Value, frozen=True):
     """A request to a registry. In a `Fail`, an empty field stands for all values."""
 
     part: Part | None = None
@@ -120,60 +121,61 @@ class Path(Value):
         return all(getattr(self, name) in {None, getattr(request, name)} for name in self.__struct_fields__)
 
 
-class Push(Value):
+class Push(Value, frozen=True):
     piece: Piece
 
 
-class Delete(Value):
+class Delete(Value, frozen=True):
     piece: Piece
 
 
-class MoveTag(Value):
+class MoveTag(Value, frozen=True):
     """The only tag names `app` at the start."""
 
     image: str
 
 
-class Apply(Value):
+class Apply(Value, frozen=True):
     """Create a policy, or replace the one with its name."""
 
     policy: Policy
 
 
-class Remove(Value):
+class Remove(Value, frozen=True):
     name: str
 
 
-class Revoke(Value):
-    """Set the keys that a further cluster policy revokes."""
+class Revoke(Value, frozen=True):
+    """Set the keys and images that a further cluster policy revokes."""
 
-    keys: tuple[Key, ...]
+    keys: tuple[Key, ...] = ()
+    images: tuple[str, ...] = ()
 
 
-class Wait(Value):
+class Wait(Value, frozen=True):
     seconds: float
 
 
-class Fail(Value):
+class Fail(Value, frozen=True):
     """Until `Heal`, answer with a status, refuse the connection, never answer, or answer after some seconds."""
 
     how: Literal[401, 429, 503, "refuse", "hang", "late"] = 503
     path: Path = Path()
 
 
-class FailSharedCache(Value):
+class FailSharedCache(Value, frozen=True):
     """Until `Heal`, the server of the shared cache refuses connections."""
 
 
-class Heal(Value):
+class Heal(Value, frozen=True):
     """End all faults."""
 
 
-class Restart(Value):
+class Restart(Value, frozen=True):
     process: Process = "first"
 
 
-class Ask(Value):
+class Ask(Value, frozen=True):
     """A workload with these images, by digest or as `tag`. The operator asks about a Pod that is running.
 
     With `overlaps`, the history goes on without waiting for the answer.
@@ -189,7 +191,7 @@ class Ask(Value):
 Step = Push | Delete | MoveTag | Apply | Remove | Revoke | Wait | Fail | FailSharedCache | Heal | Restart | Ask
 
 
-class History(Value):
+class History(Value, frozen=True):
     steps: tuple[Step, ...]
     setup: Setup = Setup()
 

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from controller.gate.decision.report import VERDICTS, Outcome, Report
+from controller.gate.decision.report import VERDICTS, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.compile.effect import Effect
 from tests.simulation import cluster, content
 from tests.simulation.cluster import Admission, State, Trace
@@ -31,7 +31,6 @@ from tests.simulation.history import (
     Ask,
     Fail,
     History,
-    Key,
     Path,
     Piece,
     Policy,
@@ -48,6 +47,7 @@ _SLACK: Final = LOOKUP_TIMEOUT + 2
 _RENEWAL: Final = MAX_STALE / 48
 """The operator does not renew the time of an unchanged answer sooner."""
 _SIGNATURES: Final = frozenset({"signature", "two-signatures"})
+_SLOW: Final = frozenset({"hang", "late"})
 _OUTCOMES: Final = (Outcome.PASS, Outcome.UNDECIDED, Outcome.MISSING, Outcome.FAILED)
 """From the best to the worst."""
 
@@ -77,6 +77,7 @@ def results_of(report: Report, policy: Policy) -> dict[Requirement, Result]:
     (whole,) = (result for result in report.policies if result.policy.name == policy.name)
     results = {}
     for name in policy.requires:
+        parts: Sequence[RequirementResult | PolicyResult]
         parts = [part for part in whole.requirements if part.name == name] or [whole]
         outcomes = [part.outcome for part in parts]
         codes = tuple(sorted({str(part.reason.code) for part in parts if part.reason}))
@@ -89,12 +90,12 @@ def results_of(report: Report, policy: Policy) -> dict[Requirement, Result]:
 def _new_gate(
     setup: Setup,
     policies: tuple[Policy, ...],
-    revoked: tuple[Key, ...],
+    revoked: Revoke,
     pieces: tuple[Piece, ...],
     faults: tuple[Fail, ...],
     ask: Ask,
 ) -> tuple[dict[Requirement, Result], ...]:
-    steps: list[Step] = [*map(Apply, policies), Revoke(revoked), *map(Push, pieces), *faults, ask]
+    steps: list[Step] = [*map(Apply, policies), revoked, *map(Push, pieces), *faults, ask]
     (admission,) = cluster.run(History(tuple(steps), setup)).admissions
     return tuple(results_of(admission.report, policy) for policy in policies)
 
@@ -110,7 +111,7 @@ def _reference(admission: Admission, policy: Policy, name: Requirement, views: I
         if "/" in piece.subject or (piece.kind == "signature") == (name in _SIGNATURES)
     }
     ordered = tuple(sorted(pieces, key=astuple))
-    return _new_gate(Setup(), (alone,), admission.revoked, ordered, (), Ask((admission.image,)))[0][name]
+    return _new_gate(Setup(), (alone,), Revoke(admission.revoked.keys), ordered, (), Ask((admission.image,)))[0][name]
 
 
 def _locations(policy: Policy, name: Requirement, image: str) -> list[Location]:
@@ -131,6 +132,10 @@ def _locations(policy: Policy, name: Requirement, image: str) -> list[Location]:
                 if policy.has_signature_repository:
                     locations.append(Location(part, subject, "signatures"))
     return locations
+
+
+def _hits(fault: Fail, location: Location) -> bool:
+    return replace(fault.path, host=None).covers(Path(location.part, location.subject, location.repository))
 
 
 def _is_enough_without_the_rest(name: Requirement, image: str) -> bool:
@@ -164,9 +169,21 @@ class _Judge:
         self._is_replica = admission.ask.process != "operator"
         # A request may join a lookup that met a fault before, and a host stays silent until a probe is answered.
         self._faults = {fault for state in self._states(LOOKUP_TIMEOUT) for fault in state.faults}
+        # Exception: a rejected login is no outage.
+        self._outages = {fault for fault in self._faults if fault.how != 401}
+        self._is_alone = not any(
+            other.process == admission.process and other.started < admission.ended and admission.started < other.ended
+            for other in trace.admissions
+            if other is not admission
+        )
 
     def violations(self) -> Iterator[_Finding]:
         admission = self._admission
+        if content.family(admission.image or "") & set(admission.revoked.images):
+            # Exception: a revoked image that cannot be read. It does not apply, because the revoking policy denies then.
+            if admission.report.verdict is not Verdict.DENY:
+                yield "law 4: a revoked image is admitted", str(admission.report.verdict)
+            return
         yield from self._check_verdict()
         if admission.name == "tag":
             yield from self._check_tag()
@@ -195,12 +212,27 @@ class _Judge:
         entries = self._ledger.get((self._admission.login, location), ())
         return [served for served in entries if served.delivered <= self._admission.ended]
 
-    def _usable(self, location: Location, ttl: float, *, even_if_replaced: bool) -> list[View]:
+    def _has_seen(self, served: Served) -> bool:
+        """Whether the process had an answer before the request, or has asked for it on behalf of this request."""
+        admission = self._admission
+        is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < admission.ended
+        return served.process == admission.process and (served.delivered < admission.started or is_for_this_request)
+
+    def _is_out_of_reach(self, location: Location) -> bool:
+        """A request may need a token or a manifest before it, and a slow source may leave no time for it."""
+        return any(
+            fault.path.part in {"token", "manifest"} or fault.how in _SLOW or _hits(fault, location)
+            for fault in self._outages
+        )
+
+    def _usable(self, location: Location, *, may_be_stale: bool, even_if_replaced: bool) -> list[View]:
         """The views of a location that the result may rest on."""
         admission, setup = self._admission, self._trace.setup
         served = self._served(location)
-        own = [entry for entry in served if entry.process == admission.process and entry.delivered < admission.started]
-        last_seen = 0.0 if even_if_replaced else max((entry.read for entry in own), default=0.0)
+        ttl = TAG_TTL if location == THE_TAG else EVIDENCE_TTL
+        if may_be_stale and self._is_out_of_reach(location):  # Exception: earlier answers count in an outage.
+            ttl = MAX_STALE
+        last_seen = 0.0 if even_if_replaced else max((entry.read for entry in served if self._has_seen(entry)), default=0.0)
         views = self._actual(location)
         for entry in served:
             is_stored = entry.process.startswith("operator")
@@ -215,9 +247,9 @@ class _Judge:
                     views += [tuple(piece for piece in entry.view if piece in now) for now in self._actual(location)]
         return list(dict.fromkeys(views))
 
-    def _needs(self, policy: Policy, name: Requirement, path: Path) -> bool:
-        """Whether a requirement needs a request that a fault of `path` hits."""
-        image = self._admission.image
+    def _needs(self, policy: Policy, name: Requirement, fault: Fail) -> bool:  # noqa: PLR0911 - a row for each source
+        """Whether a requirement needs a request that the fault hits."""
+        image, path = self._admission.image, fault.path
         if path.part in {None, "token"} or image is None:
             return True
         if path.part == "tag":
@@ -232,7 +264,7 @@ class _Judge:
         locations = _locations(policy, name, image)
         if path.part == "content":
             return any(path.repository in {None, location.repository} for location in locations)
-        return any(replace(path, host=None).covers(Path(at.part, at.subject, at.repository)) for at in locations)
+        return any(_hits(fault, location) for location in locations)
 
     def _on_a_new_gate(self, policies: tuple[Policy, ...], state: State) -> tuple[dict[Requirement, Result], ...]:
         admission = self._admission
@@ -254,9 +286,11 @@ class _Judge:
             for policy in admission.policies
             for result in results_of(report, policy).values()
         ]
+        if admission.revoked.images and any(fault.path.part in {None, "token", "tag", "manifest"} for fault in self._faults):
+            effects += [result.effect for result in report.policies if result.revokes]
         if report.verdict is not VERDICTS[max(effects)]:
             yield "law 1: the verdict is not that of the strictest policy", f"{report.verdict}, not {VERDICTS[max(effects)]}"
-        if report.stale and not self._faults:
+        if report.stale and not self._outages:
             yield "law 5: earlier evidence without an outage", "the report is stale"
         if admission.ended - admission.started > REQUEST_TIME * (2 if "tag" in admission.ask.images else 1) + 0.1:
             yield "the answer is too late", f"it took {admission.ended - admission.started:.2f} s"
@@ -265,15 +299,16 @@ class _Judge:
         image = self._admission.image
         if image is None:
             return
-        # Exception: in an outage, a tag is pinned to its last known digest.
-        ttl = MAX_STALE if self._faults else TAG_TTL
-        if (Piece(image),) not in self._usable(THE_TAG, ttl, even_if_replaced=True):
+        is_kept = bool(self._admission.report.tag_kept_by)
+        if is_kept and self._admission.ask.kind == "Pod" and (Piece(image),) not in self._actual(THE_TAG):
+            yield "law 5: a Pod keeps a tag that was not resolved for it", f"it is {image}"
+        elif (Piece(image),) not in self._usable(THE_TAG, may_be_stale=not is_kept, even_if_replaced=True):
             yield "law 5: the digest of a tag is too old", f"it is {image}"
-        elif (Piece(image),) not in self._usable(THE_TAG, ttl, even_if_replaced=False):
+        elif (Piece(image),) not in self._usable(THE_TAG, may_be_stale=not is_kept, even_if_replaced=False):
             yield "law 2: a tag that was seen to move has its earlier digest", f"it is {image}"
 
     def _check_requirement(self, policy: Policy, name: Requirement, result: Result) -> Iterator[_Finding]:
-        needed_faults = [fault for fault in self._faults if self._needs(policy, name, fault.path)]
+        needed_faults = [fault for fault in self._faults if self._needs(policy, name, fault)]
         if result.is_undecided and not needed_faults:
             how = "helps" if result.effect < Effect.DENY else "denies"
             yield f"law 1: a source that the requirement does not need {how}", "but its sources answer"
@@ -296,8 +331,11 @@ class _Judge:
     ) -> Iterator[_Finding]:
         """Laws 2, 4 and 5: a result that admits rests on views that the process may use."""
 
-        def is_explained(ttl: float, *, even_if_replaced: bool) -> bool:
-            choices = [self._usable(location, ttl, even_if_replaced=even_if_replaced) for location in locations]
+        def is_explained(*, even_if_replaced: bool) -> bool:
+            is_stale = self._admission.report.stale  # earlier evidence needs a warning
+            choices = [
+                self._usable(location, may_be_stale=is_stale, even_if_replaced=even_if_replaced) for location in locations
+            ]
             references = (_reference(self._admission, policy, name, views) for views in itertools.product(*choices))
             return any(
                 reference.effect <= result.effect
@@ -305,11 +343,9 @@ class _Judge:
                 for reference in references
             )
 
-        # Exception: earlier evidence counts in an outage, with a warning.
-        ttl = MAX_STALE if self._admission.report.stale else EVIDENCE_TTL
-        if is_explained(ttl, even_if_replaced=False):
+        if is_explained(even_if_replaced=False):
             return
-        if is_explained(ttl, even_if_replaced=True):
+        if is_explained(even_if_replaced=True):
             when = "in an outage" if self._admission.report.stale else "from a cache"
             yield f"law 2: what was seen removed or replaced counts {when}", "but the process has seen newer answers"
         elif self._faults:
@@ -356,16 +392,11 @@ class _Judge:
         if not result.is_undecided:
             yield "rule 10: a fault makes a requirement fail", "but it passes on a healthy registry"
             return
-        faults = [fault for fault in self._faults if self._needs(policy, name, fault.path)]
+        faults = [fault for fault in self._faults if self._needs(policy, name, fault)]
         # Exception: a slow source uses up the time of the request.
         if any(fault.path.part not in PLACES or fault.how in {"hang", "late", 401} for fault in faults):
             return
-        paths = [replace(fault.path, host=None) for fault in faults]
-        reachable = [
-            view
-            for at, view in present.items()
-            if not any(path.covers(Path(at.part, at.subject, at.repository)) for path in paths)
-        ]
+        reachable = [view for at, view in present.items() if not any(_hits(fault, at) for fault in faults)]
         is_enough = _is_enough_without_the_rest(name, self._admission.image)
         if is_enough and _reference(self._admission, policy, name, reachable).outcome is Outcome.PASS:
             yield "rule 10: sufficient evidence is not enough", "but the sources that answer meet it"
@@ -391,7 +422,7 @@ class _Judge:
                 yield f"law 3: {store} does not bridge {extent} after {beside}", message
                 return
 
-    def _bridges(self, earlier: Admission, policy: Policy) -> bool:
+    def _bridges(self, earlier: Admission, policy: Policy) -> bool:  # noqa: PLR0911 - a list of conditions
         """Whether the evidence of an earlier admission is still there, and does not deny."""
         admission = self._admission
         is_stored = self._trace.setup.has_operator and earlier.ask.process == "operator"
@@ -404,7 +435,7 @@ class _Judge:
         if earlier.ended >= admission.started or admission.ended - oldest + _RENEWAL >= MAX_STALE or not earlier.image:
             return False
         locations = [location for name in policy.requires for location in _locations(policy, name, earlier.image)]
-        if admission.name == "tag" and earlier.name == "tag":
+        if admission.name == "tag" and earlier.name == "tag" and not admission.report.tag_kept_by:  # Exception: kept tags.
             locations.append(THE_TAG)
         if earlier.image != admission.image and (admission.image or THE_TAG not in locations):
             return False

@@ -103,7 +103,7 @@ def _configs() -> dict[str, str]:
 
 
 @cache
-def _parse(host: str, url_path: str) -> tuple[Path, str]:
+def _parse(host: str, url_path: str) -> tuple[Path, str]:  # noqa: PLR0911 - a case for each route
     """Return what a request asks for, and the digest in it."""
     at: Final = "mirror" if host == content.MIRROR else "registry"
     if url_path in {"/v2/", "/token"}:
@@ -163,8 +163,8 @@ class Registry:
         url: URL,
         *,
         headers: Mapping[str, str],
-        timeout: ClientTimeout,
-        **_: object,  # noqa: ASYNC109 - aiohttp's argument
+        timeout: ClientTimeout,  # noqa: ASYNC109 - aiohttp's argument
+        **_: object,
     ) -> AsyncIterator[_Response]:
         now = asyncio.get_running_loop().time
         path, digest = _parse(url.host or "", url.path)
@@ -209,6 +209,10 @@ class Registry:
                 return _found(content.manifest_of(_subjects()[digest]) if path.repository == "app" else None), None
             case "config":
                 return _found(content.manifest_of(_configs()[digest]).blobs[0]), None
+            case _:
+                return self._answer_about_evidence(path, digest, login)
+
+    def _answer_about_evidence(self, path: Path, digest: str, login: str) -> tuple[_Response, View | None]:
         if path.host == "mirror" and self._setup.mirror == "images":
             return _found(None), None
         if path.part == "content":

@@ -1,0 +1,149 @@
+"""Histories in which the verdict on the last request is easy to get wrong. Each also has to keep the laws."""
+
+import pytest
+
+from controller.base.errors import Code
+from controller.gate.decision.report import Report, Verdict
+from tests.simulation import cluster, laws
+from tests.simulation.history import (
+    EVIDENCE_TTL,
+    Apply,
+    Ask,
+    Delete,
+    Fail,
+    History,
+    Path,
+    Piece,
+    Policy,
+    Push,
+    Revoke,
+    Step,
+    Wait,
+)
+
+SIGNATURE = Piece("app")
+EXPIRY = Wait(EVIDENCE_TTL + 1)
+
+
+def answer(*steps: Step) -> Report:
+    trace = cluster.run(History(steps))
+    assert list(laws.check(trace)) == []
+    return trace.admissions[-1].report
+
+
+def codes(report: Report, policy: str = "corp") -> set[Code]:
+    (result,) = (result for result in report.policies if result.policy.name == policy)
+    return {part.reason.code for part in result.requirements if part.reason} | (
+        {result.reason.code} if result.reason else set()
+    )
+
+
+def test_an_outage_does_not_bring_back_a_signature_that_a_neighbour_saw_deleted() -> None:
+    report = answer(
+        Apply(Policy("corp")),
+        Apply(Policy("tenant", ("sbom",), "bank")),
+        Push(SIGNATURE),
+        Ask(),
+        Delete(SIGNATURE),
+        EXPIRY,
+        Ask(namespace="bank"),
+        EXPIRY,
+        Fail(),
+        Ask(),
+    )
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
+
+
+def test_an_outage_does_not_hide_a_failing_scan_that_a_neighbour_saw() -> None:
+    report = answer(
+        Apply(Policy("corp", ("newest-scan",))),
+        Apply(Policy("tenant", namespace="bank")),
+        Push(Piece("app", "scan", age=1)),
+        Ask(),
+        Push(Piece("app", "bad-scan")),
+        EXPIRY,
+        Ask(namespace="bank"),
+        EXPIRY,
+        Fail(),
+        Ask(),
+    )
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
+
+
+@pytest.mark.parametrize(
+    ("tenant", "fault"),
+    [
+        (Policy("tenant", ("sbom",), "shop", "Audit"), Fail(503, Path(".att"))),
+        (Policy("tenant", ("signature",), "shop", "Audit", platforms="Each"), Fail(429, Path("manifest"))),
+    ],
+    ids=["attestations", "manifest"],
+)
+def test_a_source_that_only_a_tenant_needs_lifts_no_denial(tenant: Policy, fault: Fail) -> None:
+    report = answer(Apply(Policy("corp", on_unavailable="Warn")), Apply(tenant), fault, Ask())
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.NO_EVIDENCE})
+
+
+def test_a_source_that_only_an_audit_needs_denies_nothing() -> None:
+    audit = Policy("audit", mode="Audit", platforms="Each")
+    report = answer(Apply(Policy("corp")), Apply(audit), Push(SIGNATURE), Fail(429, Path("manifest")), Ask())
+
+    assert (report.verdict, codes(report), codes(report, "audit")) == (Verdict.AUDIT, set(), {Code.RATE_LIMITED})
+
+
+def test_a_failed_audit_does_not_end_the_bridging_of_an_outage() -> None:
+    audit = Policy("audit", ("all-scans",), mode="Audit")
+    report = answer(Apply(Policy("corp")), Apply(audit), Push(SIGNATURE), Ask(), EXPIRY, Fail(), Ask())
+
+    assert (report.verdict, report.stale, codes(report)) == (Verdict.AUDIT, True, set())
+
+
+def test_a_missing_sbom_that_only_warns_does_not_end_the_bridging_of_an_outage() -> None:
+    report = answer(Apply(Policy("corp", ("signature", "sbom"))), Push(SIGNATURE), Ask(), EXPIRY, Fail(), Ask())
+
+    assert (report.verdict, report.stale, codes(report)) == (Verdict.WARN, True, {Code.NO_EVIDENCE})
+
+
+def test_a_denial_in_another_namespace_does_not_end_the_bridging_of_an_outage() -> None:
+    tenant = Policy("tenant", namespace="bank", keys=("b",))
+    report = answer(
+        Apply(Policy("corp")), Apply(tenant), Push(SIGNATURE), Ask(), Ask(namespace="bank"), EXPIRY, Fail(), Ask()
+    )
+
+    assert (report.verdict, report.stale, codes(report)) == (Verdict.ALLOW, True, set())
+
+
+def test_an_outage_is_bridged_for_a_signed_index_with_a_rule_for_its_configurations() -> None:
+    policy = Policy("corp", ("signature", "config"), platforms="IndexOrEach")
+    report = answer(Apply(policy), Push(Piece("multi")), Ask(("multi",)), EXPIRY, Fail(), Ask(("multi",)))
+
+    assert (report.verdict, report.stale, codes(report)) == (Verdict.ALLOW, True, set())
+
+
+@pytest.mark.parametrize(
+    ("policy", "piece"),
+    [
+        (Policy("corp"), Piece("app", place="fallback")),
+        (Policy("corp", ("approval",), platforms="IndexOrEach"), Piece("multi", "approval")),
+    ],
+    ids=["signature in the fallback tag", "approval of an index"],
+)
+def test_sufficient_evidence_is_enough_while_the_referrers_api_fails(policy: Policy, piece: Piece) -> None:
+    report = answer(Apply(policy), Push(piece), Fail(503, Path("referrers")), Ask((piece.subject,)))
+
+    assert (report.verdict, report.stale, codes(report)) == (Verdict.ALLOW, False, set())
+
+
+def test_a_statement_of_a_revoked_key_about_another_image_denies_nothing() -> None:
+    report = answer(
+        Apply(Policy("corp", ("signature", "sbom"), keys=("a", "b"))),
+        Revoke(("b",)),
+        Push(SIGNATURE),
+        Push(Piece("app", "foreign-sbom", key="b")),
+        Ask(),
+    )
+
+    assert report.verdict is Verdict.WARN
+    assert [result.outcome for policy in report.policies for result in policy.requirements] == ["Pass", "Missing"]
