@@ -27,6 +27,7 @@ from tests.simulation.history import (
     Key,
     Kind,
     MoveTag,
+    Namespace,
     Part,
     Path,
     Piece,
@@ -42,6 +43,7 @@ from tests.simulation.history import (
     Step,
     Wait,
 )
+from tests.simulation.registry import PLACES
 
 T = TypeVar("T")
 
@@ -120,6 +122,7 @@ class _Generator:
                     steps += self._meet(image, requirement)
         events: dict[Callable[[], Iterator[Step]], float] = {
             self._change_evidence: 7,
+            self._unequal_knowledge: 4,
             self._wait: 2,
             self._fault: 3,
             self._outage: 2,
@@ -130,7 +133,7 @@ class _Generator:
             events[self._move_tag] = 2
         events = {event: weight * self._chance.choice((0.2, 1, 1, 2)) for event, weight in events.items()}
         steps += self._asks()
-        for _ in range(self._chance.randint(1, 6)):
+        for _ in range(self._chance.randint(1, 5)):
             steps += self._pick(events)()
             if self._maybe(0.8):
                 steps += self._asks()
@@ -158,10 +161,10 @@ class _Generator:
         namespace = None if name == "p" else self._pick({None: 2, "shop": 1, "bank": 4})
         self._policies[name] = Policy(
             name,
-            requires=tuple(dict.fromkeys(self._some(self._requirements, 2))),
+            requires=tuple(dict.fromkeys(self._some(self._requirements, self._pick({1: 1, 2: 2})))),
             namespace=namespace,
             mode=self._pick({"Enforce": 8, "Warn": 1, "Audit": 1 if name == "p" else 4}),
-            on_unavailable=self._pick({"Deny": 3, "Warn": 1}),
+            on_unavailable=self._pick({"Deny": 2, "Warn": 1}),
             platforms=self._pick({"Index": 3, "Each": 1, "IndexOrEach": 2}),
             keys=self._pick({("a",): 6, ("a", "b"): 2, ("b",): 1}),
             has_signature_repository=self._has_signature_repository and namespace is None and self._maybe(0.7),
@@ -216,6 +219,17 @@ class _Generator:
         if self._maybe(0.5):
             yield from self._wait()
 
+    def _unequal_knowledge(self) -> Iterator[Step]:
+        """All namespaces and processes ask, something changes, one of them asks again, and then a fault begins."""
+        image = "tag" if self._uses_tag else self._chance.choice(self._images)
+        everybody = [Ask((image,), namespace, process) for namespace in get_args(Namespace) for process in self._processes]
+        self._asked = everybody
+        yield from self._chance.sample(everybody, len(everybody))
+        yield from self._move_tag() if self._uses_tag and self._maybe(0.4) else self._change_evidence()
+        yield from self._wait()
+        yield self._chance.choice(everybody)
+        yield from self._outage() if self._maybe(0.6) else self._fault()
+
     def _move_tag(self) -> Iterator[Step]:
         yield MoveTag(self._chance.choice((*self._images, "next")))
         if self._maybe(0.5):
@@ -231,7 +245,7 @@ class _Generator:
         if self._setup.has_shared_cache and self._maybe(0.2):
             yield from self._during(FailSharedCache())
             return
-        part: Part = self._chance.choice(get_args(Part))
+        part: Part = self._chance.choice((*get_args(Part), *PLACES, "manifest"))
         has_subject = part not in {"ping", "token", "tag", "content"} and self._maybe(0.4)
         repository = self._pick({None: 1, "signatures": 1}) if self._has_signature_repository else None
         yield from self._during(Fail(self._pick(HOWS), Path(part, self._subject() if has_subject else None, repository)))
