@@ -166,7 +166,7 @@ class _Generator:
             mode=self._pick({"Enforce": 8, "Warn": 1, "Audit": 1 if name == "p" else 4}),
             on_unavailable=self._pick({"Deny": 2, "Warn": 1}),
             platforms=self._pick({"Index": 3, "Each": 1, "IndexOrEach": 2}),
-            keys=self._pick({("a",): 6, ("a", "b"): 2, ("b",): 1}),
+            keys=self._pick({("a",): 6, ("a", "b"): 2, ("b",): 0.3 if name == "p" else 1}),
             has_signature_repository=self._has_signature_repository and namespace is None and self._maybe(0.7),
             keeps_tag=self._keeps_tag and namespace is None,
         )
@@ -186,7 +186,7 @@ class _Generator:
     def _meet(self, image: str, requirement: Requirement) -> Iterator[Step]:
         subjects = (image,)
         if image == "multi":
-            subjects = self._pick({(image,): 3, content.PLATFORMS: 2, (image, *content.PLATFORMS): 2})
+            subjects = self._pick({(image,): 2, content.PLATFORMS: 1, (image, *content.PLATFORMS): 2})
         keys: tuple[Key, ...] = ("a", "b") if requirement == "two-signatures" else ("a",)
         for subject in subjects:
             for key in keys:
@@ -209,7 +209,11 @@ class _Generator:
         return self._chance.choice((image, image, *content.PLATFORMS)) if image == "multi" else image
 
     def _change_evidence(self) -> Iterator[Step]:
-        if self._pieces and self._maybe(0.6):
+        if self._maybe(0.25):  # a whole kind is withdrawn, or everything
+            kinds = self._some(sorted({piece.kind for piece in self._pieces}) or ["signature"], 3)
+            yield from (Delete(piece) for piece in self._pieces if piece.kind in kinds)
+            self._pieces = [piece for piece in self._pieces if piece.kind not in kinds]
+        elif self._pieces and self._maybe(0.5):
             yield Delete(self._pieces.pop(self._chance.randrange(len(self._pieces))))
         else:
             kind = self._chance.choice(_KINDS[self._chance.choice(self._requirements)])

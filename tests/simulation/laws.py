@@ -16,6 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
+from controller.base.errors import Code
 from controller.gate.decision.report import VERDICTS, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.compile.effect import Effect
 from tests.simulation import cluster, content
@@ -407,6 +408,13 @@ class _Judge:
         denying = [result for result in results.values() if result.is_undecided and result.effect is Effect.DENY]
         if not denying or not self._is_replica:
             return
+        # Exception: Sigward is only busy if the time ends while it tries further logins after a refusal.
+        if (
+            admission.login
+            and any(fault.how == 429 for fault in self._faults)
+            and all(Code.BUSY in r.codes for r in denying)
+        ):
+            return
         for earlier in self._trace.admissions:
             if self._bridges(earlier, policy):
                 others = [other for other in earlier.policies if other != policy]
@@ -459,8 +467,8 @@ class _Judge:
         # A fault of all paths leaves a new gate nothing to decide with.
         if any(fault.path == Path() and fault.how != "late" for fault in state.faults):
             return
-        # Exception: the time of a request is a limit that all its policies share.
-        if any(fault.how == "late" for fault in state.faults):
+        # Exception: the time of a request is a limit that all its policies share. A failing mirror delays every request.
+        if any(fault.how == "late" or fault.path.host == "mirror" for fault in state.faults):
             return
         together = self._on_a_new_gate(admission.policies, state)
         for policy, results in zip(admission.policies, together, strict=True):
