@@ -408,12 +408,11 @@ class _Judge:
         denying = [result for result in results.values() if result.is_undecided and result.effect is Effect.DENY]
         if not denying or not self._is_replica:
             return
-        # Exception: Sigward is only busy if the time ends while it tries further logins after a refusal.
-        if (
-            admission.login
-            and any(fault.how == 429 for fault in self._faults)
-            and all(Code.BUSY in r.codes for r in denying)
-        ):
+        # Exception: the reason is `Busy` if the time ends while further logins are tried, or a further round is interrupted.
+        tries_logins = bool(admission.login) and any(fault.how == 429 for fault in self._faults)
+        is_partial = not any(fault.path == Path() for fault in self._states(0)[0].faults)
+        may_be_busy = tries_logins or (self._trace.setup.has_short_rounds and is_partial)
+        if may_be_busy and all(Code.BUSY in result.codes for result in denying):
             return
         for earlier in self._trace.admissions:
             if self._bridges(earlier, policy):
