@@ -399,6 +399,10 @@ class _Judge:
             return
         reachable = [view for at, view in present.items() if not any(_hits(fault, at) for fault in faults)]
         is_enough = _is_enough_without_the_rest(name, self._admission.image)
+        if name == "approval" and policy.platforms == "IndexOrEach":  # a platform's own statement may fail it
+            is_enough = not any(
+                _hits(fault, at) for fault in faults for at in present if at.subject != self._admission.image
+            )
         if is_enough and _reference(self._admission, policy, name, reachable).outcome is Outcome.PASS:
             yield "rule 10: sufficient evidence is not enough", "but the sources that answer meet it"
 

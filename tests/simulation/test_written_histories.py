@@ -131,7 +131,7 @@ def test_an_outage_is_bridged_for_a_signed_index_with_a_rule_for_its_configurati
     ids=["signature in the fallback tag", "approval of an index"],
 )
 def test_sufficient_evidence_is_enough_while_the_referrers_api_fails(policy: Policy, piece: Piece) -> None:
-    report = answer(Apply(policy), Push(piece), Fail(503, Path("referrers")), Ask((piece.subject,)))
+    report = answer(Apply(policy), Push(piece), Fail(503, Path("referrers", piece.subject)), Ask((piece.subject,)))
 
     assert (report.verdict, report.stale, codes(report)) == (Verdict.ALLOW, False, set())
 
