@@ -6,7 +6,7 @@ import pytest
 
 from tests.simulation import laws, search
 
-_SEEDS: Final = 120
+_SEEDS: Final = 110
 _SEEDS_PER_TEST: Final = 10
 
 

@@ -147,3 +147,18 @@ def test_a_statement_of_a_revoked_key_about_another_image_denies_nothing() -> No
 
     assert report.verdict is Verdict.WARN
     assert [result.outcome for policy in report.policies for result in policy.requirements] == ["Pass", "Missing"]
+
+
+def test_a_failing_referrers_api_does_not_hide_a_deletion_from_the_fallback_tag() -> None:
+    signature = Piece("app", place="fallback")
+    report = answer(
+        Apply(Policy("corp")), Push(signature), Ask(), Delete(signature), EXPIRY, Fail(503, Path("referrers")), Ask()
+    )
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
+
+
+def test_a_hanging_registry_is_bridged_for_a_pod_that_names_an_image_twice() -> None:
+    report = answer(Apply(Policy("corp")), Push(SIGNATURE), Ask(), EXPIRY, Fail("hang"), Ask(("app", "app")))
+
+    assert (report.verdict, report.stale, codes(report)) == (Verdict.ALLOW, True, set())
