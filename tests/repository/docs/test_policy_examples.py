@@ -93,6 +93,8 @@ def base(path: str) -> dict[str, Any]:
         spec["match"]["matchConditions"] = [{"name": "x", "expression": "true"}]
     if "knownSigners" in parts:
         spec["knownSigners"] = [{"signer": "somebody", "issuer": "https://issuer.example.com"}]
+    if "claimPatterns" in parts:
+        spec["authorities"][0]["keyless"]["identities"][0]["claimPatterns"] = [{"name": "buildTrigger", "glob": "x"}]
     if "validations" in parts:
         spec["require"][0][rule]["validations"] = [{"expression": "true"}]
     return spec
@@ -138,7 +140,7 @@ def test_every_field_has_an_example_and_every_example_has_a_field() -> None:
 def test_each_example_is_valid_in_its_field(path: str) -> None:
     spec = base(path)
     put(spec, path, value(POLICY[path]))
-    if path.endswith(("regex", "glob")):
+    if path.endswith(("regex", "glob")) and "claimPatterns" not in path:
         assert len(spec["authorities"][0]["keyless"]["identities"][0][path.split(".")[-2]]) == 1
     if path.endswith("matchExpressions[].key"):
         assert spec["match"][path.split(".")[1]]["matchExpressions"][0]["values"]
