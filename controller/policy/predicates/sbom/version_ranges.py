@@ -167,6 +167,9 @@ def _read(kind: str, text: str) -> tuple[Alternative, ...]:
             alternatives += _read_hyphen_range(kind, *hyphen_range.groups())
         else:
             alternatives += _read_terms(kind, _split_terms(part))
+    # The ends of a series are computed, and may be no versions: PyPI writes the epoch of `1:2.*` as `1!`.
+    if not all(versions.is_version(kind, limit) for bounds in alternatives for _, limit in bounds):
+        raise _NotationError
     return tuple(alternatives)
 
 

@@ -181,3 +181,8 @@ def test_any_text_has_readable_bounds_or_a_mistake_and_only_a_comparison_is_inva
     else:
         with pytest.raises(Invalid):
             entry(kind, text)
+
+
+@pytest.mark.parametrize(("kind", "text"), [("pypi", ">=1:2.*"), ("npm", "1:2.*")])
+def test_a_series_with_the_epoch_of_another_ecosystem_is_a_mistake(kind: str, text: str) -> None:
+    assert VersionRange.parse(kind, text).mistake is RangeMistake.UNREADABLE
