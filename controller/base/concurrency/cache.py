@@ -9,9 +9,9 @@ that wait for it, and they decide whether to cache it.
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Hashable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable
 from functools import partial
-from typing import Final, Generic, TypeVar
+from typing import Any, Final, Generic, TypeVar
 
 from msgspec import Struct
 
@@ -205,7 +205,7 @@ class SharedLookups(Generic[K, V]):
             deadline = min(deadline, flight.created_at + grace)
         remaining = deadline - asyncio.get_running_loop().time()
         if not flight.task.done():
-            await asyncio.wait((flight.task,), timeout=max(remaining, 0))
+            await wait_for_all((flight.task,), max(remaining, 0))
         if flight.task.done():
             return flight.task.result()
 
@@ -271,6 +271,29 @@ def _deadline_error(flight: _Flight[V], what: str) -> Undecided:
     slow_hosts = flight.running.waiting_for if flight.running else ()
     source = ", ".join(slow_hosts) or what
     return Undecided(Code.DEADLINE, f"no answer in time from {source}", source=source)
+
+
+async def wait_for_all(tasks: Collection[asyncio.Future[Any]], seconds: float | None) -> None:
+    """Wait until all tasks are done, or for `seconds`. This is `asyncio.wait`, with half of its cost for a single task."""
+    if len(tasks) != 1:
+        await asyncio.wait(tasks, timeout=seconds)
+        return
+    (task,) = tasks
+    loop = task.get_loop()
+    woken: asyncio.Future[None] = loop.create_future()
+
+    def wake(_: object = None) -> None:
+        if not woken.done():
+            woken.set_result(None)
+
+    timer = None if seconds is None else loop.call_later(seconds, wake)
+    task.add_done_callback(wake)
+    try:
+        await woken
+    finally:
+        task.remove_done_callback(wake)
+        if timer:
+            timer.cancel()
 
 
 async def gather(work: Iterable[Awaitable[V]]) -> list[V]:

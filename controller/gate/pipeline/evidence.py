@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget
-from controller.base.concurrency.cache import SharedLookups, gather
+from controller.base.concurrency.cache import SharedLookups
 from controller.base.concurrency.lookup import current_lookup
 from controller.base.errors import Code, Reason
 from controller.base.model.attachments import Gap, UnreadEntry
@@ -133,7 +133,8 @@ class EvidenceLookups:
                     lookup.key, lookup, caller.deadline, registry=first.repository.registry, namespace=caller.namespace
                 )
 
-        await gather(map(join, dict.fromkeys(joined.values())))
+        distinct = list(dict.fromkeys(joined.values()))
+        await (join(distinct[0]) if len(distinct) == 1 else asyncio.gather(*map(join, distinct)))
 
     async def stored_first_round(self, caller: Caller, source: ReplayedSource, locations: Locations) -> Answers:
         """Return the answers that the operator has stored for sources that share a listing; none if they are outdated.

@@ -14,6 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
 
+from controller.base.concurrency.cache import wait_for_all
 from controller.base.concurrency.unawaited import not_awaiting
 from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
@@ -131,7 +132,7 @@ class Fetcher:
         has_new_results = len(jobs) == 0
         while not has_new_results:
             awaited = [job for job in jobs if not job.is_overdue] or jobs
-            await asyncio.wait([job.task for job in awaited], timeout=self._seconds_to_wait())
+            await wait_for_all([job.task for job in awaited], self._seconds_to_wait())
             was_half_time = known.is_half_time
             known.is_half_time |= self._loop.time() >= self._started + self._seconds / 2
             has_changed = known.is_half_time and not was_half_time

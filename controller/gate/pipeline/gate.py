@@ -227,6 +227,8 @@ class Gate:
             return image.cache_key, evaluated.report
 
         async def evaluate_all(resolved: Resolved) -> dict[int, Report]:
+            if len(images) == 1:  # the usual case
+                return {position: (await evaluate_one(image, resolved))[1] for position, image in images.items()}
             # Containers with the same policies share an evaluation. All run at once, because each may need the whole time.
             distinct = {image.cache_key: image for image in images.values()}
             reports = dict(await gather(evaluate_one(image, resolved) for image in distinct.values()))

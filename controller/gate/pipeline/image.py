@@ -370,11 +370,13 @@ class _Evaluation:
     def _finish(self, report: Report) -> Evaluated:
         """Learn from the result, free the long payloads, and say how long the report may be reused."""
         evaluator, views = self._evaluator, list(self._views.values())
-        if evaluator.hints and report.passed and not report.stale and is_pass_final(self._image.policies.evaluated):
-            for view in views:
+        kept_bytes = evaluator.settings.cache.payload_kept_bytes
+        for view in views:
+            if evaluator.hints and not view.skips_places and report.passed and is_pass_final(self._image.policies.evaluated):
                 evaluator.hints.learn(report, view.evidence)
-        with_pieces = {location for view in views for location, evidence in view.evidence.items() if evidence.pieces}
-        evaluator.store.drop_long_payloads(self._caller.source.scope, with_pieces)
+            for location, evidence in view.evidence.items():
+                if evidence.pieces and max([piece.size for piece in evidence.pieces]) > kept_bytes:
+                    evaluator.store.drop_long_payloads(self._caller.source.scope, location)
         if report.stale or report.undecided:
             return Evaluated(report)
 

@@ -126,21 +126,21 @@ class EvidenceStore:
         remembered.older_entries = {**(remembered.older_entries or {}), **settled}
         self._save(scope, {location: remembered})
 
-    def drop_long_payloads(self, scope: str, locations: Iterable[Location]) -> None:
-        """Drop the long payloads of these sources, which only the verification has needed."""
-        for location in locations:
-            remembered = self.find(scope, location)
-            if answer := remembered.answer:
-                shortened = answer.evidence.without_long_payloads(self._settings.payload_kept_bytes)
-                if shortened is not answer.evidence:
-                    remembered.answer = replace(answer, evidence=shortened)
-                    self._save(scope, {location: remembered})
+    def drop_long_payloads(self, scope: str, location: Location) -> None:
+        """Drop the long payloads of a source, which only the verification has needed."""
+        remembered = self.find(scope, location)
+        if answer := remembered.answer:
+            shortened = answer.evidence.without_long_payloads(self._settings.payload_kept_bytes)
+            if shortened is not answer.evidence:
+                remembered.answer = replace(answer, evidence=shortened)
+                self._save(scope, {location: remembered})
 
     def _save(self, scope: str, changed: _Sources) -> None:
         location = next(iter(changed))
-        sources = {**self.of_digest(scope, location.repository, location.digest), **changed}
-        key = (scope, location.repository, location.digest)
-        self._digests.forget(key)  # if the new value is too large to keep, the old value must not stay in use
+        key, sources = (scope, location.repository, location.digest), changed
+        if entry := self._digests.get(key):
+            sources = entry.value | changed
+            self._digests.forget(key)  # if the new value is too large to keep, the old value must not stay in use
         self._digests.put(key, sources, since=0.0, weight=_weight(sources.values()))
 
     def expire(self, repository: Repository | None) -> None:
