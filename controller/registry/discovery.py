@@ -127,14 +127,10 @@ class Search:
             self.blobs.close()
 
     def so_far(self) -> Discovery:
-        """Return what a search has fetched that is not finished. The caller must add a gap for the rest."""
-        return self.collect(
-            [
-                finding
-                for finding in self._so_far
-                if not isinstance(finding, UnreadEntry) or self.blobs.is_finished(blob_key(finding))
-            ]
-        )
+        """Return the entries that a running search has fetched completely. The caller must add a gap for the rest."""
+        layers = [finding for finding in self._so_far if isinstance(finding, UnreadEntry)]
+        unfinished = {layer.listed for layer in layers if not self.blobs.is_finished(blob_key(layer))}
+        return self.collect([finding for finding in self._so_far if finding.listed not in unfinished])
 
     def readers(self, repository: Repository) -> Iterable[Coroutine[Any, Any, Findings]]:
         """Return a coroutine for each tag, listing and signature store that may hold evidence in a repository."""

@@ -22,7 +22,6 @@ from controller.registry.manifests import over_limit
 from controller.registry.rounds import fetch_round
 from controller.verify.formats.stored_documents import signatures_in
 
-"""The name of the size limit for signatures, as the message of an error has it."""
 _HOLDER_LISTING_PREFIX: Final = "signatures of "
 """Begins the names of a holder's listings. The holder's digest follows, to tell the listings of two holders apart."""
 

@@ -114,6 +114,7 @@ class Gap(Struct, frozen=True):
         per_round: The number of entries of `unread` that a round reads.
         weight: The memory of `unread` in bytes.
         unfetched: After a failed download: the digest of the referrer, or the digests of the blob and of its manifest.
+            Every temporary gap must name here the listed entries that it has left unread. Earlier evidence relies on that.
         listed: The entry that could not be fetched.
         holder: The digest of a holder, if the gap is only about further signatures of this holder. A requirement that
             needs just one trusted signature of the holder, and has it, can ignore the gap.

@@ -21,11 +21,11 @@ _NO_KEYS: Final[frozenset[EntryKey]] = frozenset()
 _HOLDER_SIGNATURE_PLACES: Final = frozenset({*PLACES[EvidenceKind.SIGNATURES], *PLACES[EvidenceKind.SIMPLE_SIGNING]})
 
 
-class Origin(StrEnum):
+class AskedBy(StrEnum):
     """Who has asked the registry."""
 
-    REGISTRY = "this process"
-    SHARED_CACHE = "another replica"
+    THIS_PROCESS = "this process"
+    REPLICA = "another replica, through the shared cache"
     OPERATOR = "the operator, which has stored the answer in a Secret"
 
 
@@ -33,20 +33,22 @@ class Listing:
     """The latest knowledge of this process about a listing, for one set of logins.
 
     Attributes:
-        entries: Its entries. An equal content stays the same object.
+        entries: Its entries. An equal content stays the same object, so `is` tells whether a reading is the latest.
         disputed: Further entries that it may have: only one of two overlapping lookups has found them.
         deleted: The entries whose content was missing when it was last requested.
+        deleted_at: When `deleted` last changed, in POSIX seconds.
         seen_at: When `entries` was received, in POSIX seconds.
         ticket: The same as a ticket of the store, which orders events whatever the clock does.
         changes: Counts the changes of `entries` and `deleted`.
     """
 
-    __slots__ = ("__weakref__", "changes", "deleted", "disputed", "entries", "seen_at", "ticket")
+    __slots__ = ("__weakref__", "changes", "deleted", "deleted_at", "disputed", "entries", "seen_at", "ticket")
 
     def __init__(self, entries: Entries, seen_at: float) -> None:
         self.entries = entries or _NO_ENTRIES
         self.disputed = _NO_ENTRIES
         self.deleted = _NO_KEYS
+        self.deleted_at = 0.0
         self.seen_at = seen_at
         self.ticket = 0
         self.changes = 0
@@ -59,18 +61,20 @@ class Listing:
             self.changes += 1
         self.seen_at = seen_at
 
-    def dispute(self, entries: Entries) -> None:
+    def dispute(self, entries: Entries, seen_at: float) -> None:
         """Take a content that may be older or newer than `entries`. Only the entries in both are certain."""
         if entries != self.entries:
             either = {**self.disputed, **self.entries, **entries}
             self.entries = {key: places for key, places in self.entries.items() if key in entries}
             self.disputed = {key: places for key, places in either.items() if key not in self.entries}
             self.changes += 1
+        self.seen_at = seen_at
 
-    def set_deleted(self, deleted: frozenset[EntryKey]) -> None:
+    def set_deleted(self, deleted: frozenset[EntryKey], seen_at: float) -> None:
         """Replace `deleted`."""
         if deleted != self.deleted:
-            self.deleted, self.changes = deleted, self.changes + 1
+            self.deleted, self.deleted_at = deleted, seen_at
+            self.changes += 1
 
     def lacks(self, key: EntryKey) -> bool:
         """Whether this process has seen the entry removed."""
@@ -96,13 +100,13 @@ class Answer(Struct, frozen=True, gc=False):
 
     Attributes:
         evidence: The pieces and gaps.
-        origin: Who has asked the registry.
+        asked_by: Who has asked the registry.
         since: When it was asked, in POSIX seconds.
         readings: The listings that the lookup has read.
     """
 
     evidence: FetchedEvidence
-    origin: Origin
+    asked_by: AskedBy
     since: float
     readings: tuple[Reading, ...] = ()
 

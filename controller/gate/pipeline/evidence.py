@@ -8,14 +8,13 @@ import asyncio
 import math
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget
-from controller.base.concurrency.cache import SharedLookups
 from controller.base.concurrency.lookup import current_lookup
-from controller.base.errors import Code, Reason
+from controller.base.errors import Code, Reason, Undecided
 from controller.base.model.attachments import Gap, UnreadEntry
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import Evidence
@@ -26,7 +25,7 @@ from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Settings
 from controller.base.structs import replace, shared
 from controller.gate.decision.findings import VerificationResult
-from controller.gate.pipeline.answers import Answer, Origin, Reading
+from controller.gate.pipeline.answers import Answer, AskedBy, Reading
 from controller.gate.pipeline.evidence_parser import EvidenceParser
 from controller.gate.pipeline.fetched import FetchedEvidence
 from controller.gate.pipeline.lookups import (
@@ -36,7 +35,7 @@ from controller.gate.pipeline.lookups import (
     registry_and_namespace_share,
     registry_lookups,
 )
-from controller.gate.pipeline.store import EvidenceStore, note_contents
+from controller.gate.pipeline.store import EvidenceStore
 from controller.gate.pipeline.verification import Verification
 from controller.registry.discovery import Search
 from controller.registry.reading_order import TYPE_HINTS
@@ -44,6 +43,9 @@ from controller.registry.replay.shared_answers import ReplayedSource
 from controller.registry.rounds import fetch_round
 from controller.registry.stored_documents import DocumentQuery, DocumentSearch
 from controller.registry.tasks import run_concurrently
+
+if TYPE_CHECKING:
+    from controller.base.concurrency.cache import SharedLookups
 
 _MAX_ANNOTATION_CHARACTERS: Final = 200
 _CANCELLED: Final = Reason(Code.DEADLINE, "the lookup was cancelled")
@@ -98,7 +100,7 @@ class EvidenceLookups:
         limits = settings.limits
         self.parser = EvidenceParser(limits)
         self._first_rounds: SharedLookups[Hashable, Answers] = registry_lookups(limits)
-        self.running: dict[tuple[str, Location], Lookup] = {}
+        self.running: dict[tuple[str, Location], FirstRound] = {}
         self._further_rounds: SharedLookups[Hashable, Round] = registry_lookups(limits)
         registry_share, namespace_share = registry_and_namespace_share(
             limits.payload_bytes_in_flight, limits, minimum=limits.evidence_bytes_per_image
@@ -106,14 +108,14 @@ class EvidenceLookups:
         self.payload_bytes = Budget(limits.payload_bytes_in_flight, "payload bytes", registry_share, namespace_share)
 
     async def first_round(
-        self, caller: Caller, locations: Locations, joined: dict[Location, "Lookup"], *, accepts_shared: bool
-    ) -> None:
+        self, caller: Caller, locations: Locations, joined: dict[Location, "FirstRound"], *, accepts_shared: bool
+    ) -> dict["FirstRound", Undecided]:
         """Ask the sources of a digest in one repository, or join the lookups that are asking them.
 
         `joined` receives the lookup of each source at once. The answers are in these lookups.
 
-        Raises:
-            Undecided: Not all sources have answered by the deadline.
+        Returns:
+            The errors of the lookups that have not finished by the deadline.
         """
         scope, first = caller.source.scope, locations[0]
         changes = self.store.changes(scope, first)
@@ -125,16 +127,28 @@ class EvidenceLookups:
         if rest := tuple([location for location in locations if location not in joined]):
             key = _LookupKey(scope, rest, accepts_shared, changes)
             queued = self._first_rounds.find(key)
-            joined.update(dict.fromkeys(rest, queued if isinstance(queued, Lookup) else Lookup(self, caller, key)))
+            joined.update(dict.fromkeys(rest, queued if isinstance(queued, FirstRound) else FirstRound(self, caller, key)))
+        errors: dict[FirstRound, Undecided] = {}
 
-        async def join(lookup: Lookup) -> None:
-            if not lookup.is_finished:  # the assignment matters only if an equal lookup has started meanwhile
-                lookup.answers = await self._first_rounds.join(
-                    lookup.key, lookup, caller.deadline, registry=first.repository.registry, namespace=caller.namespace
-                )
+        async def join(lookup: FirstRound) -> None:
+            try:
+                if not lookup.is_finished:
+                    await self._first_rounds.join(
+                        lookup.key, lookup, caller.deadline, registry=first.repository.registry, namespace=caller.namespace
+                    )
+            except Undecided as error:
+                errors[lookup] = error
 
-        distinct = list(dict.fromkeys(joined.values()))
-        await (join(distinct[0]) if len(distinct) == 1 else asyncio.gather(*map(join, distinct)))
+        # A new lookup is last, and must start before another request can start an equal one.
+        *others, last = dict.fromkeys(joined.values())
+        if not others:
+            await join(last)
+            return errors
+        async with asyncio.TaskGroup() as group:
+            for other in others:
+                group.create_task(join(other))
+            await join(last)
+        return errors
 
     async def stored_first_round(self, caller: Caller, source: ReplayedSource, locations: Locations) -> Answers:
         """Return the answers that the operator has stored for sources that share a listing; none if they are outdated.
@@ -148,7 +162,7 @@ class EvidenceLookups:
             evidence = await self.read_first_round(source, locations, listings.append)
             if source.is_outdated:
                 return {}
-            return self.repeated(caller.source.scope, locations, evidence, listings, Origin.OPERATOR, source.answered_at)
+            return self.repeated(caller.source.scope, locations, evidence, listings, AskedBy.OPERATOR, source.answered_at)
 
         registry = locations[0].repository.registry
         key = (source.scope, locations)
@@ -178,12 +192,19 @@ class EvidenceLookups:
         locations: Locations,
         evidence: FetchedEvidence,
         listings: Sequence[Listed],
-        origin: Origin,
+        asked_by: AskedBy,
         since: float,
     ) -> Answers:
         """Return the answers for evidence that another process has received at `since`."""
         readings = tuple(self.store.note_repeated_listing(scope, listed, since) for listed in listings)
-        return _answers(locations, Answer(evidence, origin, since, readings))
+        return self.divide(locations, Answer(evidence, asked_by, since, readings))
+
+    def divide(self, locations: Locations, answer: Answer) -> Answers:
+        """Record the contents that an answer has seen, and divide it among sources that share their listings."""
+        self.store.note_contents(answer, answer.readings)
+        if len(locations) == 1:
+            return {locations[0]: answer}
+        return {each: replace(answer, evidence=answer.evidence.of_kind(KIND_AT[each.place])) for each in locations}
 
     async def further_round(
         self,
@@ -220,7 +241,7 @@ class EvidenceLookups:
         fetched = await self._fetch_entries(caller, first_answers, entries, stored_source)
         first_readings = [reading for answer in first_answers.values() for reading in answer.readings]
         for answer in fetched.values():
-            note_contents(answer.evidence, answer.origin, first_readings)
+            self.store.note_contents(answer, first_readings)
 
         answers: dict[Location, dict[str, Answer]] = {location: {} for location in locations}
         results: dict[str, Mapping[str, VerificationResult]] = {}
@@ -231,7 +252,7 @@ class EvidenceLookups:
                 )
             pieces = tuple(map(_shrink, answer.evidence.pieces))
             shrunk = replace(answer.evidence, pieces=pieces, ids_without_payload=frozenset(piece.id for piece in pieces))
-            for location, part in _answers(locations, replace(answer, evidence=shrunk)).items():
+            for location, part in self.divide(locations, replace(answer, evidence=shrunk)).items():
                 answers[location][entry_id] = part
         if stored_source is None:
             for location in locations:
@@ -247,7 +268,7 @@ class EvidenceLookups:
     ) -> dict[str, Answer]:
         """Return the answers by the ID of their entry: from `stored_source`, from another replica, or from the registry."""
         locations, scope = tuple(first_answers), caller.source.scope
-        origin, since, ticket = Origin.REGISTRY, self.clock(), self.store.ticket()
+        asked_by, since, ticket = AskedBy.THIS_PROCESS, self.clock(), self.store.ticket()
         readings: list[Reading] = []
         repeated_listings: list[Listed] = []
 
@@ -258,7 +279,7 @@ class EvidenceLookups:
         repeat = partial(self._read_entries, locations, entries, repeated_listings.append)
         if stored_source:
             evidence_by_entry = await repeat(stored_source)
-            origin, since = Origin.OPERATOR, stored_source.answered_at
+            asked_by, since = AskedBy.OPERATOR, stored_source.answered_at
             if stored_source.is_outdated:
                 return {}
         elif self.shared_cache is None:
@@ -269,10 +290,10 @@ class EvidenceLookups:
             accepted = AcceptedAnswers(name, self.settings.cache.evidence_ttl, first_answers[locations[0]].since)
             evidence_by_entry, shared_at = await self.shared_cache.run(caller, accepted, ask, repeat)
             if shared_at is not None:
-                origin, since = Origin.SHARED_CACHE, shared_at
-        if origin is not Origin.REGISTRY:
+                asked_by, since = AskedBy.REPLICA, shared_at
+        if asked_by is not AskedBy.THIS_PROCESS:
             readings = [self.store.note_repeated_listing(scope, listed, since) for listed in repeated_listings]
-        return {entry_id: Answer(each, origin, since, tuple(readings)) for entry_id, each in evidence_by_entry.items()}
+        return {entry_id: Answer(each, asked_by, since, tuple(readings)) for entry_id, each in evidence_by_entry.items()}
 
     async def _read_entries(
         self, locations: Locations, entries: Sequence[UnreadEntry], on_listing: OnListing, source: Source
@@ -295,7 +316,7 @@ class EvidenceLookups:
         self.parser.close()
 
 
-class Lookup:
+class FirstRound:
     """The first round for sources of a digest in one repository. A request that cannot wait for all takes `so_far`.
 
     Attributes:
@@ -312,6 +333,7 @@ class Lookup:
         self.key = key
         self.answers: Answers = {}
         self.started = math.inf
+        self._since = 0.0
 
     @property
     def is_finished(self) -> bool:
@@ -330,7 +352,7 @@ class Lookup:
             found, since = await lookups.shared_cache.run(self._caller, self._accepted(), self._ask_registry, self._replay)
             if since is not None:
                 for group, evidence, listings in found:
-                    self.answers |= lookups.repeated(scope, group, evidence, listings, Origin.SHARED_CACHE, since)
+                    self.answers |= lookups.repeated(scope, group, evidence, listings, AskedBy.REPLICA, since)
                 lookups.store.put(scope, self.answers)
             return self.answers
         finally:
@@ -362,11 +384,11 @@ class Lookup:
         return await run_concurrently([read(locations) for locations in by_listing(self.key.locations)])
 
     async def _ask_registry(self, source: Source) -> list[tuple[Locations, FetchedEvidence, list[Listed]]]:
-        since, ticket = self._lookups.clock(), self._lookups.store.ticket()
-        await run_concurrently([self._ask(source, locations, since, ticket) for locations in by_listing(self.key.locations)])
+        self._since, ticket = self._lookups.clock(), self._lookups.store.ticket()
+        await run_concurrently([self._ask(source, locations, ticket) for locations in by_listing(self.key.locations)])
         return []  # nothing is left to record
 
-    async def _ask(self, source: Source, locations: Locations, since: float, ticket: int) -> None:
+    async def _ask(self, source: Source, locations: Locations, ticket: int) -> None:
         store, scope = self._lookups.store, source.scope
         readings = self._readings[locations] = []
 
@@ -382,7 +404,7 @@ class Lookup:
             if evidence is None:  # the lookup has timed out, and the store must still keep what it has seen
                 store.put(scope, self._unfinished(locations, _CANCELLED))
             self._searches.pop(locations, None)
-        answers = _answers(locations, Answer(evidence, Origin.REGISTRY, since, tuple(readings)))
+        answers = self._lookups.divide(locations, Answer(evidence, AskedBy.THIS_PROCESS, self._since, tuple(readings)))
         store.put(scope, answers)
         self.answers |= answers
         self._stop_serving(locations)
@@ -398,11 +420,11 @@ class Lookup:
     def _unfinished(self, locations: Locations, reason: Reason) -> Answers:
         search, readings = self._searches.get(locations), tuple(self._readings.get(locations, ()))
         evidence = self._lookups.parser.parse_short_attachments(search.so_far()) if search else FetchedEvidence()
-        held = {entry.digest for entry in evidence.held_entries()}
+        held = {entry.digest for entry in evidence.held_entries()}  # only complete entries hold pieces here
         unfetched = tuple(digest for reading in readings for digest, _ in reading.entries if digest not in held)
         gap = Gap(str(locations[0].repository), reason, is_final=False, unfetched=unfetched)
         evidence = replace(evidence, gaps=(gap, *evidence.gaps))
-        return _answers(locations, Answer(evidence, Origin.REGISTRY, self._lookups.clock(), readings))
+        return self._lookups.divide(locations, Answer(evidence, AskedBy.THIS_PROCESS, self._since, readings))
 
 
 def by_listing(locations: Sequence[Location]) -> list[Locations]:
@@ -410,14 +432,6 @@ def by_listing(locations: Sequence[Location]) -> list[Locations]:
     referrers = tuple([location for location in locations if location.place in REFERRERS])
     others: list[Locations] = [(location,) for location in locations if location.place not in REFERRERS]
     return [*others, referrers] if referrers else others
-
-
-def _answers(locations: Locations, answer: Answer) -> Answers:
-    """Record the contents that an answer has seen, and divide it among sources that share a listing."""
-    note_contents(answer.evidence, answer.origin, answer.readings)
-    if len(locations) == 1:
-        return {locations[0]: answer}
-    return {location: replace(answer, evidence=answer.evidence.of_kind(KIND_AT[location.place])) for location in locations}
 
 
 def _query(location: Location, place: DocumentPlace) -> DocumentQuery:

@@ -54,18 +54,12 @@ class EvidenceParser:
         return parsed
 
     def parse_short_attachments(self, discovery: Discovery) -> FetchedEvidence:
-        """Return the pieces that need neither the thread nor a further request."""
-        short = [each for each in discovery.attachments if len(each.payload) <= self._limits.large_payload_bytes]
-        fetched = _collect(discovery, [(each, _parse_attachment(each, self._limits)) for each in short])
-        return fetched.without(
-            {
-                holding.entry
-                for piece in fetched.pieces
-                if needs_image_manifest(piece)
-                for holding in fetched.holdings
-                if holding.piece_id == piece.id
-            }
-        )
+        """Return the evidence of the entries that need neither the thread nor a further request."""
+        limits = self._limits
+        left_out = {each.listed for each in discovery.attachments if len(each.payload) > limits.large_payload_bytes}
+        parsed = [(each, _parse_attachment(each, limits)) for each in discovery.attachments if each.listed not in left_out]
+        left_out |= {each.listed for each, (pieces, _) in parsed if any(map(needs_image_manifest, pieces))}
+        return _collect(discovery, [pair for pair in parsed if pair[0].listed not in left_out])
 
     async def parse_documents(self, discovery: Discovery) -> FetchedEvidence:
         """Parse documents, such as SBOMs, that have no signature of their own (`storedAs`).

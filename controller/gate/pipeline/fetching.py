@@ -7,7 +7,7 @@ verifies what has arrived, and starts its next needs while there is time for the
 import asyncio
 import math
 import time
-from collections.abc import Callable, Coroutine, Hashable, Iterable, Sequence
+from collections.abc import Callable, Coroutine, Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -23,10 +23,10 @@ from controller.base.model.reference import Reference
 from controller.base.model.source import Source
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.structs import replace
-from controller.gate.pipeline.answers import Answer, Origin
+from controller.gate.pipeline.answers import Answer, AskedBy
 from controller.gate.pipeline.configs import ImageConfigs
 from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.evidence import EvidenceLookups, Locations, Lookup, Round
+from controller.gate.pipeline.evidence import EvidenceLookups, FirstRound, Locations, Round
 from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep
 from controller.gate.pipeline.needs import (
     ConfigNeed,
@@ -49,7 +49,10 @@ from controller.registry.replay.shared_answers import ReplayedSource
 _OVERDUE_TIME_SHARE: Final = 1 / 10
 """A need is overdue after this share of the evaluation's time."""
 _LATE_TIME_SHARE: Final = 1 / 4
-"""A registry that is asked after this share of the time has too little left to be blamed for a timeout."""
+"""A registry that is asked this share of the time after the first source has too little left to be blamed for a timeout."""
+_FAIR_TIME_SHARE: Final = 1 / 2
+"""The same for a registry that is asked with less than this share of the whole request's time left."""
+_TIMER_TOLERANCE: Final = 0.99
 _SHORTEST_WAIT_SHARE: Final = 1 / 100
 _NO_ANSWER_YET: Final = Reason(Code.DEADLINE, "no answer yet")
 _ASKED_LATE: Final = Reason(Code.BUSY, "no time was left to read further evidence; the next attempt continues")
@@ -101,8 +104,13 @@ class _Job:
         self.needs = needs
         self.started = started
         self.is_late = is_late
-        self.lookups: dict[Location, Lookup] = {}
-        self.is_overdue = False
+        self.lookups: dict[Location, FirstRound] = {}
+        self.progress: tuple[int, int, bool] | None = None  # changes with its provisional results
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether it has had provisional results."""
+        return self.progress is not None
 
 
 class Fetcher:
@@ -119,7 +127,10 @@ class Fetcher:
         self._loop = asyncio.get_running_loop()
         self._started = self._loop.time()
         self._seconds = caller.deadline - self._started
-        self._late_from = math.inf  # counts from the first need for evidence
+        # After an outage of the tag's lookup, the registry has used up the time itself.
+        request_seconds = self._seconds if known.resolved.stale else caller.deadline - known.requested
+        self._late_from = caller.deadline - request_seconds * _FAIR_TIME_SHARE if self._seconds < math.inf else math.inf
+        self._has_asked = False
         self._rounds_caller: Caller | None = None
         self._jobs: dict[Need, _Job] = {}
 
@@ -188,9 +199,9 @@ class Fetcher:
         if isinstance(first, EvidenceNeed) and first.stored:
             self._run(needs, partial(self._read_stored, needs))
             return
-        if math.isinf(self._late_from):
-            now = self._loop.time()
-            self._late_from = now + max(self._caller.deadline - now, 0) * _LATE_TIME_SHARE
+        if not self._has_asked:
+            now, self._has_asked = self._loop.time(), True
+            self._late_from = min(self._late_from, now + (self._caller.deadline - now) * _LATE_TIME_SHARE)
         if isinstance(first, EvidenceNeed):
             needs = [need for need in needs if not self._take_from_memory(need)]
             self._suppliers.count("evidence", "miss" if needs else "hit")
@@ -212,31 +223,39 @@ class Fetcher:
 
     def _note_progress(self, job: _Job) -> bool:
         """Give the needs of a running job provisional results, if it is overdue. Return whether they have changed."""
-        known, need = self._known, job.needs[0]
-        if isinstance(need, RoundNeed):  # it has a deadline of its own, and nothing can stand in for it
+        known = self._known
+        if isinstance(job.needs[0], RoundNeed):  # it has a deadline of its own, and nothing can stand in for it
             return False
         # A lookup in Sigward's own queue says nothing about the registry, and further lookups would only lengthen the queue.
+        # So it is overdue only at half time, when the earlier evidence must be prepared.
         started = max([job.started, *(lookup.started for lookup in job.lookups.values())])
-        is_queued = math.isinf(started)
-        if self._loop.time() - started < self._seconds * _OVERDUE_TIME_SHARE * 0.99 and not known.is_half_time:
+        if self._loop.time() < started + self._seconds * _OVERDUE_TIME_SHARE * _TIMER_TOLERANCE and not known.is_half_time:
             return False
-        has_changed = not job.is_overdue or is_queued != (need in known.queued)
-        job.is_overdue = True
-        known.queued.difference_update(job.needs)
+
+        self._finish(job)
+        is_queued = math.isinf(started)
+        unfinished, item_count = self._take_provisional_results(job)
+        known.overdue.update(unfinished)
+        known.queued.update(unfinished if is_queued else ())
+        earlier_progress, job.progress = job.progress, (len(unfinished), item_count, is_queued)
+        return job.progress != earlier_progress
+
+    def _take_provisional_results(self, job: _Job) -> tuple[list[Need], int]:
+        """Record what a running job has so far. Return its unfinished needs, and the number of items that have arrived."""
+        known, item_count = self._known, 0
+        unfinished: list[Need] = []
         if job.lookups:
-            before = [known.answers.get(each) for each in job.needs if isinstance(each, EvidenceNeed | RenewalNeed)]
-            after = self._take_answers(job, _NO_ANSWER_YET, is_provisional=True)
-            has_changed = has_changed or list(map(_size, before)) != list(map(_size, after))
-        else:
-            known.overdue.update(job.needs)
-            for each in job.needs:
-                if isinstance(each, EvidenceNeed | RenewalNeed):
-                    known.answers[each] = None
-                elif not isinstance(each, RoundNeed | PingNeed):
-                    known.contents[each] = Undecided(_NO_ANSWER_YET.code, _NO_ANSWER_YET.message)
-        if is_queued:
-            known.queued.update(job.needs)
-        return has_changed
+            self._take_answers(job, errors={})
+        for need in job.needs:
+            if isinstance(need, EvidenceNeed | RenewalNeed):
+                answer = known.answers.setdefault(need, None)  # None: the Secrets are not read yet
+                item_count += answer.evidence.item_count if answer else 0
+                if job.lookups and need.location in job.lookups[need.location].answers:
+                    continue
+            elif not isinstance(need, RoundNeed | PingNeed):
+                known.contents[need] = Undecided(_NO_ANSWER_YET.code, _NO_ANSWER_YET.message)
+            unfinished.append(need)
+        return unfinished, item_count
 
     def _finish(self, job: _Job) -> None:
         if job.is_overdue:
@@ -252,37 +271,27 @@ class Fetcher:
         if locations[0].is_signature_repository:
             # It gets only a part of the time, so that it cannot delay the policies that do not name it.
             caller = caller.with_time_share(self._known.settings.limits.further_share)
-        reason = _NO_ANSWER_YET
-        try:
-            lookups = self._suppliers.registry.evidence
-            await lookups.first_round(caller, locations, job.lookups, accepts_shared=isinstance(needs[0], EvidenceNeed))
-        except Undecided as error:
-            reason = self._reason_for(error, job)
-        self._take_answers(job, reason, is_provisional=False)
+        lookups = self._suppliers.registry.evidence
+        errors = await lookups.first_round(caller, locations, job.lookups, accepts_shared=isinstance(needs[0], EvidenceNeed))
+        self._take_answers(job, {lookup: self._reason_for(error, job) for lookup, error in errors.items()})
         self._finish(job)
         self._suppliers.observe("evidence", time.perf_counter() - started)
 
-    def _take_answers(self, job: _Job, reason: Reason, *, is_provisional: bool) -> list[Answer]:
-        """Record the answers of a job's lookups. A source without an answer gets a gap with `reason`."""
+    def _take_answers(self, job: _Job, errors: Mapping[FirstRound, Reason]) -> None:
+        """Record for each source the answer of its own lookup. Without one, it gets a gap with the lookup's error."""
         known = self._known
-        answers: dict[Location, Answer] = {}
-        for lookup in dict.fromkeys(job.lookups.values()):
-            answers |= lookup.answers if lookup.is_finished else lookup.so_far(reason)
-        taken = []
+        answers = {
+            lookup: lookup.answers if lookup.is_finished else lookup.so_far(errors.get(lookup, _NO_ANSWER_YET))
+            for lookup in set(job.lookups.values())
+        }
         for need in job.needs:
             if isinstance(need, EvidenceNeed | RenewalNeed):
                 location = need.location
-                answer = known.answers[need] = answers[location]
-                taken.append(answer)
-                if is_provisional and location not in job.lookups[location].answers:
-                    known.overdue.add(need)
-                elif job.is_overdue:
-                    known.overdue.discard(need)
-                if isinstance(need, EvidenceNeed) and answer.origin is Origin.REGISTRY:
-                    known.asked.add(location)
+                answer = known.answers[need] = answers[job.lookups[location]][location]
+                if answer.asked_by is AskedBy.THIS_PROCESS:
+                    known.asked.add(need)
                 if job.is_late:
-                    known.late.add(location)
-        return taken
+                    known.late.add(need)
 
     async def _read_stored(self, needs: Sequence[EvidenceNeed | RenewalNeed], job: _Job) -> None:
         answers: dict[Location, Answer] = {}
@@ -375,15 +384,6 @@ class Fetcher:
         is_down = pings is not None and await all_fail([pings.start(need.registry)], self._caller.deadline)
         self._known.is_down[need.registry] = is_down
         self._finish(job)
-
-
-def _size(answer: Answer | None) -> tuple[int, bool]:
-    """Return a value that changes when a running lookup makes progress."""
-    return (
-        (answer.evidence.item_count, any(gap.reason is _NO_ANSWER_YET for gap in answer.evidence.gaps))
-        if answer
-        else (0, True)
-    )
 
 
 def _find_interruption(answer: Answer, round_result: Round) -> Reason | None:

@@ -14,6 +14,7 @@ A `Subject` is an image as a workload names it. A `Snapshot` is the set of all p
 registries with the credentials of the request. To *pin* a Pod is to add the digest to its tags, which `/mutate` does.
 """
 
+import asyncio
 import time
 from collections.abc import Callable, Hashable, Mapping, Sequence
 
@@ -214,14 +215,16 @@ class Gate:
         """
         first_image = next(iter(images.values()))
         reference, caller = first_image.reference, Caller(source, first_image.namespace, deadline)
-        suppliers = self._suppliers()
+        suppliers, requested = self._suppliers(), asyncio.get_running_loop().time()
         keeping_tag = [image for image in images.values() if image.policies.tag_kept_by]
         is_pinned_later = not keeping_tag and not any(image.needs_present_digest for image in images.values())
         will_be_pinned = is_pinned_later and self._pins_pods
 
         async def evaluate_one(image: PendingImage, resolved: Resolved) -> tuple[Hashable, Report]:
             prepares_outage = self._prepares_outage()
-            evaluated = await self._evaluator.evaluate(image, resolved, caller, suppliers, prepares_outage=prepares_outage)
+            evaluated = await self._evaluator.evaluate(
+                image, resolved, caller, suppliers, requested, prepares_outage=prepares_outage
+            )
             if evaluated.report.cached_until:  # 0 if the report must not be reused
                 self._reports[image.cache_key] = evaluated
             return image.cache_key, evaluated.report

@@ -9,13 +9,14 @@ These steps are one loop, `_Evaluation.run`. docs/explanation/evidence.md explai
 
 import math
 import time
+import weakref
 from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 
 from msgspec import Struct
 
 from controller.base.errors import Code, Refused
-from controller.base.model.locations import Place
+from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
@@ -25,7 +26,7 @@ from controller.gate.decision.report import ContainerImage, Outcome, PolicyResul
 from controller.gate.decision.signature_conditions import next_change_by_age
 from controller.gate.decision.verdict import Decision
 from controller.gate.pipeline import inquiries
-from controller.gate.pipeline.answers import Listing, Origin
+from controller.gate.pipeline.answers import AskedBy, Listing
 from controller.gate.pipeline.config_checks import ConfigChecks
 from controller.gate.pipeline.fetching import Fetcher, Suppliers
 from controller.gate.pipeline.lookups import Caller
@@ -73,16 +74,25 @@ class PendingImage(Struct, frozen=True):
 
 
 class Evaluated(Struct, frozen=True, gc=False):
-    """A report, and the listings on which it rests. `changes` is the sum of their `Listing.changes` at that time."""
+    """A report, and the listings on which it rests. `changes` is the sum of their `Listing.changes` at that time.
+
+    The references are weak, because only the store accounts for the memory of listings.
+    """
 
     report: Report
-    listings: tuple[Listing, ...] = ()
+    listings: tuple[weakref.ref[Listing], ...] = ()
     changes: int = 0
 
     @property
     def is_current(self) -> bool:
         """Whether this process has seen no change of the evidence since (law 2)."""
-        return sum([listing.changes for listing in self.listings]) == self.changes
+        changes = 0
+        for reference in self.listings:
+            listing = reference()
+            if listing is None:
+                return False
+            changes += listing.changes
+        return changes == self.changes
 
 
 class Evaluator(Struct, frozen=True):
@@ -107,10 +117,20 @@ class Evaluator(Struct, frozen=True):
     explains: bool
 
     async def evaluate(
-        self, image: PendingImage, resolved: Resolved, caller: Caller, suppliers: Suppliers, *, prepares_outage: bool
+        self,
+        image: PendingImage,
+        resolved: Resolved,
+        caller: Caller,
+        suppliers: Suppliers,
+        requested: float,
+        *,
+        prepares_outage: bool,
     ) -> Evaluated:
-        """Return the report of an image. With `prepares_outage`, also read what the operator must store for an outage."""
-        known = Known(self.settings, image.reference, image.origin, resolved, self.clock())
+        """Return the report of an image. `requested` is when the gate got the request, in event loop time.
+
+        With `prepares_outage`, also read what the operator must store for an outage.
+        """
+        known = Known(self.settings, image.reference, image.origin, resolved, self.clock(), requested)
         known.has_secrets, known.may_ping = suppliers.secrets is not None, suppliers.pings is not None
         if self.hints and is_pass_final(image.policies.evaluated):
             known.first_places = self._first_places(self.hints, image, resolved.digest, caller.source.scope)
@@ -127,9 +147,10 @@ class Evaluator(Struct, frozen=True):
         first_places = {}
         repositories = [repository for policy in image.policies.evaluated for repository in policy.repositories]
         for repository in (image.origin.repository, *repositories):
+            any_location = Location(repository, digest, image.origin.repository, Place.SIGNATURE_TAG)
             answers = [
                 (Place(location.place), remembered.answer)
-                for location, remembered in self.store.of_digest(scope, repository, digest).items()
+                for location, remembered in self.store.of_digest(scope, any_location).items()
                 if remembered.answer and location.place in SIGNATURE_PLACES
             ]
             if not answers and (place := hints.first_place(repository)):
@@ -180,6 +201,7 @@ class _Evaluation:
         ]
         self._views: dict[Inquiry, View] = {}
         self._findings: dict[Inquiry, Findings] = {}
+        self._has_widened = False  # whether the latest `_decide` has changed an inquiry
 
     async def run(self) -> Evaluated:
         """Fetch, verify and decide until no policy needs anything."""
@@ -189,8 +211,8 @@ class _Evaluation:
                 needs = self._select_views()
                 if not needs:
                     await self._verify()  # 5. Verification.
-                    has_widened, needs = self._decide()  # 6. Verdict.
-                    if has_widened:
+                    needs = self._decide()  # 6. Verdict.
+                    if self._has_widened:
                         continue
                     if not needs:
                         break
@@ -244,21 +266,15 @@ class _Evaluation:
             known.config_results |= await evaluator.config_checks.check(rules, configs, known.resolved.digest, self._caller)
         self._suppliers.observe("verification", time.perf_counter() - started)
 
-    def _decide(self) -> tuple[bool, list[Need]]:
-        """Give every policy a result. Return whether an inquiry was widened, and what the policies still wait for."""
-        self._findings = {}
-        before = [(case.live, case.earlier) for case in self._cases]
+    def _decide(self) -> list[Need]:
+        """Give every policy a result, and widen its inquiry if that is not enough. Return what the policies wait for."""
+        self._findings, self._has_widened = {}, False
         needs = [need for case in self._cases for need in self._decide_case(case)]
-        if not needs and before == [(case.live, case.earlier) for case in self._cases]:
+        if not needs and not self._has_widened:
             self._ask_for_explanations()
         # A request holds the payloads of one further round at a time.
         rounds = [need for need in needs if isinstance(need, RoundNeed)]
-        if len(rounds) > 1:
-            needs = [min(rounds, key=lambda need: need.location.is_signature_repository)]
-        return any(
-            case.live != live or (case.earlier and case.earlier != earlier)
-            for case, (live, earlier) in zip(self._cases, before, strict=True)
-        ), needs
+        return [min(rounds, key=lambda need: need.location.is_signature_repository)] if rounds else needs
 
     def _decide_case(self, case: _Case) -> Sequence[Need]:
         """Decide a policy with its live inquiry, and in an outage with its earlier evidence. Return what it waits for."""
@@ -270,7 +286,7 @@ class _Evaluation:
         is_queued = bool(known.queued) and not known.queued.isdisjoint(view.overdue)
         step = None if is_queued else self._next_step(policy, case.live, case.result)
         if isinstance(step, Inquiry):
-            case.live = step
+            case.live, self._has_widened = step, True
             return ()
         if step:
             return [step]
@@ -278,7 +294,7 @@ class _Evaluation:
             case.earlier = None
             return view.overdue
         if case.earlier is None:
-            case.earlier = inquiries.earlier_inquiry(case.live, known)
+            case.earlier, self._has_widened = inquiries.earlier_inquiry(case.live, known), True
             return ()
         return [*view.overdue, *self._decide_with_earlier(case, case.earlier)]
 
@@ -287,7 +303,7 @@ class _Evaluation:
         result, findings = self._result(case.policy, inquiry)
         step = self._next_step(case.policy, inquiry, result)
         if isinstance(step, Inquiry):
-            case.earlier = step
+            case.earlier, self._has_widened = step, True
             return ()
         if step:
             return [step]
@@ -330,16 +346,17 @@ class _Evaluation:
             return
         for case in self._cases:
             wider = inquiries.with_explanations(case.live, case.view, case.result, explains_all=self._evaluator.explains)
-            case.live = wider or case.live
+            if wider:
+                case.live, self._has_widened = wider, True
 
     # After the loop.
 
     def _report(self) -> Report:
         cases, resolved = self._cases, self._known.resolved
-        origins = {origin for case in cases for origin in case.view.earlier_origins}
-        if Origin.OPERATOR in origins:
+        origins = {origin for case in cases for origin in case.view.earlier_from}
+        if AskedBy.OPERATOR in origins:
             self._suppliers.count("shared", "stale")
-        if origins - {Origin.OPERATOR}:
+        if origins - {AskedBy.OPERATOR}:
             self._suppliers.count("evidence", "stale")
         errors = [error for case in cases if case.policy.revoked.digests and (error := case.view.unreadable)]
         report = self._decision.report([case.result for case in cases], resolved.digest, errors[0] if errors else None)
@@ -386,8 +403,9 @@ class _Evaluation:
         )
         cached_until = min([tag_expires, *map(self._expires, self._cases)])
         listings = {reading.listing for view in views for answer in view.answers.values() for reading in answer.readings}
+        listings.update(reading.listing for view in views for reading in view.older_readings)
         changes = sum([listing.changes for listing in listings])
-        return Evaluated(replace(report, cached_until=cached_until), tuple(listings), changes)
+        return Evaluated(replace(report, cached_until=cached_until), tuple(map(weakref.ref, listings)), changes)
 
     def _expires(self, case: _Case) -> float:
         """Return until when the result of a policy may be reused (POSIX seconds); 0 if it must not."""
@@ -399,7 +417,7 @@ class _Evaluation:
         times = [case.findings.expires, next_change_by_age([case.policy], case.findings)]
         for location, answer in view.answers.items():
             # A failure with the answer of another replica may lack a signature that was just added.
-            is_doubtful = not passed and answer.origin is Origin.SHARED_CACHE
+            is_doubtful = not passed and answer.asked_by is AskedBy.REPLICA
             if is_doubtful or not view.evidence[location].is_settled or not answer.is_current:
                 return 0.0
             times.append(answer.since + ttl)

@@ -21,8 +21,8 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.locations import Location
 from controller.base.structs import replace
 from controller.gate.decision.report import Depth, Outcome, PolicyResult, RequirementResult
-from controller.gate.pipeline.answers import Origin
-from controller.gate.pipeline.needs import Known, RoundNeed, Rounds
+from controller.gate.pipeline.answers import AskedBy
+from controller.gate.pipeline.needs import EvidenceNeed, Known, RoundNeed, Rounds
 from controller.gate.pipeline.verification import PayloadDropped
 from controller.gate.pipeline.views import Inquiry, View
 from controller.policy.api.field_types import Select
@@ -71,8 +71,9 @@ def next_step(
         return step
     if view.older_since and (wider := _without_expired_entries(inquiry, view, result, decide_without)):
         return wider
+    # Hints apply to the platforms again, unless a source has failed: a further step would then start too late.
     if not passed and (depth := needed_depth(result)) > view.depth:
-        return replace(inquiry, depth=depth, uses_hints=bool(known.first_places) and not inquiry.uses_earlier)
+        return replace(inquiry, depth=depth, uses_hints=bool(known.first_places) and not view.failures)
     return None if passed else _with_renewed_answers(inquiry, view, known)
 
 
@@ -209,8 +210,11 @@ def _with_renewed_answers(inquiry: Inquiry, view: View, known: Known) -> Inquiry
         for location, answer in view.answers.items()
         if answer.evidence.is_settled
         and (
-            answer.origin is Origin.SHARED_CACHE
-            or (location not in known.asked and not answer.is_younger_than(known.settings.cache.refusal_ttl, known.now))
+            answer.asked_by is AskedBy.REPLICA
+            or (
+                EvidenceNeed(location) not in known.asked
+                and not answer.is_younger_than(known.settings.cache.refusal_ttl, known.now)
+            )
         )
     }
     return None if renewed <= inquiry.renewed else replace(inquiry, renewed=inquiry.renewed | renewed)

@@ -106,12 +106,13 @@ class Known(Struct):
         origin: The name after remapping.
         resolved: The digest, and the manifest if resolving the tag has read it.
         now: The time of the latest step, in POSIX seconds.
+        requested: When the gate got the request, in event loop time.
         has_secrets: Whether `stored` needs can be answered.
         may_ping: Whether a `PingNeed` can be answered.
         contents: The results of the needs for manifests and configurations.
-        answers: The results of the needs for first rounds.
-        asked: The sources that the registry was asked for during this evaluation.
-        late: The sources that were asked after a quarter of the time.
+        answers: The results of the needs for first rounds. None stands for an answer that the Secrets lack.
+        asked: The needs in `answers` for which the registry itself was asked during this evaluation.
+        late: The needs in `answers` for which the registry was given too little time.
         remembered: What the store had of each source, whatever its age.
         rounds: The further rounds, by source and `stored`.
         first_places: The place of signatures to ask first, by repository. Otherwise both are asked at once.
@@ -128,12 +129,13 @@ class Known(Struct):
     origin: Reference
     resolved: Resolved
     now: float
+    requested: float
     has_secrets: bool = False
     may_ping: bool = False
     contents: dict[ContentNeed, Content] = field(default_factory=dict)
     answers: dict[EvidenceNeed | RenewalNeed, Answer | None] = field(default_factory=dict)
-    asked: set[Location] = field(default_factory=set)
-    late: set[Location] = field(default_factory=set)
+    asked: set[Need] = field(default_factory=set)
+    late: set[Need] = field(default_factory=set)
     remembered: dict[Location, Remembered] = field(default_factory=dict)
     rounds: dict[tuple[Location, bool], Rounds] = field(default_factory=dict)
     first_places: Mapping[Repository, Place] = field(default_factory=dict)

@@ -11,13 +11,14 @@ from weakref import WeakValueDictionary
 from msgspec import Struct
 
 from controller.base.concurrency.cache import LruCache
+from controller.base.errors import Code
 from controller.base.model.locations import Listed, Location
-from controller.base.model.reference import Digest, Repository
+from controller.base.model.reference import Repository
 from controller.base.settings import CacheSettings
 from controller.base.structs import replace
 from controller.base.units import KIB
-from controller.gate.pipeline.answers import Answer, Listing, Origin, Reading
-from controller.gate.pipeline.fetched import ITEM_BYTES, FetchedEvidence
+from controller.gate.pipeline.answers import Answer, AskedBy, Listing, Reading
+from controller.gate.pipeline.fetched import ITEM_BYTES
 
 _PIECE_BYTES: Final = KIB
 """The memory of a piece without its payload."""
@@ -53,19 +54,19 @@ class EvidenceStore:
         # When `expire` was last called for an image's repository. The key None stands for all repositories.
         self._expired_at: dict[Repository | None, float] = {}
 
-    def of_digest(self, scope: str, repository: Repository, digest: Digest) -> Mapping[Location, Remembered]:
-        """Return what is known of the sources of a digest in a repository, whatever its age."""
-        entry = self._digests.get((scope, repository, digest))
+    def of_digest(self, scope: str, location: Location) -> Mapping[Location, Remembered]:
+        """Return what is known of a source and of those that differ only in their place, whatever its age."""
+        entry = self._digests.get(_key(scope, location))
         return entry.value if entry else {}
 
     def find(self, scope: str, location: Location) -> Remembered:
         """Return what is known of a source, whatever its age."""
-        return self.of_digest(scope, location.repository, location.digest).get(location) or Remembered()
+        return self.of_digest(scope, location).get(location) or Remembered()
 
     def changes(self, scope: str, location: Location) -> int:
         """Return a number that grows whenever a listing of the digest is seen to change."""
         total = 0
-        for remembered in self.of_digest(scope, location.repository, location.digest).values():
+        for remembered in self.of_digest(scope, location).values():
             for reading in remembered.failed_readings + (remembered.answer.readings if remembered.answer else ()):
                 total += reading.listing.changes
         return total
@@ -81,7 +82,7 @@ class EvidenceStore:
         if ticket > listing.ticket:
             listing.replace_entries(listed.entries, now)
         else:  # another lookup got its answer after this one had started, so either answer may be the newer one
-            listing.dispute(listed.entries)
+            listing.dispute(listed.entries, now)
         listing.ticket = self.ticket()
         return Reading.of(listed, listing)
 
@@ -92,6 +93,19 @@ class EvidenceStore:
             listing.replace_entries(listed.entries, since)
         return Reading.of(listed, listing)
 
+    def note_contents(self, answer: Answer, readings: Iterable[Reading]) -> None:
+        """Record which entries of these listings an answer has found served, and which missing."""
+        evidence = answer.evidence
+        for reading in readings:
+            listing = reading.listing
+            if not evidence.gaps and not listing.deleted:
+                continue
+            deleted = {entry.key for entry in evidence.deleted_entries() if entry.listing == reading.name}
+            # Content is back only if this process has asked for it after it saw the deletion.
+            is_newer = answer.asked_by is AskedBy.THIS_PROCESS and answer.since >= listing.deleted_at
+            served = {entry.key for entry in evidence.held_entries() if entry.listing == reading.name and is_newer}
+            listing.set_deleted(listing.deleted - served | deleted, self._clock())
+
     def _listing(self, scope: str, listed: Listed, seen_at: float) -> Listing:
         key = (scope, listed.repository, listed.digest, listed.name)
         listing = self._listings.get(key)
@@ -100,13 +114,18 @@ class EvidenceStore:
         return listing
 
     def put(self, scope: str, answers: Mapping[Location, Answer]) -> None:
-        """Keep answers for one digest in one repository. An answer with a temporary gap replaces no earlier answer."""
+        """Keep answers for one digest in one repository. An answer with a temporary gap replaces no earlier answer.
+
+        But a rejected login discards it: no outage may bring back what these logins are not allowed to read.
+        """
         sources: _Sources = {}
         for location, answer in answers.items():
             remembered = sources[location] = self.find(scope, location)
             if not answer.evidence.is_settled:
                 known = {reading.name: reading for reading in (*remembered.failed_readings, *answer.readings)}
                 remembered.failed_readings = answer.readings if location.holds_documents else tuple(known.values())
+                if any(gap.reason.code is Code.UNAUTHORIZED for gap in answer.evidence.gaps):
+                    remembered.answer = remembered.older_entries = None
             elif self._is_newer(answer, remembered.answer):
                 remembered.answer, remembered.failed_readings = answer, ()
                 if older := remembered.older_entries:
@@ -136,8 +155,7 @@ class EvidenceStore:
                 self._save(scope, {location: remembered})
 
     def _save(self, scope: str, changed: _Sources) -> None:
-        location = next(iter(changed))
-        key, sources = (scope, location.repository, location.digest), changed
+        key, sources = _key(scope, next(iter(changed))), changed
         if entry := self._digests.get(key):
             sources = entry.value | changed
             self._digests.forget(key)  # if the new value is too large to keep, the old value must not stay in use
@@ -156,18 +174,8 @@ class EvidenceStore:
         return max(self._expired_at.get(None, 0.0), self._expired_at.get(location.image_repository, 0.0))
 
 
-def note_contents(evidence: FetchedEvidence, origin: Origin, readings: Iterable[Reading]) -> None:
-    """Record which listed entries the registry has served, and which it has reported as missing."""
-    if origin is not Origin.REGISTRY and not evidence.gaps:
-        return
-    for reading in readings:
-        listing = reading.listing
-        if evidence.gaps or listing.deleted:
-            deleted = {entry.key for entry in evidence.deleted_entries() if entry.listing == reading.name}
-            # Only an answer to this process is certainly newer than the deletion that this process has seen.
-            held = evidence.held_entries() if origin is Origin.REGISTRY else ()
-            served = {entry.key for entry in held if entry.listing == reading.name}
-            listing.set_deleted(listing.deleted - served | deleted)
+def _key(scope: str, location: Location) -> Hashable:
+    return scope, location.repository, location.digest, location.image_repository
 
 
 def _weight(sources: Iterable[Remembered]) -> int:

@@ -15,7 +15,7 @@ from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, PlatformFindings, VerifiedEvidence, VerifiedPiece
 from controller.gate.decision.report import Depth
-from controller.gate.pipeline.answers import Answer, Origin, with_earlier_evidence
+from controller.gate.pipeline.answers import Answer, AskedBy, Reading, with_earlier_evidence
 from controller.gate.pipeline.fetched import FetchedEvidence
 from controller.gate.pipeline.needs import (
     ConfigNeed,
@@ -94,9 +94,10 @@ class View:
         evidence: The evidence of each source.
         answers: The answers for the first rounds in `evidence`.
         older_since: When the pieces of older entries in memory were fetched, by their IDs.
+        older_readings: The listings that older entries have read.
         skips_places: Whether a hint has left out a place.
         bridged: The failures for which earlier evidence stands in.
-        earlier_origins: Where this earlier evidence is from.
+        earlier_from: Where this earlier evidence is from.
     """
 
     def __init__(self, inquiry: Inquiry, known: Known) -> None:
@@ -113,9 +114,10 @@ class View:
         self.evidence: dict[Location, FetchedEvidence] = {}
         self.answers: dict[Location, Answer] = {}
         self.older_since: dict[str, float] = {}
+        self.older_readings: list[Reading] = []
         self.skips_places = False
         self.bridged: list[Failure] = []
-        self.earlier_origins: set[Origin] = set()
+        self.earlier_from: set[AskedBy] = set()
         self._unused_documents: tuple[UnusedDocument, ...] = ()
 
         # The manifests come first, because they name the digests whose evidence is needed.
@@ -188,7 +190,7 @@ class View:
             stored_need = replace(need, stored=True)
             if self._has(stored_need, known.contents) and not isinstance(known.contents[stored_need], Undecided):
                 self.bridged.append(failure)
-                self.earlier_origins.add(Origin.OPERATOR)
+                self.earlier_from.add(AskedBy.OPERATOR)
                 return known.contents[stored_need]
         return content
 
@@ -251,7 +253,7 @@ class View:
                 evidence = with_earlier_evidence(location, answer, earlier)
                 answer = replace(answer, readings=tuple(each for other in (*earlier, answer) for each in other.readings))
                 self.bridged += failures
-                self.earlier_origins.update(other.origin for other in earlier)
+                self.earlier_from.update(other.asked_by for other in earlier)
         self.answers[location] = answer
         self.evidence[location] = (
             self._with_older(location, answer, evidence) if location in self._inquiry.with_older else evidence
@@ -259,37 +261,36 @@ class View:
 
     def _first_round(self, location: Location) -> tuple[Need, Answer | None]:
         """Return the answer of a source with its need; None if it is not known yet."""
-        known, inquiry = self._known, self._inquiry
-        need = EvidenceNeed(location)
+        known, need = self._known, EvidenceNeed(location)
         answer = known.answers[need] if self._has(need, known.answers) else None
-        if (
-            answer is None
-            or not answer.evidence.is_settled
-            or (answer.origin is Origin.REGISTRY and location in known.asked)
-        ):
+        if answer is None or need in known.asked:
             return need, answer
 
-        # The answer is from memory or from another replica.
+        # The answer is from memory or from another replica. A renewal that any policy has needed is fresher.
         renewal_need = RenewalNeed(location)
         renewal = known.answers.get(renewal_need)
         if renewal and renewal.evidence.is_settled:
             return renewal_need, renewal
-        is_current = answer.is_current
-        if is_current and location not in inquiry.renewed:
+        if answer.is_current and location not in self._inquiry.renewed:
             return need, answer
         if not self._has(renewal_need, known.answers) or renewal is None:
             return renewal_need, None
-        # The registry has not answered. That must not turn a failure into an outage while the failure may still be cached,
-        # or if the registry was given too little time.
+        return renewal_need, self._after_failed_renewal(location, answer, renewal)
+
+    def _after_failed_renewal(self, location: Location, answer: Answer, renewal: Answer) -> Answer:
+        """Return what counts if the registry was asked to confirm an answer, and has failed (ADR 0039)."""
+        known = self._known
+        # A failure does not turn into an outage while it may still be cached, or if the registry had too little time.
         is_recent = known.now - answer.since < known.settings.cache.refusal_ttl
-        if is_current and location not in inquiry.without_payload and (is_recent or location in known.late):
-            return need, answer
-        if answer.origin is Origin.SHARED_CACHE:
-            # The failed request hides no statement that another replica has just received (ADR 0039).
-            shared = answer.remaining_evidence()
-            evidence = renewal.evidence.with_pieces_of(shared)
-            renewal = replace(renewal, evidence=replace(evidence, gaps=(*evidence.gaps, *shared.gaps)))
-        return renewal_need, renewal
+        is_usable = answer.is_current and location not in self._inquiry.without_payload
+        if is_usable and (is_recent or RenewalNeed(location) in known.late):
+            return answer
+        if answer.asked_by is not AskedBy.REPLICA:
+            return renewal
+        # The failed request hides no statement that another replica has just received.
+        shared = answer.remaining_evidence()
+        evidence = renewal.evidence.with_pieces_of(shared)
+        return replace(renewal, evidence=replace(evidence, gaps=(*evidence.gaps, *shared.gaps)))
 
     def _earlier_answers(self, location: Location) -> list[Answer]:
         """Return the answers in memory and in the operator's Secrets that are at most `cache.maxStale` old."""
@@ -315,8 +316,10 @@ class View:
         for entry in (entry for gap in evidence.gaps for entry in gap.unread):
             if answer := rounds.answers.get(entry.id):
                 contents[entry.id] = answer.evidence
+                self.older_readings += answer.readings
             elif (answer := remembered.get(entry.id)) and self._may_use_older(location, entry, answer, first):
                 contents[entry.id] = answer.remaining_evidence(first.readings)
+                self.older_readings += answer.readings
                 self.older_since.update((piece.id, answer.since) for piece in answer.evidence.pieces)
             elif stored_rounds and (answer := stored_rounds.answers.get(entry.id)):
                 contents[entry.id] = answer.remaining_evidence(first.readings)
