@@ -112,6 +112,8 @@ def _with_unread_entries(
     A limit or the deadline may end the rounds early. That is safe: a requirement does not pass while an unread entry could
     make it fail.
     """
+    if not any(gap.unread for evidence in view.evidence.values() for gap in evidence.gaps):
+        return None
     limits = known.settings.limits
     # Fetching expired entries again starts the count anew. The first round is already done.
     allowed_rounds = (limits.evidence_rounds - 1) * (1 + inquiry.refetches_deciding + inquiry.refetches_expired)
