@@ -46,6 +46,14 @@ class ReportedImage(_ReportShape, frozen=True):
     only_new_pods: bool
 
 
+class MatchingPolicy(_ReportShape, frozen=True):
+    """A policy that matches an image of a workload, with the worst result of these images."""
+
+    # The name, and for a TrustPolicy `namespace/name`.
+    policy: str
+    result: Literal["Passing", "Undecided", "Failing"]
+
+
 class ReportedWorkload(_ReportShape, frozen=True):
     """A workload with the worst state of its images. `denied` is true if the present modes deny one of them."""
 
@@ -59,6 +67,7 @@ class ReportedWorkload(_ReportShape, frozen=True):
     images: list[ReportedImage]
     # Whether the API server sends its Pods to the webhook. Null if that is unknown, or the policies come from files.
     enforced: bool | None
+    policies: list[MatchingPolicy]
 
 
 class WorkloadsByState(TypedDict):
@@ -90,6 +99,8 @@ class ImprovementStep(_ReportShape, frozen=True):
     state: ReportState
     workloads: int
     namespaces: list[str]
+    # The positions of these workloads in the report's `workloads`, from 0.
+    workload_indexes: list[int]
 
 
 class EvidenceCounts(_ReportShape, frozen=True):
@@ -109,6 +120,7 @@ class RegistryEvidence(_ReportShape, frozen=True):
     signature: EvidenceCounts
     sbom: EvidenceCounts
     provenance: EvidenceCounts
+    scan: EvidenceCounts
 
 
 class ReportedSigner(_ReportShape, frozen=True):
@@ -133,6 +145,14 @@ class ReportedPolicy(_ReportShape, frozen=True):
     workloads: int
     passing: int
     invalid: str
+    # The workloads that do not pass: those that fail, and those without a result.
+    failing: int
+    undecided: int
+
+    @property
+    def full_name(self) -> str:
+        """The name, and for a TrustPolicy `namespace/name`."""
+        return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
 class ReportedExpiry(_ReportShape, frozen=True):
@@ -152,6 +172,8 @@ class FrequentReason(_ReportShape, frozen=True):
     kind: str
     workloads: int
     example: str
+    # The worst state that the reason causes.
+    state: ReportState
 
 
 class ClusterReport(_ReportShape, frozen=True, tag_field="kind", tag="ClusterReport"):

@@ -68,6 +68,65 @@ async def test_the_mouse_filters_sorts_and_opens_rows(demo_report: Path) -> None
         assert await explanation(page) == ""
 
 
+async def test_every_link_shows_as_many_workloads_as_it_counts(demo_report: Path) -> None:
+    """Each click replaces the filter of the click before it."""
+    counts = {
+        ".namespaces a": "[...row.querySelectorAll('.count')].reduce((sum, cell) => sum + Number(cell.textContent), 0)",
+        ".steps a": "parseInt(row.querySelector('.badge').textContent)",
+        "#policies th a": "Number(/ of (\\d+) pass/.exec(row.textContent)?.[1] ?? 0)",
+        "#policies .passing a": "parseInt(link.textContent)",
+        "#reasons a": "Number(row.querySelector('.count').textContent)",
+    }
+    async with opened(demo_report) as page:
+        await page.value("addEventListener('click', event => event.preventDefault())")  # clicks by a script do not scroll
+        for selector, count in counts.items():
+            links = f"[...document.querySelectorAll({selector!r})]"
+            follow = f"const row = link.closest('tr, li'); link.click(); return [{ROWS}.length, {count}]"
+            shown_and_counted = await page.value(f"{links}.map(link => {{ {follow} }})")
+            assert len(shown_and_counted) > 1, selector
+            assert [shown for shown, _ in shown_and_counted] == [counted for _, counted in shown_and_counted], selector
+
+
+async def test_a_link_leads_to_its_workloads_and_the_filter_can_be_reset(demo_report: Path) -> None:
+    async with opened(demo_report) as page:
+        everything = await names(page)
+        code = await page.value("document.querySelector('#reasons a').textContent")
+        await page.click("#reasons a")
+        reasons = await page.value(f"{ROWS}.map(row => row.cells[4].textContent)")
+        assert 0 < len(reasons) < len(everything)
+        assert all(code in each for each in reasons)
+        assert 0 <= await page.value("document.getElementById('filter-topic').getBoundingClientRect().top") < 800
+        assert code in await page.value("document.getElementById('filter-topic').selectedOptions[0].text")
+
+        await page.click(".namespaces a")
+        namespace = await page.value("document.querySelector('.namespaces a').textContent")
+        assert set(await page.value(f"{ROWS}.map(row => row.cells[2].textContent)")) == {namespace}
+
+        await page.click("#policies .passing a")
+        assert "Verified" not in await page.value(f"{ROWS}.map(row => row.dataset.state)")
+        await page.value("document.getElementById('filter-topic').focus()")
+        await page.call("Input.dispatchKeyEvent", type="keyDown", key="Home", windowsVirtualKeyCode=36)
+        assert await names(page) == everything
+
+
+async def test_failing_is_red_everywhere(demo_report: Path) -> None:
+    async def colours(selector: str, part: str) -> set[str]:
+        return set(
+            await page.value(f"[...document.querySelectorAll({selector!r})].map(one => getComputedStyle(one).{part})")
+        )
+
+    async with opened(demo_report) as page:
+        red_text = await colours(".tile[data-state=Refused] .sign", "color")
+        for selector in ("#policies .passing a", ".evidence .sign", ".namespaces td:last-child:not(.zero)"):
+            assert await colours(selector, "color") == red_text, selector
+        assert red_text <= await colours("#reasons a", "color")
+        red_bar = await colours(".overview > .bar > :last-child rect", "fill")
+        for selector in (".passing:has(a)", ".evidence:has(.sign)"):
+            assert await colours(f"{selector} .bar > :last-child rect", "fill") == red_bar, selector
+        assert await page.value("document.querySelector('#evidence th:last-child').textContent") == "Scans"
+        assert "failing" in await page.value("document.querySelector('#evidence tbody td:last-child').textContent")
+
+
 async def test_the_keyboard_filters_sorts_and_opens_rows(demo_report: Path) -> None:
     async with opened(demo_report) as page:
         await page.value("document.getElementById('filter-text').focus()")
@@ -79,6 +138,7 @@ async def test_the_keyboard_filters_sorts_and_opens_rows(demo_report: Path) -> N
         await page.call("Input.dispatchKeyEvent", type="keyDown", key="Home", windowsVirtualKeyCode=36)
         refused_first = await names(page)
         assert len(refused_first) == 3
+        await page.press("Tab")  # past the topic
         await page.press("Tab")
         await page.press("Enter")
         assert await names(page) == refused_first[::-1]

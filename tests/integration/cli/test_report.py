@@ -11,10 +11,11 @@ import pytest
 import yaml
 
 from controller.cli import main
+from controller.policy.api.predicate_types import VULN
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import CYCLONEDX
 from controller.tools.demo.signer import Signer
-from tests.support.builders import policies
+from tests.support.builders import policies, scans
 from tests.support.builders.reviews import pod
 from tests.support.drivers.cluster import VALIDATING, running_pod, webhook_configuration
 from tests.support.drivers.commandline import CommandResult, sigward
@@ -118,6 +119,29 @@ async def test_the_report_sums_up_a_cluster(world: World) -> None:
     assert "| Not covered | lab | Pod mixed | lab-team |" in (await world.run("-o", "markdown")).out
     rows = csv.DictReader(io.StringIO((await world.run("-n", "lab", "-o", "csv")).out))
     assert [(row["state"], row["imageState"]) for row in rows] == [("NotCovered", "NotCovered"), ("NotCovered", "Verified")]
+
+
+async def test_scans_have_a_column(world: World) -> None:
+    scan = scans.predicate(scans.trivy(ArtifactName=str(world.images["good"].pinned)))
+    Signer(world.registry).attest(world.images["good"], RELEASE, predicate_type=VULN, predicate=scan)
+    scanned = {"name": "scanned", "onMissing": "Deny", "vulnerabilities": {"failOn": "High"}}
+    world.api.put("clustertrustpolicies", world.policy(require=[scanned]))
+    for name in ("good", "plain", "other"):
+        world.start(name)
+    (registry,) = (await world.report())["registries"]
+    assert registry["scan"] == {"verified": 1, "failing": 1, "unknown": 0, "notRequired": 1}
+    assert "| Scans | 1 | 1 | 0 | 1 |" in (await world.run("-o", "markdown")).out
+
+
+async def test_a_policy_tells_failing_workloads_from_undecided_ones(world: World) -> None:
+    world.api.put("clustertrustpolicies", world.policy(match={"images": [f"{world.registry.host}/**", "127.0.0.1:1/**"]}))
+    world.start("good")
+    world.start("mixed", "good", "bad")
+    world.api.put("pods", running_pod("away", "127.0.0.1:1/shop/web:1", ownerReferences=[]))
+    report = await world.report()
+    results = {each["name"]: [matched["result"] for matched in each["policies"]] for each in report["workloads"]}
+    assert results == {"good": ["Passing"], "mixed": ["Failing"], "away": ["Undecided"]}
+    assert [(each["passing"], each["failing"], each["undecided"]) for each in report["policies"]] == [(1, 1, 1)]
 
 
 @pytest.mark.parametrize("mode", ["Audit", "Warn"])

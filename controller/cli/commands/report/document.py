@@ -17,6 +17,7 @@ from controller.report.cluster_report_models import (
     ClusterReport,
     FrequentReason,
     ReportedWorkload,
+    ReportState,
     StateCounts,
     WorkloadsByState,
 )
@@ -51,7 +52,7 @@ def cluster_report(
     workloads.sort(key=lambda row: (states.WORST_FIRST.index(row.state), row.namespace, row.name, row.kind))
     total = _count_states("all", workloads)
     reports = [report for workload in evaluated for report in workload.reports]
-    reported_policies = policies.reported_policies(evaluated, snapshot)
+    reported_policies = policies.reported_policies(workloads, snapshot)
     omissions = scope.left_out
     if total.states["Refused"]:  # an exception that could not be read may admit such a workload
         omissions = in_order(as_incomplete(omissions, "Exceptions"))
@@ -112,14 +113,16 @@ def _frequent_reasons(workloads: Sequence[ReportedWorkload]) -> list[FrequentRea
     """
     workload_counts: Counter[tuple[str, str]] = Counter()
     message_counts: dict[tuple[str, str], Counter[str]] = defaultdict(Counter)
+    caused_states: dict[tuple[str, str], set[ReportState]] = defaultdict(set)
     for workload in workloads:
         problems = [problem for image in workload.images for problem in image.problems]
         # Sorting makes the order of equally frequent pairs the same in every run.
         workload_counts.update(sorted({(problem.code, problem.kind) for problem in problems}))
         for problem in problems:
             message_counts[problem.code, problem.kind][problem.why] += 1
+            caused_states[problem.code, problem.kind].add(problem.state)
     reasons = []
     for (code, kind), count in workload_counts.most_common(_REASONS_SHOWN):
         example, _ = message_counts[code, kind].most_common(1)[0]
-        reasons.append(FrequentReason(code, kind, count, example))
+        reasons.append(FrequentReason(code, kind, count, example, states.worst(caused_states[code, kind])))
     return reasons

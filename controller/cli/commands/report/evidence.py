@@ -1,4 +1,4 @@
-"""Two tables of `sigward report`: signatures, SBOMs and provenance by registry, and the signers.
+"""Two tables of `sigward report`: signatures, SBOMs, provenance and scans by registry, and the signers.
 
 The input is the `Report` of every image, which has the outcome of every requirement. Sigward reads only evidence that a
 policy requires. So an image without an SBOM requirement counts as "not required", whether or not it has an SBOM.
@@ -11,17 +11,18 @@ from typing import Final, Literal
 from msgspec import Struct, field
 
 from controller.gate.decision.report import Outcome, Report
-from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, SPDX, matches_type
+from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, IN_TOTO_VULNS, SPDX, VULN, matches_type
 from controller.policy.compile.compiled import PolicyId, Snapshot
 from controller.policy.compile.requirements import CompiledAttestation, CompiledSignature, CompiledVulnerabilities, Rule
 from controller.report.cluster_report_models import EvidenceCounts, RegistryEvidence, ReportedSigner
 
-_Kind = Literal["signature", "sbom", "provenance"]
+_Kind = Literal["signature", "sbom", "provenance", "scan"]
 _Outcomes = dict[_Kind, set[Outcome]]
 """The outcomes of an image's requirements, by the kind of their evidence."""
 _PREDICATE_TYPES: Final[Mapping[_Kind, tuple[str, ...]]] = {
     "sbom": (CYCLONEDX, SPDX),
     "provenance": (ALIASES["slsaprovenance02"], ALIASES["slsaprovenance1"]),
+    "scan": (VULN, *IN_TOTO_VULNS),
 }
 
 
@@ -47,7 +48,8 @@ def by_registry(reports: Iterable[Report], snapshot: Snapshot) -> list[RegistryE
         signature = _count_outcomes(images, "signature")
         sbom = _count_outcomes(images, "sbom")
         provenance = _count_outcomes(images, "provenance")
-        rows.append(RegistryEvidence(registry, len(images), signature, sbom, provenance))
+        scan = _count_outcomes(images, "scan")
+        rows.append(RegistryEvidence(registry, len(images), signature, sbom, provenance, scan))
     return sorted(rows, key=lambda row: (-row.images, row.name))
 
 
@@ -66,7 +68,7 @@ def _kind_of(rule: Rule) -> _Kind | None:
     if isinstance(rule, CompiledSignature):
         return "signature"
     if isinstance(rule, CompiledVulnerabilities):  # a scan may have the predicate type of CycloneDX, too
-        return None
+        return "scan"
     if isinstance(rule, CompiledAttestation):
         for kind, types in _PREDICATE_TYPES.items():
             if any(matches_type(required_type, wanted) for required_type in rule.predicate_types for wanted in types):

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
+from controller.cli.commands.report.topics import topics_of_workloads
 from controller.cli.output import json, left_out, templating
 from controller.cli.output.csv import csv_text
 from controller.report.cluster_report_models import ClusterReport, ReportState
@@ -51,7 +52,7 @@ _CSV_BOOLEANS: Final = {True: "true", False: "false", None: ""}
 
 def page(report: ClusterReport) -> str:
     """Return the report as a self-contained page."""
-    values = _template_values(report)
+    values = {**_template_values(report), "topics": topics_of_workloads(report)}
     return templating.page("report/page.html", styles=("report/page.css",), script="report/page.js", **values)
 
 

@@ -7,10 +7,8 @@ from typing import Final, Literal, NamedTuple
 
 from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys
-from controller.cli.output.impact import EvaluatedWorkload
-from controller.gate.decision.report import Outcome
-from controller.policy.compile.compiled import PolicyId, Snapshot
-from controller.report.cluster_report_models import ReportedExpiry, ReportedPolicy
+from controller.policy.compile.compiled import Snapshot
+from controller.report.cluster_report_models import ReportedExpiry, ReportedPolicy, ReportedWorkload
 from controller.verify.authorities.x509 import X509Authority
 
 _DAY: Final = 86400
@@ -24,17 +22,15 @@ class _ExpiringTrust(NamedTuple):
     until: float
 
 
-def reported_policies(workloads: Sequence[EvaluatedWorkload], snapshot: Snapshot) -> list[ReportedPolicy]:
-    """Return every policy, even if it matches nothing. A workload passes a policy if all its matched images do.
+def reported_policies(workloads: Sequence[ReportedWorkload], snapshot: Snapshot) -> list[ReportedPolicy]:
+    """Return every policy, even if it matches nothing.
 
     Invalid policies come first, then the policies with the most workloads.
     """
-    matched_workloads: Counter[PolicyId] = Counter()
-    failing_workloads: Counter[PolicyId] = Counter()
+    results: dict[str, Counter[str]] = defaultdict(Counter)
     for workload in workloads:
-        results = [result for report in workload.reports for result in report.policies]
-        matched_workloads.update({result.policy for result in results})
-        failing_workloads.update({result.policy for result in results if result.outcome is not Outcome.PASS})
+        for matched in workload.policies:
+            results[matched.policy][matched.result] += 1
     policies = [
         ReportedPolicy(
             kind=policy.id.kind,
@@ -42,9 +38,11 @@ def reported_policies(workloads: Sequence[EvaluatedWorkload], snapshot: Snapshot
             name=policy.id.name,
             mode=policy.mode.value,
             patterns=[pattern.text for pattern in policy.scope.images or ()],
-            workloads=matched_workloads[policy.id],
-            passing=matched_workloads[policy.id] - failing_workloads[policy.id],
+            workloads=results[str(policy.id)].total(),
+            passing=results[str(policy.id)]["Passing"],
             invalid=str(policy.invalid_reason or ""),
+            failing=results[str(policy.id)]["Failing"],
+            undecided=results[str(policy.id)]["Undecided"],
         )
         for policy in snapshot.policies
     ]

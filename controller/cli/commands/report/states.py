@@ -5,6 +5,7 @@ image or workload has the worst state of its problems. For example, an unsigned 
 admitted today, but its state is `Refused`.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import Final
 
@@ -16,6 +17,7 @@ from controller.kube.running_images import ONLY_NEW_PODS
 from controller.policy.compile.effect import Effect
 from controller.report.cluster_report_models import (
     ImageProblem,
+    MatchingPolicy,
     PassedRequirement,
     ReportedImage,
     ReportedWorkload,
@@ -48,7 +50,23 @@ def reported_workload(workload: EvaluatedWorkload, *, enforced: bool | None = No
         denied=any(report.verdict is Verdict.DENY for report in workload.reports),
         images=images,
         enforced=enforced,
+        policies=_matching_policies(workload),
     )
+
+
+def _matching_policies(workload: EvaluatedWorkload) -> list[MatchingPolicy]:
+    """Return the policies of a workload's images. The workload passes a policy if all its matched images do."""
+    outcomes: dict[str, set[Outcome]] = defaultdict(set)
+    for report in workload.reports:
+        for result in report.policies:
+            outcomes[str(result.policy)].add(result.outcome)
+    policies = []
+    for name, found in outcomes.items():
+        if found - {Outcome.PASS, Outcome.UNDECIDED}:
+            policies.append(MatchingPolicy(name, "Failing"))
+        else:
+            policies.append(MatchingPolicy(name, "Undecided" if Outcome.UNDECIDED in found else "Passing"))
+    return policies
 
 
 def reported_image(report: Report, *, only_new_pods: bool = False) -> ReportedImage:

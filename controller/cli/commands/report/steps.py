@@ -16,6 +16,7 @@ from controller.policy.api.field_types import Mode
 from controller.report.cluster_report_models import (
     ImageProblem,
     ImprovementStep,
+    MatchingPolicy,
     ReportedImage,
     ReportedPolicy,
     ReportedWorkload,
@@ -94,7 +95,7 @@ _TITLE_BY_LACKING_EVIDENCE: Final = {
 
 def best_steps(workloads: Sequence[ReportedWorkload], policies: Sequence[ReportedPolicy]) -> list[ImprovementStep]:
     """Return up to three steps, the most valuable first."""
-    candidates = [*_remedy_steps(workloads), *_enforcement_steps(policies)]
+    candidates = [*_remedy_steps(workloads), *_enforcement_steps(workloads, policies)]
     candidates.sort(key=lambda candidate: (-candidate.weight, candidate.step.title))
     return [candidate.step for candidate in candidates[:_STEPS_SHOWN]]
 
@@ -107,7 +108,8 @@ def _remedy_steps(workloads: Sequence[ReportedWorkload]) -> Iterator[_WeightedSt
     state_counts: dict[_Remedy, Counter[ReportState]] = defaultdict(Counter)
     namespace_counts: dict[_Remedy, Counter[str]] = defaultdict(Counter)
     advice_counts: dict[_Remedy, Counter[str]] = defaultdict(Counter)
-    for workload in workloads:
+    indexes: dict[_Remedy, list[int]] = defaultdict(list)
+    for index, workload in enumerate(workloads):
         problem_by_remedy: dict[_Remedy, ImageProblem] = {}
         for image in workload.images:
             for problem in image.problems:
@@ -116,6 +118,7 @@ def _remedy_steps(workloads: Sequence[ReportedWorkload]) -> Iterator[_WeightedSt
             state_counts[remedy][problem.state] += 1
             namespace_counts[remedy][workload.namespace] += 1
             advice_counts[remedy][remedy.advice or problem.next] += 1
+            indexes[remedy].append(index)
 
     for remedy, counts in state_counts.items():
         weight = sum(count * _WEIGHTS[state] for state, count in counts.items())
@@ -124,9 +127,7 @@ def _remedy_steps(workloads: Sequence[ReportedWorkload]) -> Iterator[_WeightedSt
         advice, advised = advice_counts[remedy].most_common(1)[0]
         if advised < counts.total():
             advice = f"for {advised} of them: {advice}"
-        step = ImprovementStep(
-            remedy.title, advice, state=most_common_state, workloads=counts.total(), namespaces=affected_namespaces
-        )
+        step = ImprovementStep(remedy.title, advice, most_common_state, counts.total(), affected_namespaces, indexes[remedy])
         yield _WeightedStep(weight, step)
 
 
@@ -142,14 +143,13 @@ def _remedy_for(image: ReportedImage, problem: ImageProblem) -> _Remedy:
     return _Remedy(title or f"Resolve {problem.code}")
 
 
-def _enforcement_steps(policies: Sequence[ReportedPolicy]) -> Iterator[_WeightedStep]:
+def _enforcement_steps(workloads: Sequence[ReportedWorkload], policies: Sequence[ReportedPolicy]) -> Iterator[_WeightedStep]:
     """Yield a step for every policy that could enforce without denying a workload of the report."""
     for policy in policies:
         all_workloads_pass = policy.workloads > 0 and policy.passing == policy.workloads
         if policy.mode != Mode.ENFORCE and all_workloads_pass:
-            name = f"{policy.namespace}/{policy.name}" if policy.namespace else policy.name
+            passing = MatchingPolicy(policy.full_name, "Passing")
+            indexes = [index for index, workload in enumerate(workloads) if passing in workload.policies]
             advice = f"its workloads in this report pass, but mode {policy.mode} would also admit an image that fails"
-            step = ImprovementStep(
-                f"Enforce policy {name}", advice, state="Verified", workloads=policy.workloads, namespaces=[]
-            )
+            step = ImprovementStep(f"Enforce policy {policy.full_name}", advice, "Verified", len(indexes), [], indexes)
             yield _WeightedStep(policy.workloads * _WEIGHTS["Verified"], step)

@@ -9,6 +9,7 @@ const headings = [...table.querySelectorAll("th:not(.unseen)")];
 const search = document.getElementById("filter-text");
 const state = document.getElementById("filter-state");
 const namespace = document.getElementById("filter-namespace");
+const topic = document.getElementById("filter-topic");
 const collator = new Intl.Collator("en", { numeric: true });
 // In the order of the file, which has the worst state first.
 const rows = [...body.rows];
@@ -28,6 +29,7 @@ function filter() {
     const matches =
       (!state.value || row.dataset.state === state.value) &&
       (!namespace.value || row.cells[NAMESPACE_COLUMN].textContent === namespace.value) &&
+      (!topic.value || row.dataset.topics.split(" ").includes(topic.value)) &&
       words.every((word) => searchText(row).includes(word));
     row.hidden = !matches;
     shown += matches ? 1 : 0;
@@ -61,10 +63,12 @@ function toggleRow(event) {
   }
 }
 
-function showState(name) {
-  state.value = name;
+// A link replaces all filters, so that the table has as many rows as the number beside the link.
+function follow(link) {
   search.value = "";
-  namespace.value = "";
+  state.value = link.dataset.state ?? "";
+  namespace.value = "namespace" in link.dataset ? link.textContent : "";
+  topic.value = link.dataset.topic ?? "";
   filter();
 }
 
@@ -74,11 +78,11 @@ for (const heading of headings) {
   button.addEventListener("click", () => sortBy(heading));
   heading.append(button);
 }
-for (const control of [search, state, namespace]) {
+for (const control of [search, state, namespace, topic]) {
   control.addEventListener("input", filter);
 }
-for (const tile of document.querySelectorAll(".tile")) {
-  tile.addEventListener("click", () => showState(tile.dataset.state));
+for (const link of document.querySelectorAll("a.filter")) {
+  link.addEventListener("click", () => follow(link));
 }
 body.addEventListener("click", toggleRow);
 document.querySelector(".filters").hidden = false;
