@@ -31,10 +31,10 @@ _EXAMPLES: Final = """\
   sigward verify registry.example.com/shop/web:1.4 \\
     --certificate-identity https://github.com/acme/shop/.github/workflows/release.yml@refs/heads/main \\
     --certificate-oidc-issuer https://token.actions.githubusercontent.com
-  sigward verify registry.example.com/shop/web:1.4 --key cosign.pub --print-policy > policies/web.yaml
-  sigward verify --running --policy policies/company-key           what Enforce would refuse in your cluster
-  helm template shop charts/shop | sigward verify -f - --policy policies/company-key --namespace shop
-  sigward verify -f manifests/ --policy policies/company-key --output json
+  sigward verify registry.example.com/shop/web:1.4 --key cosign.pub --print-policy > my-policies/web.yaml
+  sigward verify --running --policy my-policies/                   what Enforce would refuse in your cluster
+  helm template shop charts/shop | sigward verify -f - --policy my-policies/ --namespace shop
+  sigward verify -f manifests/ --policy my-policies/ --output json
   sigward verify -f images.txt --key cosign.pub --junit report.xml
   sigward verify 127.0.0.1:5000/web:1 --key cosign.pub --insecure-registry 127.0.0.1:5000
 
@@ -61,6 +61,11 @@ def configure(parser: argparse.ArgumentParser) -> None:
     options.add_junit(parser)
     ci_output.add_chart(parser)
     evaluate.add_fail_on_skipped(parser)
+    parser.add_argument(
+        "--show-all",
+        action="store_true",
+        help=f"show every workload and image; by default, the text for more than {many_images.MANY} is grouped by cause",
+    )
     parser.add_argument(
         "--print-policy", action="store_true", help="print the flags as a ClusterTrustPolicy, and do not check the images"
     )
@@ -95,9 +100,10 @@ def run(arguments: argparse.Namespace) -> int:
         ]
         ci_output.print_annotations(annotations, summary(evaluation.reports), arguments.output)
     else:
-        # With a tree per image, many images would scroll out of a terminal. The overview is a table.
-        is_too_long = sys.stdout.isatty() and len(evaluation.reports) > many_images.MANY
-        text = evaluation.overview(style()) if is_too_long else evaluation.text(style(), brief=True)
+        # With a tree per image, the causes would be lost in a terminal, or in the log of a job that checks manifests.
+        is_too_long = len(evaluation.reports) > many_images.MANY and (arguments.filename or sys.stdout.isatty())
+        is_grouped = is_too_long and not arguments.show_all
+        text = evaluation.overview(style()) if is_grouped else evaluation.text(style(), brief=True)
         print_result(document, text + _enforce_summary(evaluation), arguments)
     evaluation.print_notes()
     return document.exit_code

@@ -117,8 +117,11 @@ class EvaluatedRequest(Struct, frozen=True):
         return "\n\n".join(parts)
 
     def overview(self, style: TerminalStyle) -> str:
-        """Return the cluster of the policies, a table of the images, the distinct problems, and a summary."""
-        table_and_problems = many_images.overview(self._reports_with_workload_names(), style)
+        """Return the cluster of the policies, a table of the images with problems, each problem once, and a summary."""
+        titled = [
+            (workload_title(workload) if workload else "", report) for workload, reports in self.groups for report in reports
+        ]
+        table_and_problems = many_images.overview(titled, style)
         return "\n\n".join([*self._heading(), *table_and_problems, *self._left_out_paragraph(), summary(self.reports)])
 
     def _heading(self) -> list[str]:

@@ -155,15 +155,20 @@ def _policy_branch(result: PolicyResult, repository_prefix: str, *, brief: bool)
         fields.append(Field("note", _ENFORCE_WOULD_DENY))
     if result.effect is not Effect.IGNORE:
         title += f": {'undecided, ' if undecided else ''}{_EFFECT_WORDS[result.effect]}"
-        if result.help.message:
-            fields.append(Field("help", result.help.message))
-        if result.help.url:
-            fields.append(Field("see", result.help.url, no_wrap=True))
+        fields += help_fields(result)
     children = []
     for requirement in result.requirements:
         children.append(_requirement_branch(requirement, repository_prefix, brief=brief))
         children += _uncovered_platform_branches(requirement)
     return Branch(title, _effect_mark(result.effect, undecided=undecided), tuple(fields), tuple(children))
+
+
+def help_fields(result: PolicyResult) -> Iterator[Field]:
+    """Yield the text and the address that the author of a policy has written for its refusals."""
+    if result.help.message:
+        yield Field("help", result.help.message)
+    if result.help.url:
+        yield Field("see", result.help.url, no_wrap=True)
 
 
 def _effect_mark(effect: Effect, *, undecided: bool = False) -> Mark:

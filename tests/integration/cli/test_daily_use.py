@@ -16,8 +16,11 @@ from controller.base.errors import Invalid
 from controller.cli import main
 from controller.cli.inputs import image_lists
 from controller.cli.output import waiting
+from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.scenario_steps import pod
+from controller.tools.demo.signer import Signer
+from tests.support.builders.evidence import bill
 from tests.support.drivers import gates
 from tests.support.drivers.cluster import running_pod
 from tests.support.drivers.commandline import run, sigward
@@ -50,27 +53,63 @@ def junit_results(path: Path) -> list[str]:
     return [case[0].tag if len(case) else "passed" for case in cases]
 
 
-async def test_many_images_are_a_table_on_a_terminal(
-    world: QuickstartCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_many_images_are_a_table_on_a_terminal(world: QuickstartCluster, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(6):
         ImageBuilder(world.registry).image(f"shop/app-{number}", "1")
-    names = [*(f"shop/app-{number}:1" for number in range(6)), *["shop/web:1"] * 4, "shop/gone:1", "shop/lost:2"]
-    pods = [{**pod(world.name(name)), "metadata": {"name": f"pod-{number}"}} for number, name in enumerate(names)]
-    manifests = save(tmp_path / "pods.yaml", yaml.safe_dump_all(pods))
-    assert (await world.ask("verify", "-f", manifests)).out.count("cosign sign") == 6  # programs read this form
-
+    names = [*(f"shop/app-{number}:1" for number in range(6)), "shop/web:1", *(f"shop/gone:{tag}" for tag in range(4))]
     terminal = Terminal()
     monkeypatch.setenv("NO_COLOR", "1")
     monkeypatch.setattr(sys, "stdout", terminal)
-    assert await asyncio.to_thread(main, ["verify", "-f", str(manifests), "--kubeconfig", str(world.kubeconfig)]) == 1
+    assert await asyncio.to_thread(main, ["verify", *map(world.name, names), "--kubeconfig", str(world.kubeconfig)]) == 1
     shown = terminal.getvalue()
     rows = [" ".join(line.split()) for line in shown.splitlines()]
-    assert f"refused 1 {world.name('shop/app-5:1')} Pod shop/pod-5" in rows, shown
-    assert f"allowed - {world.name('shop/web:1')} Pod shop/pod-6 and 3 more" in rows
+    assert f"refused 1 {world.name('shop/app-5:1')} -" in rows, shown
+    assert "Allowed without a warning: 1 distinct image\n" in shown
     assert "Problem 1, in 6 images: policy quickstart, signed: NoEvidence" in shown
-    assert "Problem 2, in 2 images" in shown, shown
-    assert (shown.count("cosign sign"), rows[-1]) == (1, "12 images: 4 allowed, 8 refused")
+    assert "Problem 2, in 4 images" in shown, shown
+    assert (shown.count("cosign sign"), rows[-1]) == (1, "11 images: 1 allowed, 10 refused")
+
+
+def pods_of(path: Path, images: list[str]) -> Path:
+    pods = [{**pod(image), "metadata": {"name": f"pod-{number}"}} for number, image in enumerate(images)]
+    return save(path, yaml.safe_dump_all(pods))
+
+
+async def test_many_workloads_fit_a_screen_also_in_a_log(world: QuickstartCluster, tmp_path: Path) -> None:
+    unsigned = [str(ImageBuilder(world.registry).image(f"shop/app-{number}", "1").reference) for number in range(20)]
+    manifests = pods_of(tmp_path / "pods.yaml", unsigned * 10 + [world.name("shop/web:1")] * 90)
+    ran = await world.ask("verify", "-f", manifests)
+    rows = [" ".join(line.split()) for line in ran.out.splitlines()]
+    assert (ran.code, ran.out.count("cosign sign"), rows[-1]) == (1, 1, "290 images: 90 allowed, 200 refused")
+    assert len(rows) < 35, ran.out
+    assert f"refused 1 {unsigned[0]} Pod shop/pod-0 ({manifests}:1) and 9 more" in rows, ran.out
+    assert [row for row in rows if row.startswith("refused 1 and 10 more images Pod shop/pod-10 ") and "99 more" in row]
+    assert "Problem 1, in 20 images: policy quickstart, signed: NoEvidence" in ran.out
+    assert "Allowed without a warning: 1 distinct image, used by 90 workloads" in ran.out
+
+    everything = await world.ask("verify", "-f", manifests, "--show-all")
+    assert (everything.code, everything.out.count("cosign sign"), everything.out.count(" Pod shop/pod-")) == (1, 200, 290)
+    assert len((await world.ask("verify", "-f", manifests, "-o", "json")).document["images"]) == 290
+
+
+async def test_a_cause_with_several_texts_has_its_advice_once(world: QuickstartCluster, tmp_path: Path) -> None:
+    images = [ImageBuilder(world.registry).image(f"shop/app-{number}", "1") for number in range(11)]
+    for number, image in enumerate(images):
+        sbom = bill(CYCLONEDX, purl=f"pkg:npm/evil@1.0.{number}")
+        Signer(world.registry).attest(image, RELEASE, predicate_type=CYCLONEDX, predicate=sbom)
+    policy = gates.policy(
+        match={"images": [f"{world.registry.host}/**"]},
+        authorities=[gates.authority("release", RELEASE)],
+        require=[{"name": "bill", "sbom": {"packages": {"deny": ["pkg:npm/evil"]}}}],
+        message="Ask the platform team",
+    )
+    manifests = pods_of(tmp_path / "pods.yaml", [str(image.reference) for image in images])
+    flags = ("--policy", save(tmp_path / "p.yaml", yaml.safe_dump(policy)), "--insecure-registry", world.registry.host)
+    shown = (await sigward("verify", "-f", manifests, *flags)).out
+    assert "Problem 1, in 11 images: policy corp, bill: PackageDenied" in shown, shown
+    assert [number for number in range(11) if f"evil@1.0.{number}" in shown] == [0, 1, 2]
+    assert "8 further texts" in shown
+    assert (shown.count("Problem"), shown.count("Ask the platform team"), "Allowed" in shown) == (1, 1, False)
 
 
 @pytest.mark.parametrize(
