@@ -96,12 +96,11 @@ _EPILOG: Final = """\
 examples:
   sigward demo                                                  show Sigward at work; needs no cluster
   sigward verify registry.example.com/shop/web:1.4 --key cosign.pub
-  sigward verify -f manifests/ --policy policies/company-key    check rendered manifests in CI
-  sigward explain registry.example.com/shop/web:1.4 --policy policies/company-key
+  sigward verify -f manifests/ --policy my-policies/            check rendered manifests in CI
+  sigward explain registry.example.com/shop/web:1.4 --policy my-policies/
   sigward record registry.example.com/shop/web:1.4 -o tests/records/signed
-  sigward test policies/                                        test the policies in this folder; needs no network
-  sigward serve --policies policies/company-key --tls-cert tls.crt --tls-key tls.key
-Paths in policies/ and docs/, here and in messages, name the examples and the manual in Sigward's source.
+  sigward test my-policies/                                     test the policies in this folder; needs no network
+  sigward serve --policies my-policies/ --tls-cert tls.crt --tls-key tls.key
 
 exit status: 0 passed, 1 denied or a problem was found, 2 wrong usage or input, 3 unknown (try again)
 `sigward help COMMAND` lists the arguments of a command, and `sigward version` prints the version.

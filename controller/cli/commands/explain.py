@@ -11,12 +11,12 @@ from controller.cli.output.tree import write
 _EXAMPLES: Final = """\
   sigward explain registry.example.com/shop/web:1.4                with the policies of the cluster in your kubeconfig
   sigward explain registry.example.com/shop/web:1.4 --namespace shop
-  sigward explain registry.example.com/shop/web:1.4 --policy policies/company-key
-  sigward explain registry.example.com/shop/web:1.4 --policy policies/company-key --namespace shop --config sigward.yaml
-  sigward explain --running --namespace shop --policy policies/company-key
-  sigward explain -f deploy.yaml --policy policies/company-key
+  sigward explain registry.example.com/shop/web:1.4 --policy my-policies/
+  sigward explain registry.example.com/shop/web:1.4 --policy my-policies/ --namespace shop --config sigward.yaml
+  sigward explain --running --namespace shop --policy my-policies/
+  sigward explain -f deploy.yaml --policy my-policies/
   sigward explain registry.example.com/shop/web:1.4 --key cosign.pub --output json
-  sigward explain -f manifests/ --policy policies/company-key --output html > explanation.html
+  sigward explain -f manifests/ --policy my-policies/ --output html > explanation.html
 
 exit status: as `sigward verify`
 """

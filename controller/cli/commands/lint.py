@@ -21,8 +21,8 @@ from controller.policy.lint import EXPIRES_SOON, INVALID, RULES, LintFinding, Li
 from controller.report import output_models
 
 _EXAMPLES: Final = """\
-  sigward lint policies/company-key
-  sigward lint policies/company-key --strict --ignore missing-warns
+  sigward lint my-policies/
+  sigward lint my-policies/ --strict --ignore missing-warns
   sigward lint policy.yaml exception.yaml --config sigward.yaml --within 90d -o json
 
 exit status: 0 no error was found, 1 an error was found (with --strict, also a warning), 2 wrong usage or input, or a policy

@@ -48,8 +48,8 @@ _OUTPUT_FORMATS: Final = frozenset({"json", "text", "html"})
 """Values of `-o` in other commands. A folder with such a name is a mistake."""
 _EXAMPLES: Final = """\
   sigward record registry.example.com/shop/web:1.4 -o tests/records/signed
-  sigward record registry.example.com/shop/web:1.4 --policy policies/company-key -o tests/records/signed
-  sigward record -f images.txt --policy policies/company-key -o tests/records/shop --test tests/shop.test.yaml
+  sigward record registry.example.com/shop/web:1.4 --policy my-policies/ -o tests/records/signed
+  sigward record -f images.txt --policy my-policies/ -o tests/records/shop --test tests/shop.test.yaml
 
 The folder is an OCI image layout with the manifests, referrers, signatures and attestations of the images, but without
 their layers. Its file record.json holds the lookups, also those that found nothing, the time and the trusted roots.

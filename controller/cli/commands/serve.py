@@ -23,8 +23,8 @@ from controller.webhook.tls import CertificateFiles
 _EXAMPLES: Final = """\
   sigward serve --config sigward.yaml --tls-secret sigward-tls
   sigward serve --kubeconfig ~/.kube/config --namespace sigward-system --tls-secret sigward-tls
-  sigward serve --policies policies/company-key --tls-cert tls.crt --tls-key tls.key
-  sigward serve --policies policies/company-key --config sigward.yaml --tls-cert tls.crt --tls-key tls.key --host 127.0.0.1
+  sigward serve --policies my-policies/ --tls-cert tls.crt --tls-key tls.key
+  sigward serve --policies my-policies/ --config sigward.yaml --tls-cert tls.crt --tls-key tls.key --host 127.0.0.1
   curl --cacert tls.crt --data @review.json https://localhost:8443/validate
 
 admission port (HTTPS): POST /validate checks the images of an AdmissionReview, POST /mutate replaces tags with digests

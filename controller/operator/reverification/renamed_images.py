@@ -118,7 +118,7 @@ def notices(renamed: Sequence[RenamedImage]) -> list[str]:
         sentences.append(
             f"no policy checks the Pods of {example.workload}{further}: they name {example.copy}, but a policy matches "
             f"{example.original} in the template. If a webhook rewrites images to a mirror, set "
-            f"`remap: {{{copy}: {origin}}}` and `matchOriginalNames: true` (docs/guides/operations/mirrors.md)"
+            f"`remap: {{{copy}: {origin}}}` and `matchOriginalNames: true` ('Mirrors and copies' in the manual)"
         )
     return sentences
 

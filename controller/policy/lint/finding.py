@@ -167,7 +167,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "level-unreachable": LintRule(
             _ERROR,
             "none of the accepted builders has this level, so no image passes",
-            "add a builder of this level (docs/reference/policy.md lists them; all others have level 1), or lower the level",
+            "add a builder of this level ('Policy reference' in the manual; all others have level 1), or lower the level",
         ),
         "stored-never-counts": LintRule(
             _ERROR,

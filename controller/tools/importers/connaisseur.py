@@ -33,7 +33,7 @@ from controller.tools.importers.translation import (
 _NAMING: Final = scopes.Naming(long_hub=True, keeps_tag=True)
 """In the names that Connaisseur matches, Docker Hub is `index.docker.io` (`long_hub`), and a tag stays beside a digest."""
 _NAMESPACE_LABEL: Final = "securesystemsengineering.connaisseur/webhook"
-_CHART_ADVICE: Final = "set the equivalent in Sigward's chart (docs/reference/settings.md)"
+_CHART_ADVICE: Final = "set the equivalent in Sigward's chart ('Settings' in the manual)"
 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:

@@ -178,7 +178,7 @@ def _armored(keyring: bytes) -> str:
 
 def private_pki_error(node: Node) -> UntranslatableError:
     """Return the error for certificates of a company's own CA."""
-    advice = "write an x509 authority with the signer's subject (docs/guides/policies/certificates.md)"
+    advice = "write an x509 authority with the signer's subject ('Certificates' in the manual)"
     return UntranslatableError(node, "Sigward selects no certificates by email or host name", advice)
 
 

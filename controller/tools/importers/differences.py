@@ -97,7 +97,7 @@ _DIFFERENCES: Final = (
         affects=_trusts_cosign,
         level=NoteLevel.NOTE,
         problem="the trusted signers count in the formats of both cosign 2 and cosign 3",
-        advice="they may use either (docs/reference/formats.md)",
+        advice="they may use either ('Formats' in the manual)",
     ),
     _ToolDifference(
         affects=_trusts_subjects,

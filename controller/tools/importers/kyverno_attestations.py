@@ -23,7 +23,7 @@ def referrer(run: Translation, node: Node) -> Json:
         advice = f"attach it as one of {', '.join(media_types.DOCUMENTS)}, or with `cosign attest`"
         raise UntranslatableError(node, "Sigward reads no referrers of this type", advice)
     problem = f"every signed manifest with a document of the type {predicate_type} counts, whatever its artifact type"
-    run.laxer(node, problem, "check what else the signers sign (docs/guides/policies/stored-documents.md)")
+    run.laxer(node, problem, "check what else the signers sign ('SBOMs and provenance by BuildKit and oras' in the manual)")
     return {"predicateType": predicate_type, "storedAs": ["SignedManifest"]}
 
 

@@ -46,7 +46,7 @@ from controller.tools.importers.translation import (
 _NAMING: Final = scopes.Naming(keeps_tag=True, as_written=True, long_hub=True, short_library=True)
 """How Kyverno spells the name of an image when it compares the name with a glob."""
 _CATEGORIES: Final = ("containers", "initContainers", "ephemeralContainers")
-_ADVICE: Final = "write it as an item of require (docs/reference/policy.md), or keep it in Kyverno"
+_ADVICE: Final = "write it as an item of require ('Policy reference' in the manual), or keep it in Kyverno"
 
 
 def translate(run: Translation, documents: Sequence[Node]) -> None:

@@ -28,7 +28,7 @@ _SIGNATURE_TYPES: Final = {
 }
 """The artifact type of each verifier of signatures."""
 _STORED_DOCUMENTS_ADVICE: Final = (
-    "sign such documents, and require them with storedAs (docs/guides/policies/stored-documents.md)"
+    "sign such documents, and require them with storedAs ('SBOMs and provenance by BuildKit and oras' in the manual)"
 )
 _CHART_KEY: Final = "/usr/local/ratify-certs/cosign/cosign.pub"
 """Ratify's Helm chart sets this path as the cosign key, even if the user supplied no key and the file does not exist."""

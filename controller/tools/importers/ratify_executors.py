@@ -186,7 +186,7 @@ def _named_verifiers(rule: Node, verifiers: Mapping[str, Node]) -> list[str]:
     if name and name.text() not in verifiers:
         raise name.invalid("the name of a verifier", repr(name.text()[:80]))
     if name and rule["rules"].value:
-        advice = "require such documents with storedAs (docs/guides/policies/stored-documents.md)"
+        advice = "require such documents with storedAs ('SBOMs and provenance by BuildKit and oras' in the manual)"
         raise UntranslatableError(rule, "rules for the referrers of a signature are not translated", advice)
     if name:
         return [name.text()]

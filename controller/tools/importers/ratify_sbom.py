@@ -32,7 +32,7 @@ def require(run: Translation, drafts: Sequence[Draft], verifier: Node, parameter
     if licenses := parameters["disallowedLicenses"].texts():
         rule["licenses"] = {"deny": [f"*{name}*" for name in licenses]}  # Ratify searches the licence for each name
         problem = "`A OR B` passes if one of the two licences is not denied"
-        run.laxer(parameters["disallowedLicenses"], problem, "see docs/reference/sbom.md")
+        run.laxer(parameters["disallowedLicenses"], problem, "see 'SBOMs' in the manual")
     run.laxer(verifier, "an SBOM without a trusted signature is ignored beside a signed one", "sign every SBOM")
     if not is_required:
         run.stricter(verifier, "an image without an SBOM is refused", "to admit it, set onMissing: Warn")

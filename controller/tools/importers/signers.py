@@ -24,7 +24,7 @@ from controller.tools.importers.translation import Json, Translation, Untranslat
 from controller.verify.authorities.identity import IdentityPattern
 
 EXPORT_KEY_ADVICE: Final = "put the public key there as PEM (`cosign public-key` prints it)"
-_CLOUD_SIGNING: Final = "docs/guides/policies/cloud-signing.md"
+_CLOUD_SIGNING: Final = "'Keys in a KMS' in the manual"
 HASH_ADVICE: Final = "Sigward finds the hash function of a signature itself"
 
 

@@ -35,7 +35,7 @@ CHECKS: Final[Mapping[str, str]] = {
     "all-signatures": "Sigward ignores an untrusted signature beside a trusted one",
 }
 """Checks of other tools that Sigward does not make, by their name for `--without`."""
-REGISTRY_ACCESS_ADVICE: Final = "configure access to the registry in Sigward's settings (docs/reference/registries.md)"
+REGISTRY_ACCESS_ADVICE: Final = "configure access to the registry in Sigward's settings ('Registries' in the manual)"
 LEFT_OUT: Final = "is left out"
 NO_IMAGE: Final[Json] = {"digests": ["sha256:" + "0" * 64]}
 """A requirement that no image passes: it allows only the digest of all zeros, which no image has."""

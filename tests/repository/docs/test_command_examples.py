@@ -56,9 +56,7 @@ def test_examples_in_the_help(command: str) -> None:
 
 def test_the_policy_folders_in_examples_exist() -> None:
     pages = [page.read_text(encoding="utf-8") for page in PAGES]
-    named = {
-        name for text in (*pages, *(run(command, "--help").out for command in COMMANDS)) for name in _FOLDER.findall(text)
-    }
+    named = {name for text in pages for name in _FOLDER.findall(text)}
     assert "policies/company-key" in named
     assert [name for name in named if not read_directory(ROOT / name, LIMITS).documents] == []
 

@@ -1,5 +1,6 @@
 """The manual has an index of all pages, working links, and the texts and values of this version."""
 
+import ast
 import json
 import os
 import re
@@ -86,7 +87,7 @@ def test_every_link_has_a_target() -> None:
 
 
 def test_every_path_of_the_manual_in_any_file_exists() -> None:
-    """Messages, docstrings, the chart, its alerts, the Makefile and the workflows name pages by their path."""
+    """Docstrings, the chart, its alerts, the Makefile and the workflows name pages by their path."""
     named = {str(file.relative_to(ROOT)): manual_paths(text(file)) for file in repository_files()}
     assert named["Makefile"]
     assert named["charts/sigward/files/alerts.yaml"]
@@ -97,6 +98,24 @@ def test_every_path_of_the_manual_in_any_file_exists() -> None:
         if not is_in_manual(path, anchor)
     ]
     assert broken == []
+
+
+def messages(module: Path) -> list[str]:
+    """Return the string literals of a module, without docstrings."""
+    nodes = list(ast.walk(ast.parse(text(module))))
+    docstrings = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    literals = [node for node in nodes if isinstance(node, ast.Constant) and node not in docstrings]
+    return [node.value for node in literals if isinstance(node.value, str)]
+
+
+def test_messages_name_pages_by_their_titles() -> None:
+    """An installed wheel has no folder `docs`."""
+    written = [message for module in ROOT.glob("controller/**/*.py") for message in messages(module)]
+    assert [path for message in written for path, _ in manual_paths(message) if path.endswith(".md")] == []
+    named = {title for message in written for title in re.findall(r"'([^']+)' in the manual", message)}
+    titles = {text(page).partition("\n")[0].removeprefix("# ") for page in DOCS.rglob("*.md")}
+    assert named
+    assert named - titles - {re.split("[:,]", title)[0] for title in titles} == set()
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 import shlex
 import subprocess
 import sys
@@ -68,6 +69,7 @@ def test_the_help_names_no_page_that_an_installation_lacks(command: str) -> None
     assert shown.startswith(f"usage: sigward {command} ")
     assert ".md" not in shown
     assert "docs/guides" not in shown
+    assert not re.search(r"(?<![\w-])policies/", shown)
     assert ("--kubeconfig" in shown) == ("--context" in shown)
 
 
@@ -77,7 +79,7 @@ def test_the_help_fits_the_terminal_and_its_examples_stay_commands(monkeypatch: 
         main(["--help"])
     assert max(map(len, terminal.getvalue().splitlines())) <= 70
     commands = [" ".join(line.split()) for line in terminal.getvalue().replace("\\\n", "").splitlines()]
-    assert "sigward explain registry.example.com/shop/web:1.4 --policy policies/company-key" in commands
+    assert "sigward explain registry.example.com/shop/web:1.4 --policy my-policies/" in commands
 
 
 def test_a_result_fits_the_terminal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

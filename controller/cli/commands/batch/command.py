@@ -31,7 +31,7 @@ from controller.report import output_models
 _EXAMPLES: Final = """\
   sigward batch artifacts.json
   sigward batch artifacts.json --parallel 16 --output json
-  sigward batch --running --policy policies/company-key    as `verify --running`; flags for signers and html need --running
+  sigward batch --running --policy my-policies/            as `verify --running`; flags for signers and html need --running
 
 artifacts.json (paths are relative to its folder):
   {"artifacts": [

@@ -50,7 +50,7 @@ _EXAMPLES: Final = """\
   sigward find --package lodash --unverified registry.example.com/shop/web:1.4
   sigward find --license 'AGPL-*' --print-policy > deny-agpl.yaml
   sigward find --vulnerability CVE-2024-3094 -n shop -o csv
-  sigward find --source https://github.com/acme/shop -f manifests/ --policy policies/company-key
+  sigward find --source https://github.com/acme/shop -f manifests/ --policy my-policies/
 
 exit status: 0 nothing was found, and every image was searched
              1 something was found

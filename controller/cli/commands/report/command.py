@@ -23,8 +23,8 @@ from controller.report.cluster_report_models import ClusterReport
 _EXAMPLES: Final = """\
   sigward report > report.html                                     the workloads and policies of your cluster
   sigward report -n shop --output markdown
-  sigward report --policy policies/company-key > report.html       the running workloads under other policies
-  sigward report -f manifests/ --policy policies/company-key --output csv
+  sigward report --policy my-policies/ > report.html               the running workloads under other policies
+  sigward report -f manifests/ --policy my-policies/ --output csv
 
 exit status: 0 the report is complete, whatever it shows
              2 wrong usage or input

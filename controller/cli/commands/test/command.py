@@ -28,10 +28,10 @@ from controller.cli.output.tree import Branch, Field, Mark, draw
 from controller.report import output_models
 
 _EXAMPLES: Final = """\
-  sigward test policies/
-  sigward test policies/ --require-coverage --junit report.xml
-  sigward test policies/company-key/tests/sigward-test.yaml --filter unsigned --explain
-  sigward record registry.example.com/shop/web:1.4 --policy policies/company-key -o policies/company-key/tests/records/web
+  sigward test my-policies/
+  sigward test my-policies/ --require-coverage --junit report.xml
+  sigward test my-policies/tests/sigward-test.yaml --filter unsigned --explain
+  sigward record registry.example.com/shop/web:1.4 --policy my-policies/ -o my-policies/tests/records/web
 
 Test files are named sigward-test.yaml or *.test.yaml. The tests run the same checks as the
 webhook, with recorded images and at the recorded time, and need no network.

@@ -26,7 +26,7 @@ from controller.report import output_models
 _EXAMPLES: Final = """\
   sigward tree registry.example.com/shop/web:1.4
   sigward tree registry.example.com/shop/web:1.4 --key cosign.pub
-  sigward tree registry.example.com/shop/web:1.4 --policy policies/company-key --output json
+  sigward tree registry.example.com/shop/web:1.4 --policy my-policies/ --output json
 
 Without --key, --certificate-identity and --policy, the policies of the cluster name the trusted signers. Without a cluster,
 nothing is verified: everyone who may push to the repository can attach anything.
