@@ -134,7 +134,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: sigward-check-5aa5767d
+  name: sigward-check-d6527d3c
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward

@@ -159,7 +159,7 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: gate-check-1708e322
+  name: gate-check-462a39ce
   namespace: sigward-system
   labels:
     app.kubernetes.io/name: sigward
