@@ -36,7 +36,7 @@ _EXAMPLES: Final = """\
 artifacts.json (paths are relative to its folder):
   {"artifacts": [
     {"type": "container", "image": "registry.example.com/shop/web:1.4", "public_key": "cosign.pub"},
-    {"type": "container", "image": "registry.example.com/shop/db:2", "policy": "policies/"},
+    {"type": "container", "image": "registry.example.com/shop/db:2", "policy": "my-policies/"},
     {"type": "container", "image": "registry.example.com/shop/api:3", "identity": "https://github.com/acme/…",
      "issuer": "https://token.actions.githubusercontent.com"},
     {"type": "file", "path": "dist/tool.tgz", "signature": "dist/tool.tgz.sig", "public_key": "cosign.pub"}
