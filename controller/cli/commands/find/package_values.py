@@ -68,7 +68,10 @@ class PackageValue(Struct, frozen=True, dict=True):
             return self.url_entries
         names = [self.name] if self.name.startswith("@") else [self.name, f"*/{self.name}"]  # `@` starts an npm scope
         urls = [f"pkg:{kind}/{name}" for kind in _KINDS for name in names]
-        return tuple(_with_versions(url, self.versions) for url in urls if package_urls.parse_purl(url))
+        entries = [_with_versions(url, self.versions) for url in urls if package_urls.parse_purl(url)]
+        if not self.versions:  # an entry for Go covers further major versions, such as `NAME/v5`, only with `@*`
+            entries += [_with_versions(entry.text, "*") for entry in entries if entry.kind == "golang"]
+        return tuple(entries)
 
     def entries_among(self, words: AbstractSet[str]) -> list[DeniedPackage]:
         """Return the entries for a document with these words. Patterns are slow, so only its types get one."""

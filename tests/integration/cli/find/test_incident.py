@@ -39,9 +39,12 @@ NOW = datetime.now(UTC).isoformat()
         ("xz-utils@5.6.0-0.2", ["debian"]),
         ("@acme/tool@2.0.0", []),
         ("widget@5.1.0", ["go"]),
+        ("widget", ["go"]),
+        ("github.com/acme/widget", ["go"]),
+        ("widget/v4", []),
     ],
 )
-async def test_a_name_with_versions_needs_no_ecosystem(scene: SearchScene, value: str, found: list[str]) -> None:
+async def test_a_name_needs_no_ecosystem(scene: SearchScene, value: str, found: list[str]) -> None:
     scene.image("java", LOG4J)
     scene.image("node", DemoComponent("@acme/tool", "1.2.3"))
     scene.image("debian", DemoComponent("debian/xz-utils", "5.6.0-0.2", "deb"))
