@@ -135,7 +135,11 @@ class ReportedSigner(_ReportShape, frozen=True):
 
 
 class ReportedPolicy(_ReportShape, frozen=True):
-    """A policy, with the numbers of workloads that it matches and of those that pass it. `invalid` is a reason, or empty."""
+    """A policy, with the numbers of workloads that it matches and of those that pass it. `invalid` is a reason, or empty.
+
+    `other_modes` is a text such as "Warn in dev", or empty. `enforceable_namespaces` are the namespaces in which the policy
+    does not enforce, matches workloads, and would refuse none of them.
+    """
 
     kind: str
     namespace: str
@@ -148,6 +152,8 @@ class ReportedPolicy(_ReportShape, frozen=True):
     # The workloads that do not pass: those that fail, and those without a result.
     failing: int
     undecided: int
+    other_modes: str
+    enforceable_namespaces: list[str]
 
     @property
     def full_name(self) -> str:

@@ -2,6 +2,8 @@
 
     IMAGE (container, pointer): policy, requirement: reason. Next: step | … | +3 more: …. Help: text; details: COMMAND
 
+Before the help, a sentence mentions exceptions, if one could admit an image.
+
 The first two images have a paragraph each. Further images are listed with their JSON pointers. The message ends with a
 command that can be pasted. Only the parts before the help are ever shortened.
 
@@ -41,6 +43,7 @@ _POINTER_LENGTH: Final = 80
 _NAME_LENGTH: Final = 63
 _PLACE_LENGTH: Final = 130
 _ISSUER: Final = re.compile(r"(?<=\(issuer )[^,()]+(?=[,)])")  # finds URL in the signer "SUBJECT (issuer URL)"
+_EXCEPTION_HINT: Final = ". The platform team can grant an exception"
 _NEEDS_MANIFEST: Final = ". A policy reads the object: for the same result, give the command -f FILE instead of the image"
 
 
@@ -52,7 +55,7 @@ def message(denied: Sequence[Report], general: Help = NO_HELP) -> str:
     described, rest = denied[:_MAX_PARAGRAPHS], denied[_MAX_PARAGRAPHS:]
     helps = help_texts(denied, general)
     help_part = f". Help: {'; '.join(helps)}" if helps else ""
-    ending = help_part + _details(described)
+    ending = (_EXCEPTION_HINT if any(map(_can_be_excepted, denied)) else "") + help_part + _details(described)
     room = MAX_MESSAGE - len(ending)
     # Reserve room for the list of further images, and divide the remainder evenly between the paragraphs.
     list_room = _MIN_LIST_LENGTH if rest else 0
@@ -65,6 +68,13 @@ def message(denied: Sequence[Report], general: Help = NO_HELP) -> str:
         used = sum(len(part) + len(_SEPARATOR) for part in parts) + len(more)
         parts.append(more + _list_images(rest, room - used))
     return clip(_SEPARATOR.join(parts), room) + ending
+
+
+def _can_be_excepted(report: Report) -> bool:
+    """Whether an exception for its digest could admit an image. None admits a revoked, unmatched or unpinned image."""
+    denying = [policy for policy in report.policies if policy.effect is Effect.DENY]
+    is_final = any(policy.reason and policy.reason.code in {Code.REVOKED, Code.NOT_FOUND} for policy in denying)
+    return bool(denying) and report.digest is not None and report.reason is None and not is_final
 
 
 def help_texts(denied: Sequence[Report], general: Help = NO_HELP) -> list[str]:

@@ -15,6 +15,7 @@ WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undec
 class Resource(Shape, frozen=True):
     """The status of a policy, trusted root or exception.
 
+    - `other_modes`: a text such as "Warn in dev" for a policy with `namespaceModes`; otherwise empty.
     - `ready`, `reason`, `message`: the condition Ready.
     - `passing`, `failing`, `undecided`: numbers of running images; null if unknown. For an exception, `passing` is the
       number of images that the exception admits.
@@ -28,6 +29,7 @@ class Resource(Shape, frozen=True):
     namespace: str
     name: str
     mode: str
+    other_modes: str
     ready: Literal["True", "False", "Unknown"]
     reason: str
     message: str

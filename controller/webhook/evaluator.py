@@ -88,6 +88,7 @@ class Evaluator(Struct, frozen=True):
         reports = await self.gate.evaluate(subjects, snapshot, source, deadline)
         if self.pins and any(report.tag_kept_by for report in reports):
             reports = self._withdraw_keep_tag(subjects, reports, snapshot)
+        reports = tuple(map(verdict.deny_excepted_tag, reports))
         return tuple(map(verdict.deny_unpinned, reports)) if self.denies_unpinned else reports
 
     def _withdraw_keep_tag(
@@ -140,9 +141,9 @@ class Evaluator(Struct, frozen=True):
 
     def _may_need_pinning(self, images: Sequence[tuple[Subject, Candidates]]) -> bool:
         """Whether any candidate policy could make `/mutate` pin an image. This test needs no request to the cluster."""
-        for _, candidates in images:
+        for subject, candidates in images:
             for policy in candidates:
-                if policy.would_pin:
+                if policy.in_namespace(subject.workload.namespace).would_pin:
                     return True
                 # A policy in mode Audit usually pins nothing. But its match conditions may hold only for the name with a
                 # digest. With `unmatchedImages: Deny`, `/validate` would then deny the tag because no policy matches it.

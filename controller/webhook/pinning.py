@@ -51,7 +51,9 @@ class Pinning:
         # A policy matters here if all of this holds: its match spares an image from being denied as unmatched
         # (`counts_as_match`), pinning can change its match (it has conditions), and it does not pin by itself (mode Audit).
         audit_policies = [
-            policy for policy in candidates if policy.counts_as_match and policy.scope.conditions and not policy.would_pin
+            policy
+            for policy in candidates.possible_in(self._workload.namespace, self._snapshot)
+            if policy.counts_as_match and policy.scope.conditions and not policy.would_pin
         ]
         if not audit_policies:
             return False

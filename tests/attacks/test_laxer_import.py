@@ -76,7 +76,7 @@ def encoded(text: str) -> str:
         (kyverno(validating(failureAction="Enforce"), rule("")), "Enforce"),
         (kyverno(rule("", "Audit"), validationFailureAction="Enforce"), "Enforce Enforce"),
         (
-            kyverno(validating(failureActionOverrides=[{"action": "Enforce", "namespaces": ["a"]}]), rule("")),
+            kyverno(validating(failureActionOverrides=[{"action": "Enforce", "namespaces": ["a*"]}]), rule("")),
             "Audit Enforce",
         ),
         (kyverno(rule("Audit"), rule("Enforce", name="next")), "Audit Enforce"),
@@ -87,6 +87,26 @@ def encoded(text: str) -> str:
 def test_a_rule_that_kyverno_enforces_stays_enforced(world: Signers, document: Any, modes: str) -> None:
     ran = imported(world, document)
     assert (ran.code, [each["spec"]["mode"] for each in resources(ran)]) == (0, modes.split()), ran.err
+
+
+AUDITS_DEV = {"action": "Audit", "namespaces": ["dev"]}
+
+
+@pytest.mark.parametrize(
+    ("action", "overrides"),
+    [
+        ("Enforce", [AUDITS_DEV]),
+        ("", [{"action": "Enforce", "namespaces": ["d*"]}, AUDITS_DEV]),
+        ("", [{"action": "Enforce", "namespaces": ["dev"]}, AUDITS_DEV]),
+        ("", [{**AUDITS_DEV, "namespaceSelector": {"matchLabels": {"tier": "lab"}}}]),
+    ],
+)
+def test_an_override_that_kyverno_may_not_apply_lowers_no_mode(world: Signers, action: str, overrides: list[Any]) -> None:
+    ran = imported(
+        world, kyverno(rule(action), validationFailureAction="Enforce", validationFailureActionOverrides=overrides)
+    )
+    assert [(each["spec"]["mode"], each["spec"].get("namespaceModes")) for each in resources(ran)] == [("Enforce", None)]
+    assert "is left out" in ran.err
 
 
 @pytest.mark.parametrize(("signer", "code"), [("alice", None), ("bob", "WrongKey")])
@@ -202,7 +222,7 @@ def _originals(kind: str, name: str) -> Iterator[Any]:
     """Yield originals with this name, each of which becomes several policies."""
     unpinned = {"mutateDigest": False}
     if kind == "ClusterPolicy":
-        overrides = [{"action": "Enforce", "namespaces": ["a"]}]
+        overrides = [{"action": "Enforce", "namespaces": ["a*"]}]
         for policy_name, rule_name in ((name, "b"), ("a", name)):
             checks = rule("", "", name=rule_name)
             checks["verifyImages"][0] |= unpinned

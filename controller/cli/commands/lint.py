@@ -28,6 +28,7 @@ _EXAMPLES: Final = """\
 exit status: 0 no error was found, 1 an error was found (with --strict, also a warning), 2 wrong usage or input, or a policy
              is invalid
 """
+_EXPIRED: Final = "exception-expired"
 _LEVELS: Final[dict[LintSeverity, Level]] = {
     LintSeverity.ERROR: "error",
     LintSeverity.WARNING: "warning",
@@ -52,7 +53,7 @@ def configure(parser: argparse.ArgumentParser) -> None:
         help="policies, exceptions and trusted roots, also in the folders below DIR (- for standard input)",
     )
     options.add_config(parser, "; only its limits, remap and matchOriginalNames are used")
-    parser.add_argument("--strict", action="store_true", help="treat warnings as errors")
+    parser.add_argument("--strict", action="store_true", help="treat warnings as errors, except for expired exceptions")
     parser.add_argument("--ignore", action="append", default=[], metavar="NAME", help="ignore this rule; may be repeated")
     parser.add_argument(
         "--within",
@@ -78,14 +79,16 @@ def run(arguments: argparse.Namespace) -> int:
     findings = _lint_folders(arguments)
 
     failing_severities = {LintSeverity.ERROR, LintSeverity.WARNING} if arguments.strict else {LintSeverity.ERROR}
+    # An exception expires without any change of the files, and then admits nothing. That must not fail every pull request.
+    failing = [finding for finding in findings if finding.severity in failing_severities and finding.rule != _EXPIRED]
     code: output_models.ExitCode = exit_codes.PASS
     # An invalid policy is wrong input (status 2), as in the other commands, and not only a finding (status 1).
     if any(finding.rule == INVALID for finding in findings):
         code = exit_codes.USAGE
-    elif any(finding.severity in failing_severities for finding in findings):
+    elif failing:
         code = exit_codes.REFUSED
     if arguments.junit:
-        failures = [_junit_failure(finding) for finding in findings if finding.severity in failing_severities]
+        failures = [_junit_failure(finding) for finding in failing]
         # Without a failure, write one passing case: CI systems fail a job whose report has no test.
         junit.write(arguments.junit, "lint", failures or [junit.JunitCase(group="lint", name="policies")])
     if arguments.output in options.CI_FORMATS:

@@ -18,8 +18,10 @@ from controller.policy.api.files import Document
 from controller.report.enforcement import count_refused
 
 if TYPE_CHECKING:
+    from controller.cli.evaluation import printed_exceptions
     from controller.cli.output import yaml as yaml_output
 else:
+    printed_exceptions = on_demand.module("controller.cli.evaluation.printed_exceptions")
     yaml_output = on_demand.module("controller.cli.output.yaml")
 
 
@@ -32,6 +34,7 @@ _EXAMPLES: Final = """\
     --certificate-identity https://github.com/acme/shop/.github/workflows/release.yml@refs/heads/main \\
     --certificate-oidc-issuer https://token.actions.githubusercontent.com
   sigward verify registry.example.com/shop/web:1.4 --key cosign.pub --print-policy > my-policies/web.yaml
+  sigward verify registry.example.com/shop/legacy:1 -n shop --print-exception --reason unsigned --owner alice --duration 3d
   sigward verify --running --policy my-policies/                   what Enforce would refuse in your cluster
   helm template shop charts/shop | sigward verify -f - --policy my-policies/ --namespace shop
   sigward verify -f manifests/ --policy my-policies/ --output json
@@ -69,6 +72,14 @@ def configure(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--print-policy", action="store_true", help="print the flags as a ClusterTrustPolicy, and do not check the images"
     )
+    parser.add_argument(
+        "--print-exception", action="store_true", help="print the narrowest TrustExceptions that admit the refused images"
+    )
+    parser.add_argument("--reason", metavar="TEXT", help="with --print-exception: why the exception is needed")
+    parser.add_argument("--owner", metavar="NAME", help="with --print-exception: the responsible person or team")
+    parser.add_argument(
+        "--duration", type=options.seconds, metavar="DURATION", help="with --print-exception: how long it lasts, such as 3d"
+    )
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -77,12 +88,9 @@ def run(arguments: argparse.Namespace) -> int:
     Raises:
         SigwardError: The images could not be checked.
     """
-    if arguments.running and arguments.output in options.CI_FORMATS:
-        raise Invalid(Code.INVALID_USAGE, "running workloads have no files", field="--output", expected="text, json or html")
-    if arguments.chart and not arguments.filename:
-        raise Invalid(Code.INVALID_USAGE, "renders nothing", field="--chart", expected="the output of helm template in -f")
-    if getattr(arguments, "fail_on_skipped", None) and not arguments.filename:
-        raise Invalid(Code.INVALID_USAGE, "has nothing to skip", field="--fail-on-skipped", expected="manifests in -f")
+    _check_flags(arguments)
+    if getattr(arguments, "print_exception", False):
+        return printed_exceptions.run(arguments)
     if arguments.running:
         return running.run(arguments, brief=True)
     if arguments.print_policy:
@@ -107,6 +115,19 @@ def run(arguments: argparse.Namespace) -> int:
         print_result(document, text + _enforce_summary(evaluation), arguments)
     evaluation.print_notes()
     return document.exit_code
+
+
+def _check_flags(arguments: argparse.Namespace) -> None:
+    """Reject flags that have no effect with the others."""
+    if arguments.running and arguments.output in options.CI_FORMATS:
+        raise Invalid(Code.INVALID_USAGE, "running workloads have no files", field="--output", expected="text, json or html")
+    if arguments.chart and not arguments.filename:
+        raise Invalid(Code.INVALID_USAGE, "renders nothing", field="--chart", expected="the output of helm template in -f")
+    if getattr(arguments, "fail_on_skipped", None) and not arguments.filename:
+        raise Invalid(Code.INVALID_USAGE, "has nothing to skip", field="--fail-on-skipped", expected="manifests in -f")
+    for flag in ("reason", "owner", "duration"):
+        if getattr(arguments, flag, None) is not None and not arguments.print_exception:
+            raise Invalid(Code.INVALID_USAGE, "works only with --print-exception", field=f"--{flag}")
 
 
 def _enforce_summary(evaluation: evaluate.EvaluatedRequest) -> str:

@@ -239,6 +239,11 @@ def evaluate(arguments: argparse.Namespace) -> EvaluatedRequest:
     return evaluation
 
 
+def evaluate_again(request: EvaluationRequest, arguments: argparse.Namespace) -> EvaluatedRequest:
+    """Evaluate a changed copy of a request, without reading its files again."""
+    return asyncio.run(_evaluate_request(request, arguments))
+
+
 def _request_by_flags(arguments: argparse.Namespace) -> EvaluationRequest:
     settings = options.settings(arguments)
     images = read_images(arguments, settings, arguments.namespace)

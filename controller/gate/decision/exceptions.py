@@ -8,11 +8,22 @@ ordered: IGNORE < AUDIT < WARN < DENY.
 from collections.abc import Collection, Iterable
 
 from controller.base.errors import Code
+from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.gate.decision.report import PolicyResult, RequirementResult
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import CompiledAllowUnsigned
+
+
+def exceptions_for_digest(exceptions: Iterable[TrustException], digest: Digest | None) -> list[TrustException]:
+    """Return the exceptions that cover the digest of an image, which is None if it is unknown.
+
+    Only the requested digest is compared. The digest of a platform does not cover its index, which may list any other image.
+    Exceptions for every digest come first, so that a Pod needs a digest in its name only if no such exception covers it.
+    """
+    covering = [exception for exception in exceptions if exception.digests is None or digest in exception.digests]
+    return sorted(covering, key=lambda exception: exception.digests is not None)
 
 
 def apply_exceptions(
@@ -42,7 +53,7 @@ def apply_exceptions(
     whole_policy_exception = None
     minimum_effect = Effect.IGNORE
     if result.reason is not None:  # the policy failed as a whole, for example because it is invalid
-        whole_policy_exception = _find_exception(policy_exceptions, policy, _names_of_all_requirements(policy))
+        whole_policy_exception = _find_exception(policy_exceptions, policy, names_of_all_requirements(policy))
         if whole_policy_exception is None:  # the policy keeps its denial
             return replace(result, requirements=requirements)
         minimum_effect = Effect.WARN  # the excepted failure remains a warning, whatever the requirements say
@@ -75,7 +86,7 @@ def _apply_to_requirement(
     )
 
 
-def _names_of_all_requirements(policy: CompiledPolicy) -> frozenset[str] | None:
+def names_of_all_requirements(policy: CompiledPolicy) -> frozenset[str] | None:
     """Return the requirements that an exception must name to cover the policy; None if an invalid policy hides them."""
     if policy.invalid_reason:
         return None

@@ -33,7 +33,8 @@ class MatchedPolicies(Struct, frozen=True):
         failed: The policies that fail without evaluation, with the reason.
         is_covered: Whether a cluster policy certainly matches and requires something. If not, the setting `unmatchedImages`
             applies in addition. So a policy that only revokes, or that might not match, does not admit an unmatched image.
-        exceptions: The TrustExceptions for this image that are in force.
+        exceptions: The TrustExceptions for this repository and namespace that are in force. Their digests are compared
+            later, when the image's digest is known.
         uncertain: The policies that apply because it is unknown whether they match, with the reason. Each of them is also in
             `evaluated` or `failed`.
         labels: The labels of the Pod that object selectors have read. A denial suggests a command with these labels, which
@@ -86,12 +87,12 @@ class MatchedPolicies(Struct, frozen=True):
     def key(self) -> Hashable:
         """The part of the cache key of an image's report that identifies these policies.
 
-        An ID suffices, because it names one policy within a snapshot. `request_cache_key` stands for the values of the
-        request that the policy's expressions read. When an exception expires, it leaves `exceptions` and the key changes. So
-        a cached report that relied on the exception is not found again.
+        An ID names one policy within a snapshot, but its mode may differ by namespace. `request_cache_key` stands for the
+        values of the request that the policy's expressions read. When an exception expires, it leaves `exceptions` and the
+        key changes. So a cached report that relied on the exception is not found again.
         """
-        evaluated = tuple((policy.id, policy.request_cache_key) for policy in self.evaluated)
-        failed = tuple((policy.id, reason) for policy, reason in self.failed)
+        evaluated = tuple((policy.id, policy.mode, policy.request_cache_key) for policy in self.evaluated)
+        failed = tuple((policy.id, policy.mode, reason) for policy, reason in self.failed)
         uncertain = tuple((policy.id, reason) for policy, reason in self.uncertain)
         return evaluated, failed, uncertain, tuple(exception.name for exception in self.exceptions), self.labels
 
@@ -105,7 +106,8 @@ class _LabelIndex:
 
     def __init__(self, policies: Sequence[CompiledPolicy] = ()) -> None:
         self.policies = policies
-        self.has_audit = any(policy.mode is Mode.AUDIT for policy in policies)
+        self.has_audit = any(Mode.AUDIT in policy.modes for policy in policies)
+        self.has_namespace_modes = any(policy.namespace_modes for policy in policies)
         self.by_label: dict[tuple[str, str], list[int]] = {}
         self.without_label: list[int] = []
         for position, policy in enumerate(policies):
@@ -156,7 +158,7 @@ class Candidates(Struct, frozen=True, eq=False, gc=False):
 
     @property
     def has_audit(self) -> bool:
-        """Whether any of them is in mode Audit."""
+        """Whether any of them is in mode Audit, in any namespace."""
         return self.cluster.has_audit or any(policy.mode is Mode.AUDIT for policy in self.namespaced)
 
     def __iter__(self) -> Iterator[CompiledPolicy]:
@@ -166,6 +168,11 @@ class Candidates(Struct, frozen=True, eq=False, gc=False):
         return bool(self.cluster.policies or self.namespaced)
 
     def possible_in(self, name: str, snapshot: Snapshot) -> Iterable[CompiledPolicy]:
+        """Return the candidates that may apply in the namespace `name`, each in the mode that it has there."""
+        policies = self._indexed_for(name, snapshot)
+        return [policy.in_namespace(name) for policy in policies] if self.cluster.has_namespace_modes else policies
+
+    def _indexed_for(self, name: str, snapshot: Snapshot) -> Iterable[CompiledPolicy]:
         """Return the candidates without the policies that are indexed only under labels that the namespace `name` lacks.
 
         This only saves work: the caller must still test the selectors. If the labels are unknown, nothing is left out.

@@ -16,7 +16,7 @@ from controller.base.errors import Code, Reason, Refused, Undecided
 from controller.base.model.reference import Digest, Reference
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
-from controller.gate.decision.exceptions import apply_exceptions
+from controller.gate.decision.exceptions import apply_exceptions, exceptions_for_digest
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
 from controller.gate.decision.policy_results import evaluate_policy, evaluate_without_digest, fail_policy
@@ -101,9 +101,10 @@ class Decision:
         result = _add_policy_details(result, policy, self._policies)
         if not self._policies.exceptions:
             return result
+        exceptions = exceptions_for_digest(self._policies.exceptions, self._reference.digest or digest)
         # TrustExceptions turn denials into warnings, but not for an image that might be revoked.
         might_be_revoked = _might_be_revoked(policy, digest, findings, manifest_error)
-        return apply_exceptions(result, policy, self._policies.exceptions, might_be_revoked=might_be_revoked)
+        return apply_exceptions(result, policy, exceptions, might_be_revoked=might_be_revoked)
 
     def unresolved(self, error: Refused | Undecided | None) -> Report:
         """Return the report of an image whose name could not be resolved."""
@@ -232,6 +233,23 @@ def deny_unpinned(report: Report) -> Report:
     message = "not pinned: the tag may name another image when it is pulled"
     reason = Reason(Code.NOT_PINNED, message, expected="the digest, as /mutate writes it")
     return replace(report, verdict=Verdict.DENY, reason=reason, cached_until=_NEVER_CACHED)
+
+
+def deny_excepted_tag(report: Report) -> Report:
+    """Deny a Pod that names an image by tag alone, and is admitted by a TrustException for certain digests.
+
+    The node may pull another digest than the excepted one. No setting and no `unsafeKeepTag` turns this denial off. The gate
+    leaves it to the webhook, because the Pod in a manifest has not passed `/mutate` yet.
+    """
+    if report.verdict is Verdict.DENY or not report.unpinned:
+        return report
+    for result in report.policies:
+        for exception in result.exceptions:
+            if exception.digests is not None:
+                message = f"not pinned: exception {exception.name} is for a digest, and the tag may name another image"
+                reason = Reason(Code.NOT_PINNED, message, expected="the digest in the name of the image")
+                return replace(report, verdict=Verdict.DENY, reason=reason, cached_until=_NEVER_CACHED)
+    return report
 
 
 def _depends_on_digest(result: PolicyResult) -> bool:

@@ -145,12 +145,16 @@ class RunningDigests:
 
 
 def unconfirmed(report: Report, reason: Reason) -> Report:
-    """Return a report in which every policy that admits the image, except by an exception, is undecided."""
+    """Return a report in which every policy that admits the image is undecided.
+
+    A result by an exception stays, unless the exception is only for certain digests.
+    """
     policies = []
     for result in report.policies:
-        admits = result.enforced is not Effect.DENY and not result.exceptions and result.outcome is not Outcome.UNDECIDED
+        is_excepted = bool(result.exceptions) and all(exception.digests is None for exception in result.exceptions)
+        admits = result.enforced is not Effect.DENY and not is_excepted and result.outcome is not Outcome.UNDECIDED
         if admits:
-            policies.append(replace(result, outcome=Outcome.UNDECIDED, requirements=(), reason=reason))
+            policies.append(replace(result, outcome=Outcome.UNDECIDED, requirements=(), reason=reason, exception=None))
         else:
             policies.append(result)
     return replace(report, policies=tuple(policies))

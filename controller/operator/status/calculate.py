@@ -16,6 +16,7 @@ from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys, TrustedKey
 from controller.kube.events import Regarding
 from controller.operator.webhooks.watcher import Bypass
+from controller.policy.api.field_types import describe_modes
 from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
 from controller.policy.api.status import EXPIRING, READY, REGISTRY_UNAVAILABLE, WARNING
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot, TrustException
@@ -165,6 +166,8 @@ def _policy_status(document: Document, state: State) -> dict[str, Any]:
             for authority in policy.authorities
         ],
     }
+    if policy.namespace_modes:
+        status["otherModes"] = describe_modes(policy.namespace_modes)
     return status | counts
 
 
@@ -234,7 +237,10 @@ def _outage_condition(policy: CompiledPolicy, state: State) -> list[dict[str, An
     if not hosts:
         return []
     names = _join_names(hosts)
-    treatment = {Effect.DENY: "denied", Effect.WARN: "admitted with a warning"}.get(policy.on_unavailable, "admitted")
+    strictest = policy.strictest
+    treatment = {Effect.DENY: "denied", Effect.WARN: "admitted with a warning"}.get(strictest.on_unavailable, "admitted")
+    if policy.namespace_modes:
+        treatment += f" in the namespaces with mode {strictest.mode}"
     subject = f"registry {names} is" if len(hosts) == 1 else f"registries {names} are"
     message = (
         f"{subject} unavailable. Running Pods continue. Images with evidence that is younger than cache.maxStale can start "

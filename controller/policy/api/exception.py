@@ -7,7 +7,7 @@ from pydantic import ConfigDict, Field, StringConstraints
 
 from controller.base.parsing.field_errors import Problem
 from controller.policy.api.base import Part
-from controller.policy.api.field_types import PatternText, Text, Time
+from controller.policy.api.field_types import DigestText, PatternText, Text, Time
 from controller.policy.api.resources import Metadata
 
 EVERY: Final = "*"
@@ -25,12 +25,22 @@ RequestName = Annotated[str, StringConstraints(min_length=3, max_length=317, pat
 
 
 class ExceptionMatch(Part):
-    """The images and namespaces to which the exception applies. Both fields are required."""
+    """The images and namespaces to which the exception applies. All fields must match."""
 
     images: tuple[PatternText, ...] = Field(
         min_length=1,
         max_length=64,
         description="Patterns for `registry/repository`, as in a policy. Write `*/**` for all images.",
+    )
+    digests: tuple[DigestText, ...] | None = Field(
+        default=None,
+        min_length=1,
+        max_length=64,
+        description=(
+            "Limits the exception to these digests. A Pod must have such a digest in its image name after pinning. By "
+            "default the exception covers every image of the repositories, including later pushes."
+        ),
+        json_schema_extra={"nullable": True},  # the API server would otherwise drop a null, which widens the exception
     )
     namespaces: tuple[Label, ...] = Field(
         min_length=1, max_length=256, description="Names of namespaces. Write `*` for all."
@@ -38,7 +48,7 @@ class ExceptionMatch(Part):
 
 
 class TrustExceptionSpec(Part):
-    """The content of an exception. Every list is required, so that a missing list cannot mean everything."""
+    """The content of an exception. Lists of names are required, so that a missing list cannot mean everything."""
 
     match: ExceptionMatch = Field(description="Images and namespaces to which the exception applies.")
     policies: tuple[PolicyName, ...] = Field(
@@ -96,6 +106,8 @@ def check(resource: TrustExceptionResource) -> Iterator[Problem]:
     metadata, spec = resource.metadata, resource.spec
     if metadata.namespace is not None:
         yield Problem("metadata.namespace", "a TrustException has no namespace", found=metadata.namespace)
+    if spec.match.digests is None and "digests" in spec.match.model_fields_set:  # a template has rendered no entry
+        yield Problem("spec.match.digests", "is empty", expected="at least one digest")
     lists_by_field = {
         "spec.match.namespaces": spec.match.namespaces,
         "spec.policies": spec.policies,

@@ -7,6 +7,7 @@ the API server.
 """
 
 import re
+from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum
 from typing import Annotated, Final
@@ -32,6 +33,20 @@ class Mode(StrEnum):
     ENFORCE = "Enforce"
     WARN = "Warn"
     AUDIT = "Audit"
+
+
+MODES_BY_STRICTNESS: Final = (Mode.AUDIT, Mode.WARN, Mode.ENFORCE)
+_LISTED_NAMESPACES: Final = 3
+
+
+def describe_modes(namespace_modes: Mapping[str, str]) -> str:
+    """Return a text such as "Warn in dev, staging; Audit in 12 namespaces"; empty without namespaces."""
+    parts = []
+    for mode in reversed(MODES_BY_STRICTNESS):
+        names = sorted(name for name, its_mode in namespace_modes.items() if its_mode == mode)
+        if names:
+            parts.append(f"{mode} in {', '.join(names) if len(names) <= _LISTED_NAMESPACES else f'{len(names)} namespaces'}")
+    return "; ".join(parts)
 
 
 class OnUnavailable(StrEnum):

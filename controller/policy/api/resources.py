@@ -8,6 +8,7 @@ from controller.base.units import HelpText, HelpUrl
 from controller.policy.api.authorities import Authority
 from controller.policy.api.base import Part
 from controller.policy.api.field_types import (
+    MODES_BY_STRICTNESS,
     DigestText,
     ExpressionText,
     Fingerprint,
@@ -157,6 +158,15 @@ class KeepTag(Part):
     reason: Text = Field(description="Reason, which each warning contains.")
 
 
+class NamespaceMode(Part):
+    """The mode of a policy in certain namespaces."""
+
+    namespaces: tuple[Name, ...] = Field(
+        min_length=1, max_length=1024, description="Exact names of namespaces. A name may occur only once in the policy."
+    )
+    mode: Mode = Field(description="Mode in these namespaces, in place of the policy's `mode`.")
+
+
 class Spec(Part):
     """The content of a policy."""
 
@@ -165,6 +175,14 @@ class Spec(Part):
         description=(
             "Effect of a refusal: `Enforce` denies the image, `Warn` admits it with a warning, and `Audit` admits it and "
             "only writes to the audit log."
+        ),
+    )
+    namespace_modes: tuple[NamespaceMode, ...] = Field(
+        default=(),
+        max_length=64,
+        description=(
+            "Other modes for certain namespaces. The policy must be valid for the strictest of its modes. Only in a "
+            "ClusterTrustPolicy."
         ),
     )
     on_unavailable: OnUnavailable = Field(
@@ -227,6 +245,11 @@ class Spec(Part):
     help_url: HelpUrl | None = Field(
         default=None, description="Link (`https://` or `http://`) for the refusals and warnings of this policy."
     )
+
+    @property
+    def strictest_mode(self) -> Mode:
+        """The strictest mode that the policy has in any namespace."""
+        return max([self.mode, *(entry.mode for entry in self.namespace_modes)], key=MODES_BY_STRICTNESS.index)
 
 
 class Metadata(Part):

@@ -24,11 +24,10 @@ from controller.policy.api.authorities import (
     PemSource,
     ValuePattern,
 )
-from controller.policy.api.field_types import Mode, OnFinding, Operator, TransparencyLog
+from controller.policy.api.field_types import MODES_BY_STRICTNESS, OnFinding, Operator, TransparencyLog
 from controller.policy.api.requirements import Requirement, Signature
 from controller.policy.api.resources import LabelSelector, Match, MatchCondition, Spec, TrustPolicyResource
 
-_MODES_BY_STRICTNESS: Final = (Mode.AUDIT, Mode.WARN, Mode.ENFORCE)
 AUTHORITY_KINDS: Final = ("keys", "keyless", "x509", "openpgp")
 REQUIREMENT_KINDS: Final = (
     "signature",
@@ -53,6 +52,7 @@ def check(resource: TrustPolicyResource) -> list[Problem]:
         *_check_resource_kind(resource),
         *_check_unique_names("spec.authorities", spec.authorities),
         *_check_unique_names("spec.require", spec.require or ()),
+        *_check_namespace_modes(resource),
         *_check_match(spec.match),
         *_check_missing_requirements(spec),
     ]
@@ -63,6 +63,19 @@ def check(resource: TrustPolicyResource) -> list[Problem]:
     problems += _check_references(resource)
     problems += _check_known_signers(spec)
     return problems
+
+
+def _check_namespace_modes(resource: TrustPolicyResource) -> Iterator[Problem]:
+    spec = resource.spec
+    if spec.namespace_modes and resource.kind != "ClusterTrustPolicy":
+        yield Problem("spec.namespaceModes", "only a ClusterTrustPolicy can have modes by namespace", expected="spec.mode")
+    seen: set[str] = set()
+    for index, entry in enumerate(spec.namespace_modes):
+        for position, name in enumerate(entry.namespaces):
+            if name in seen:
+                field = f"spec.namespaceModes[{index}].namespaces[{position}]"
+                yield Problem(field, "occurs twice", expected="one mode for each namespace", found=name)
+            seen.add(name)
 
 
 def _check_resource_kind(resource: TrustPolicyResource) -> Iterator[Problem]:
@@ -192,8 +205,9 @@ def _check_requirement(spec: Spec, requirement: Requirement, index: int) -> Iter
     field = f"spec.require[{index}]"
     yield from one_of(requirement, field, REQUIREMENT_KINDS)
     mode = requirement.mode
-    if mode and _MODES_BY_STRICTNESS.index(mode) > _MODES_BY_STRICTNESS.index(spec.mode):
-        yield Problem(f"{field}.mode", "is stricter than spec.mode", expected=f"at most {spec.mode}", found=mode)
+    if mode and MODES_BY_STRICTNESS.index(mode) > MODES_BY_STRICTNESS.index(spec.strictest_mode):
+        message = "is stricter than every mode of the policy" if spec.namespace_modes else "is stricter than spec.mode"
+        yield Problem(f"{field}.mode", message, expected=f"at most {spec.strictest_mode}", found=mode)
     is_about_attestations = any(getattr(requirement, kind) for kind in ATTESTATION_KINDS)
     if not is_about_attestations:
         for name, effect in (("onMissing", requirement.on_missing), ("onFailure", requirement.on_failure)):

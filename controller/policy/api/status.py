@@ -109,6 +109,9 @@ class PolicyStatus(Status):
         default=None,
         description="Number of workloads that the policy refuses, or would refuse in mode Enforce. Absent with `failing`.",
     )
+    other_modes: Annotated[str, StringConstraints(max_length=1024)] | None = Field(
+        default=None, description="Summary of `spec.namespaceModes`, such as `Warn in dev, staging`."
+    )
 
 
 class ExceptionStatus(Status):

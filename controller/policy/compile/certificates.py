@@ -38,7 +38,7 @@ def compile_x509(
     """
     if x509.level is Level.AUDIT and context.mode is Mode.ENFORCE:
         # This level accepts untrusted signers, which must never admit an image.
-        expected = "Strict or Permissive, because spec.mode is Enforce"
+        expected = "Strict or Permissive, because the policy has the mode Enforce"
         context.problems.add(f"{field}.level", "accepts untrusted signers", expected=expected, found=x509.level.value)
         return None
     # Without identities and signing profiles, a verifier would trust every subject. The validation of the policy has

@@ -28,7 +28,7 @@ from controller.policy.api.files import Document
 from controller.policy.api.selectors import Selector
 from controller.policy.api.trust_root import Tuf
 from controller.policy.cel import CompiledExpression
-from controller.policy.compile.effect import Effect
+from controller.policy.compile.effect import CEILING, Effect
 from controller.policy.compile.references import ObjectRef
 from controller.policy.compile.requirements import (
     CompiledAttestation,
@@ -177,6 +177,9 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         new_signers: Effect of a signer that is not in `known_signers`, if the mode were Enforce.
         known_signers: The entries of `knownSigners`: signers that the author has confirmed, so that they are not new.
         keep_tag_reason: The author's reason for `unsafeKeepTag`, which leaves tags in Pods unpinned. Empty if it is not set.
+        namespace_modes: The namespaces with another mode than `mode`. All other fields are for `mode`, so an image must be
+            evaluated with the result of `in_namespace`.
+        variants: The same policy in each of these other modes.
     """
 
     id: PolicyId
@@ -199,6 +202,34 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
     new_signers: Effect = Effect.IGNORE
     known_signers: tuple[CompiledKnownSigner, ...] = ()
     keep_tag_reason: str = ""
+    namespace_modes: Mapping[str, Mode] = field(default_factory=dict)
+    variants: tuple["CompiledPolicy", ...] = ()
+
+    def with_modes(self, mode: Mode, namespace_modes: Mapping[str, Mode]) -> "CompiledPolicy":
+        """Return the policy with these modes. It must have been compiled for the strictest of them."""
+        other_modes = {namespace: other for namespace, other in namespace_modes.items() if other is not mode}
+        variants = tuple(self._lowered_to(other) for other in Mode if other in other_modes.values())
+        return replace(self._lowered_to(mode), namespace_modes=other_modes, variants=variants)
+
+    def _lowered_to(self, mode: Mode) -> "CompiledPolicy":
+        ceiling = CEILING[mode]
+        requirements = tuple(requirement.limited_to(ceiling) for requirement in self.requirements)
+        return replace(self, mode=mode, on_unavailable=min(self.on_unavailable, ceiling), requirements=requirements)
+
+    def in_namespace(self, namespace: str) -> "CompiledPolicy":
+        """Return the policy in the mode that it has in a namespace."""
+        mode = self.namespace_modes.get(namespace)
+        return self if mode is None else next(variant for variant in self.variants if variant.mode is mode)
+
+    @property
+    def modes(self) -> frozenset[Mode]:
+        """The modes that the policy has in any namespace."""
+        return frozenset(policy.mode for policy in (self, *self.variants))
+
+    @property
+    def strictest(self) -> "CompiledPolicy":
+        """The policy in the strictest of its modes."""
+        return max((self, *self.variants), key=lambda policy: CEILING[policy.mode])
 
     @cached_property
     def would_pin(self) -> bool:
@@ -288,7 +319,7 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
 class TrustException(Struct, frozen=True):
     """A compiled TrustException. From `since` to `until` (POSIX seconds), `policies` warn about `images` and do not deny.
 
-    None in `namespaces`, `policies` or `requirements` means all of them (`*`).
+    None in `namespaces`, `policies` or `requirements` means all of them (`*`). None in `digests` means every digest.
     """
 
     name: str
@@ -301,6 +332,7 @@ class TrustException(Struct, frozen=True):
     reason: str
     owner: str = ""
     ticket: str = ""
+    digests: frozenset[Digest] | None = None
 
     def matches(self, repository: Repository, namespace: str) -> bool:
         """Whether the exception matches an image of this repository in this namespace."""

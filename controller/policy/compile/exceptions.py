@@ -5,18 +5,22 @@ time counts from the creation of the object, and is at most `limits.exception_li
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Final, cast
 
-from pydantic import ValidationError
+from pydantic import TypeAdapter, ValidationError
 
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Digest
 from controller.base.model.validity import format_time
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problems
 from controller.base.settings import Limits
+from controller.base.structs import replace
 from controller.policy.api import exception
 from controller.policy.api.exception import EVERY, TrustExceptionResource
+from controller.policy.api.field_types import Time
 from controller.policy.api.files import TRUST_EXCEPTION, Document
 from controller.policy.compile.compiled import TrustException
 
@@ -83,6 +87,20 @@ def compile_exception(document: Document, limits: Limits, now: float | None = No
     return _compile(resource, created, problems)
 
 
+def with_assumed_creation(document: Document, now: float) -> Document:
+    """Return an exception from a file as if it were created at `now`, or just before its expiry if that is earlier.
+
+    So an exception that has expired in Git counts as expired, and not as invalid. Only commands may assume this time.
+    """
+    created = now
+    spec = document.value.get("spec")
+    if isinstance(spec, dict):
+        with suppress(ValidationError):  # the compilation reports it
+            created = min(now, TypeAdapter(Time).validate_python(spec.get("expiresAt")).timestamp() - 1)
+    metadata = {**document.value["metadata"], "creationTimestamp": format_time(created)}
+    return replace(document, value={**document.value, "metadata": metadata})
+
+
 def _compile(resource: TrustExceptionResource, created: float | None, problems: Problems) -> TrustException:
     """Return the compiled exception, or raise `Invalid` with the earlier `problems` and those of its image patterns."""
     images = _parse_images(resource.spec.match.images, problems)
@@ -134,6 +152,7 @@ def _build_exception(resource: TrustExceptionResource, images: tuple[ImagePatter
         reason=spec.reason,
         owner=spec.owner or "",
         ticket=", ".join(tickets),
+        digests=None if spec.match.digests is None else frozenset(map(Digest.parse, spec.match.digests)),
     )
 
 

@@ -4,7 +4,7 @@ Dropping the policy would let a typing error admit every image (docs/explanation
 reads the valid fields of the raw document, and errs on the strict side:
 
 - Every field of `match` narrows the policy. An invalid field is left out, so the policy matches more images, never fewer.
-- An invalid mode becomes Enforce.
+- An invalid mode becomes Enforce. If `namespaceModes` is invalid, the strictest mode in the policy applies everywhere.
 - All revocations that can be read still apply.
 """
 
@@ -18,8 +18,9 @@ from controller.base.errors import Invalid, Reason
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits
-from controller.policy.api.field_types import DigestText, Fingerprint, KeyFingerprint, Mode
-from controller.policy.api.resources import LabelSelector, MatchCondition
+from controller.base.structs import replace
+from controller.policy.api.field_types import MODES_BY_STRICTNESS, DigestText, Fingerprint, KeyFingerprint, Mode
+from controller.policy.api.resources import LabelSelector, MatchCondition, NamespaceMode
 from controller.policy.api.rules import selector_problems
 from controller.policy.api.selectors import Selector
 from controller.policy.cel import compile_expression, count_tokens, variables
@@ -37,14 +38,16 @@ def refusing_policy(
 ) -> CompiledPolicy:
     """Return a policy that refuses every image it matches, with `reason`."""
     spec = _as_mapping(value.get("spec"))
-    return CompiledPolicy(
+    policy = CompiledPolicy(
         id=policy_id,
-        mode=_read_mode(spec),
+        mode=Mode.ENFORCE,
         scope=_read_scope(policy_id, _as_mapping(spec.get("match")), limits),
         revoked=_read_revocations(_as_mapping(spec.get("revoked"))),
         invalid_reason=reason,
         origin=origin,
     )
+    mode, namespace_modes = _read_modes(spec, is_cluster=policy.is_cluster)
+    return policy.with_modes(mode, namespace_modes) if namespace_modes else replace(policy, mode=mode)
 
 
 def _as_mapping(value: object) -> Mapping[str, Any]:
@@ -60,6 +63,20 @@ def _read_mode(spec: Mapping[str, Any]) -> Mode:
         return Mode(spec["mode"])
     except (KeyError, ValueError):
         return Mode.ENFORCE
+
+
+def _read_modes(spec: Mapping[str, Any], *, is_cluster: bool) -> tuple[Mode, Mapping[str, Mode]]:
+    """Return the mode of the policy, and the modes by namespace."""
+    mode, entries = _read_mode(spec), spec.get("namespaceModes")
+    if entries is None:
+        return mode, {}
+    if not isinstance(entries, list):
+        return Mode.ENFORCE, {}
+    with suppress(ValidationError):
+        pairs = [(name, entry.mode) for entry in map(NamespaceMode.model_validate, entries) for name in entry.namespaces]
+        if is_cluster and len(dict(pairs)) == len(pairs):
+            return mode, dict(pairs)
+    return max([mode, *(_read_mode(_as_mapping(entry)) for entry in entries)], key=MODES_BY_STRICTNESS.index), {}
 
 
 def _read_scope(policy_id: PolicyId, match: Mapping[str, Any], limits: Limits) -> Scope:

@@ -160,7 +160,16 @@ def _compile(
     resource: TrustPolicyResource, document: Document, problems: Problems, roots: Roots, limits: Limits
 ) -> CompiledPolicy:
     """Compile a validated policy, and add further errors to `problems`. The result is usable only if there are none."""
-    spec, identifier = resource.spec, policy_id(document)
+    spec = resource.spec
+    if not spec.namespace_modes:
+        return _compile_spec(spec, document, problems, roots, limits)
+    strictest = _compile_spec(spec.model_copy(update={"mode": spec.strictest_mode}), document, problems, roots, limits)
+    return strictest.with_modes(spec.mode, {name: entry.mode for entry in spec.namespace_modes for name in entry.namespaces})
+
+
+def _compile_spec(spec: Spec, document: Document, problems: Problems, roots: Roots, limits: Limits) -> CompiledPolicy:
+    """Compile a policy for `spec.mode`."""
+    identifier = policy_id(document)
     # The ceiling is the strictest effect that the mode allows: a policy in mode Warn never denies.
     ceiling = CEILING[spec.mode]
     unavailable_effect = Effect.DENY if spec.on_unavailable is OnUnavailable.DENY else Effect.WARN

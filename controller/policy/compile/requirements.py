@@ -200,6 +200,15 @@ class CompiledRequirement(Struct, frozen=True):
         """Whether a pass warns of a failing document that it outvotes. It does not if a failure would get no warning."""
         return isinstance(self.rule, CompiledAttestation) and self.rule.may_outvote and self.enforced_failure >= Effect.WARN
 
+    def limited_to(self, ceiling: Effect) -> "CompiledRequirement":
+        """Return a copy without an effect above `ceiling`, for a laxer mode of its policy."""
+        return replace(
+            self,
+            on_missing=min(self.on_missing, ceiling),
+            on_failure=min(self.on_failure, ceiling),
+            ceiling=min(self.ceiling, ceiling),
+        )
+
     def for_request(self, values: Mapping[str, Any], hashes: PathHashes) -> "CompiledRequirement":
         """Return a copy in which CEL validations see the variables of an admission request.
 

@@ -11,14 +11,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import Invalid
-from controller.base.model.validity import format_time
 from controller.base.parsing.field_errors import MAX_DESCRIBED_PROBLEMS, InvalidFields
 from controller.base.settings import Limits
-from controller.base.structs import replace
 from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
 from controller.policy.api.resources import TrustPolicyResource
 from controller.policy.compile import Roots, check_root, compile_policy
-from controller.policy.compile.exceptions import compile_exception
+from controller.policy.compile.exceptions import compile_exception, with_assumed_creation
 from controller.policy.compile.references import ObjectRef, references_of
 from controller.policy.lint import (
     authorities,
@@ -27,6 +25,7 @@ from controller.policy.lint import (
     expressions,
     image_conditions,
     matching,
+    modes,
     requirements,
     trust_roots,
 )
@@ -93,6 +92,7 @@ def _check_documents(
             yield from authorities.unavailable_keys(policy)
         related_policies = [policies[index] for index in neighbours.find_indexes(policy)]
         yield from matching.check(policy, related_policies)
+        yield from modes.check(policy, related_policies)
         yield from copies.check(policy, policies, remap)
         yield from authorities.check(policy, now, soon)
         yield from requirements.check(policy, now)
@@ -122,10 +122,7 @@ def _check_exception(
     dated_document = document
     if metadata.get("creationTimestamp") is None:  # usual before an exception is applied; check it as if it were created now
         yield finding(document, "exception-without-age", "metadata.creationTimestamp")
-        timestamp = format_time(now)
-        dated_document = replace(
-            document, value={**document.value, "metadata": {**metadata, "creationTimestamp": timestamp}}
-        )
+        dated_document = with_assumed_creation(document, now)
     try:
         compiled = compile_exception(dated_document, limits)
     except Invalid as error:

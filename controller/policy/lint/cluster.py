@@ -28,6 +28,7 @@ from controller.policy.lint import (
     expressions,
     image_conditions,
     matching,
+    modes,
     requirements,
     trust_roots,
     work,
@@ -151,6 +152,7 @@ class ClusterLint:
         yield from image_conditions.check(policy, self._limits)
         yield from copies.check(policy, [policy, *other_policies], self._remap)
         yield from conflicts.check_policy(policy, other_policies)
+        yield from modes.check(policy, other_policies)
 
     def _unavailable_roots(self, policy: LintedPolicy) -> Iterator[LintFinding]:
         """Report authorities whose trusted root is missing, invalid, or lacks the required log.

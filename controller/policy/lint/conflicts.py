@@ -81,7 +81,7 @@ def check_exception(
     if compiled.until <= now:
         yield finding(document, "exception-expired", "spec.expiresAt", str(document.value["spec"]["expiresAt"]))
     has_only_wildcards = compiled.namespaces is None and compiled.policies is None and compiled.requirements is None
-    if has_only_wildcards and any(pattern.text == _EVERY_IMAGE for pattern in compiled.images):
+    if has_only_wildcards and compiled.digests is None and any(pattern.text == _EVERY_IMAGE for pattern in compiled.images):
         yield finding(document, "exception-too-wide", "spec", "images */**; namespaces, policies and requirements *")
     policies_by_name = {str(policy.id): policy for policy in policies}
     yield from revocations.check_exception(document, compiled, policies_by_name.values())
@@ -156,7 +156,8 @@ def _check_disjoint_digests(compared: LintedPolicy, reported: LintedPolicy) -> I
 def _check_allow_unsigned(lenient: LintedPolicy, strict: LintedPolicy) -> Iterator[LintFinding]:
     """Report `unsafeAllowUnsigned` in `lenient` if `strict` denies the same images without a signature or attestation."""
     for index, requirement in enumerate(lenient.spec.require or ()):
-        denies_unsigned = any(requires_evidence(compiled, Effect.DENY) for compiled in strict.compiled.requirements)
+        demanded = strict.compiled.strictest.requirements
+        denies_unsigned = any(requires_evidence(compiled, Effect.DENY) for compiled in demanded)
         if requirement.unsafe_allow_unsigned and denies_unsigned and not _either_excludes_the_other(lenient, strict):
             field = f"spec.require[{index}].unsafeAllowUnsigned"
             yield lenient.finding("still-demanded", field, f"policy {strict.compiled.id}")

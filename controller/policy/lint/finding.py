@@ -88,8 +88,13 @@ class LintedPolicy(Struct, frozen=True):
 
     @property
     def enforces(self) -> bool:
-        """Whether the policy can deny an image."""
-        return self.spec.mode == "Enforce"
+        """Whether the policy can deny an image, in any namespace."""
+        return self.spec.strictest_mode == "Enforce"
+
+    @property
+    def enforces_everywhere(self) -> bool:
+        """Whether the policy has no other mode than Enforce."""
+        return self.compiled.modes == {"Enforce"}
 
 
 def finding(document: Document, rule: str, field: str, found: str = "", severity: LintSeverity | None = None) -> LintFinding:
@@ -280,6 +285,12 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
             "unsafeAllowUnsigned does not admit them",
             "exclude these images in the other policy",
         ),
+        "stricter-policy-applies": LintRule(
+            _WARNING,
+            "an image must pass all policies that match it, and another one has the same requirements in a stricter mode, "
+            "so this mode admits nothing",
+            "delete this policy, and list its namespaces in namespaceModes of the other one",
+        ),
         "missing-passes": LintRule(
             _WARNING,
             "images without the attestation are admitted without a warning, so a registry can hide an attestation that "
@@ -392,7 +403,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "exception-expired": LintRule(_WARNING, "the exception has expired and has no effect", "delete it"),
         "exception-without-age": LintRule(
-            _WARNING,
+            _INFO,
             "the exception has no time of creation: a cluster adds it, but in a policy directory the exception has no "
             "effect",
             "apply it to a cluster, or add metadata.creationTimestamp",

@@ -89,7 +89,7 @@ def _check_config_without_signer(policy: LintedPolicy) -> Iterator[LintFinding]:
         return
     if any(requirement.digests for requirement in requirements):
         return
-    compiled = policy.compiled.requirements
+    compiled = policy.compiled.strictest.requirements
     for index, requirement in enumerate(requirements):
         if requirement.config and not any(requires_evidence(other, compiled[index].ceiling) for other in compiled):
             yield policy.finding("config-without-signature", f"spec.require[{index}].config")

@@ -67,7 +67,7 @@ def _is_covered_by_unavoidable_policies(policy: LintedPolicy, policies: Sequence
     for other in policies:
         # A covering policy must enforce. It must also have `counts_as_match`, which is false for a policy in a namespace
         # and for a policy without requirements.
-        if other is policy or not other.enforces or not other.compiled.counts_as_match:
+        if other is policy or not other.enforces_everywhere or not other.compiled.counts_as_match:
             continue
         other_match = other.spec.match
         # It must have no exclusions, object selector or conditions: an image could escape through any of these.

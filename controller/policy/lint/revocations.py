@@ -9,7 +9,7 @@ an unreadable image as revoked.
 from collections.abc import Iterable, Iterator
 from itertools import product
 
-from controller.policy.api.field_types import OnUnavailable
+from controller.policy.api.field_types import MODES_BY_STRICTNESS, OnUnavailable
 from controller.policy.api.files import Document
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
 from controller.policy.compile.requirements import CompiledAllowUnsigned
@@ -23,11 +23,12 @@ def check(policy: LintedPolicy) -> Iterator[LintFinding]:
     """Report a policy that denies a revoked digest, but admits an image if the registry rejects Sigward's login."""
     if not _revokes_without_require_access(policy.compiled):
         return
-    if not policy.enforces:
+    if not policy.enforces_everywhere:
         # In mode Audit or Warn, a cluster policy still denies a revoked digest, but admits an unreadable image. A
         # TrustPolicy in these modes denies no image at all, so it has no revocation to avoid.
         if policy.compiled.is_cluster:
-            yield policy.finding(_RULE, "spec.revoked.digests", f"mode {policy.spec.mode}")
+            laxest_mode = min(policy.compiled.modes, key=MODES_BY_STRICTNESS.index)
+            yield policy.finding(_RULE, "spec.revoked.digests", f"mode {laxest_mode}")
     elif policy.spec.on_unavailable is OnUnavailable.WARN:
         yield policy.finding(_RULE, "spec.revoked.digests", "onUnavailable Warn")
 

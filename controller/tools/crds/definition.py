@@ -144,6 +144,7 @@ _WORKLOADS: Final = PrinterColumn(
     "Number of workloads that the policy refuses, or would refuse in mode Enforce.",
 )
 _POLICY_COLUMNS: Final = (_MODE, _READY, _FAILING, _UNDECIDED, _IMAGES, _WORKLOADS)
+_OTHER_MODES: Final = PrinterColumn("Other-Modes", "string", ".status.otherModes", "Namespaces with another mode.")
 _WARNING: Final = PrinterColumn(
     "Warning", "string", f'.status.conditions[?(@.type=="{WARNING}")].reason', "A name that does not exist."
 )
@@ -160,7 +161,7 @@ DEFINITIONS: Final = (
         description="Signatures and attestations that images need, in all namespaces or in selected ones.",
         spec=Spec,
         status=PolicyStatus,
-        columns=(*_POLICY_COLUMNS, _AGE),
+        columns=(*_POLICY_COLUMNS, _AGE, _OTHER_MODES),
     ),
     Definition(
         kind="TrustPolicy",

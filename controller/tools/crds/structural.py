@@ -93,6 +93,8 @@ class _Builder:
                 result["description"] = with_limit(source["description"], non_null_schema)
                 break
         result.update({keyword: value for keyword, value in converted.items() if keyword != "description"})
+        if pydantic_schema.get("nullable"):
+            result["nullable"] = True
         default = pydantic_schema.get("default")
         if default not in (None, [], {}) and field not in self._without_default:
             result["default"] = default

@@ -142,7 +142,9 @@ _SPEC_RULES: Final = (
         reason=_MISSING,
     ),
     ValidationRule(
-        _each_requirement(
+        # With `namespaceModes`, the strictest mode counts. Sigward's webhook makes that check.
+        "has(self.namespaceModes) || "
+        + _each_requirement(
             # From strict to lax, the modes are Enforce (the default), Warn and Audit.
             "!has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit'"
         ),
@@ -298,6 +300,12 @@ _NAMESPACED_RULES: Final[Mapping[str, Sequence[ValidationRule]]] = {
             "!has(self.signatureRepositories) || size(self.signatureRepositories) == 0",
             "only a ClusterTrustPolicy can name further repositories",
             field=".signatureRepositories",
+            reason=_FORBIDDEN,
+        ),
+        ValidationRule(
+            "!has(self.namespaceModes) || size(self.namespaceModes) == 0",
+            "only a ClusterTrustPolicy can have modes by namespace",
+            field=".namespaceModes",
             reason=_FORBIDDEN,
         ),
         ValidationRule(

@@ -138,6 +138,8 @@ _REQUIREMENTS: Final[Mapping[str, str]] = {
 POLICY: Final[Mapping[str, str]] = MappingProxyType(
     {
         "mode": "Enforce",
+        "namespaceModes[].namespaces": "[dev, staging]",
+        "namespaceModes[].mode": "Warn",
         "message": "Ask the platform team",
         "helpUrl": "https://wiki.example.com/signing",
         "onUnavailable": "Deny",
@@ -179,6 +181,7 @@ ROOT: Final[Mapping[str, str]] = MappingProxyType(
 EXCEPTION: Final[Mapping[str, str]] = MappingProxyType(
     {
         "match.images": '["registry.example.com/shop/**"]',
+        "match.digests": f'["{_DIGEST}"]',
         "match.namespaces": "[shop]",
         "policies": "[corp]",
         "requirements": "[signed]",

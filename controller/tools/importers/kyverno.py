@@ -72,7 +72,7 @@ def translate(run: Translation, documents: Sequence[Node]) -> None:
                     _translate_rule(run, document, rule, (name, rule["name"].text()))
                 else:
                     run.note(rule.mark_read(), "this rule has no verifyImages", "keep it in Kyverno")
-            report_webhook_options(run, spec, is_enforced=any(draft.mode == "Enforce" for draft in run.drafts[first:]))
+            report_webhook_options(run, spec, is_enforced=any("Enforce" in draft.modes for draft in run.drafts[first:]))
 
 
 def report_webhook_options(run: Translation, spec: Node, *, is_enforced: bool) -> None:
@@ -117,7 +117,7 @@ def add_drafts(run: Translation, base: Draft, options: Node, narrower: Sequence[
             problem = "a TrustPolicy selects no namespaces and reads no further repositories"
             run.stricter(draft.node, problem, "write a ClusterTrustPolicy for these")
             draft.selectors, draft.repositories = draft.selectors | {"namespaceSelector": []}, []
-        if not adds_digest and draft.mode != "Audit":  # the mode Audit changes no Pod
+        if not adds_digest and draft.modes != {"Audit"}:  # the mode Audit changes no Pod
             _keep_tags(run, draft, options["mutateDigest"], demands_digest=demands_digest)
         run.add(draft)
 
@@ -186,7 +186,7 @@ def _translate_rule(run: Translation, document: Node, rule: Node, names: tuple[s
 
 
 def _with_modes(run: Translation, draft: Draft, spec: Node, rule: Node) -> list[Draft]:
-    """Return the draft in its mode, and a copy per override that enforces it in some namespaces."""
+    """Return the draft with its modes, and a copy per override that enforces it by wildcards or labels."""
     unenforced_mode = "Warn" if spec["emitWarning"].flag() else "Audit"
     if not spec["admission"].flag(default=True):  # the policy only writes reports
         draft.node["failureAction"].mark_read()
@@ -194,7 +194,16 @@ def _with_modes(run: Translation, draft: Draft, spec: Node, rule: Node) -> list[
         spec["validationFailureActionOverrides"].mark_read()
         return [replace(draft, mode="Audit")]
     draft.mode = "Enforce" if kyverno_actions.is_enforced(run, spec, rule, draft.node) else unenforced_mode
-    return [draft, *_enforcing_copies(run, draft, kyverno_actions.overrides(spec))]
+    namespace_modes: dict[str, str] = {}
+    other_overrides = []
+    for override in kyverno_actions.overrides(spec):
+        names = [] if draft.namespace else kyverno_actions.exact_namespaces(override)
+        mode = "Enforce" if kyverno_actions.enforces(override["action"]) else unenforced_mode
+        if not names or (mode != "Enforce" and not kyverno_actions.certainly_audits(spec, names)):
+            other_overrides.append(override)
+        elif mode != draft.mode:
+            namespace_modes |= dict.fromkeys(names, mode)
+    return [replace(draft, namespace_modes=namespace_modes), *_enforcing_copies(run, draft, other_overrides)]
 
 
 def _docker_hub_scopes(run: Translation, globs: Iterable[Node]) -> Iterable[scopes.ImportedScope]:
@@ -220,7 +229,7 @@ def _enforcing_copies(run: Translation, draft: Draft, overrides: Iterable[Node])
             filters.append(kyverno_match.namespaces(override["namespaces"]))
         # An override that only audits would have to exempt its namespaces from the draft. That is left to the user.
         if not kyverno_actions.enforces(override["action"]):
-            run.stricter(override, "is left out", "exclude these namespaces from enforcing policies with namespaceSelector")
+            run.stricter(override, "is left out", "list the names of these namespaces in namespaceModes")
         elif draft.mode != "Enforce":  # a draft that enforces everywhere needs no copy
             yield kyverno_match.narrowed(replace(draft, name=f"{draft.name}-enforced", mode="Enforce"), filters)
 

@@ -8,10 +8,14 @@ for the whole policy, even if it verifies no images. The version is unknown here
 The meaning is from https://github.com/kyverno/kyverno/blob/main/pkg/engine/api/engineresponse.go.
 """
 
+import re
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from controller.tools.importers.source import Node
 from controller.tools.importers.translation import Translation
+
+_NAMESPACE: Final = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 
 
 def enforces(action: Node) -> bool:
@@ -53,6 +57,26 @@ def overrides(spec: Node) -> Iterator[Node]:
         if _first_action([rule], only_first_item=True):
             break
     yield from spec["validationFailureActionOverrides"]
+
+
+def exact_namespaces(override: Node) -> list[str]:
+    """Return the namespaces of an override; none if it also depends on wildcards or labels."""
+    names = list(override["namespaces"].texts())
+    is_exact = not override["namespaceSelector"] and all(map(_NAMESPACE.fullmatch, names))
+    return names if is_exact else []
+
+
+def certainly_audits(spec: Node, namespaces: Sequence[str]) -> bool:
+    """Whether an override with `Audit` takes effect in these namespaces, in every version of Kyverno.
+
+    The action of a rule precedes the overrides of `spec`, and so may another override that enforces.
+    """
+    for rule in spec["rules"]:
+        action = _first_action([rule])
+        if action is not None and enforces(action):
+            return False
+    enforced = [exact_namespaces(override) for override in overrides(spec) if enforces(override["action"])]
+    return all(names and set(names).isdisjoint(namespaces) for names in enforced)
 
 
 def _first_action(rules: Sequence[Node], *, only_first_item: bool = False) -> Node | None:

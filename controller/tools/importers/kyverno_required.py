@@ -52,7 +52,7 @@ def _applies_wherever(other: Draft, draft: Draft) -> bool:
     has_no_further_selector = all(
         term in draft.selectors.get(name, ()) for name, terms in other.selectors.items() for term in terms
     )
-    is_as_strict = _MODES.index(other.mode) >= _MODES.index(draft.mode)
+    is_as_strict = min(map(_MODES.index, other.modes)) >= _MODES.index(draft.mode)
     return other.namespace in {"", draft.namespace} and has_no_further_selector and is_as_strict and not other.excluded
 
 

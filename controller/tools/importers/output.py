@@ -150,7 +150,7 @@ def _valid_policy(run: Translation, draft: Draft, name: str, images: ImageSet) -
     kind = "TrustPolicy" if draft.namespace else "ClusterTrustPolicy"
     spec, problem = _spec(draft, images), ""
     # `NO_IMAGE` is a requirement that no image passes.
-    refusal = {"mode": draft.mode, "require": [{"name": "untranslated", **NO_IMAGE}], "message": _BLOCKED_MESSAGE}
+    refusal = {**_modes(draft), "require": [{"name": "untranslated", **NO_IMAGE}], "message": _BLOCKED_MESSAGE}
     refusal_with_match = {"match": spec["match"], **refusal}
     refusal_by_patterns = {"match": {"images": list(images.patterns)}, **refusal}
     for candidate in (spec, refusal_with_match, refusal_by_patterns):
@@ -181,7 +181,7 @@ def _spec(draft: Draft, images: ImageSet) -> Json:
     )
     requirements = draft.requirements | ({"untranslated": NO_IMAGE} if draft.blockers else {})
     return _without_empty(
-        mode=draft.mode,
+        **_modes(draft),
         match=match,
         signatureRepositories=list(dict.fromkeys(filter(None, draft.repositories))),
         authorities=[{"name": name, **value} for name, value in draft.authorities.items()],
@@ -189,6 +189,15 @@ def _spec(draft: Draft, images: ImageSet) -> Json:
         unsafeKeepTag=_without_empty(reason=draft.keep_tag_reason),
         message=_BLOCKED_MESSAGE if draft.blockers else " ".join(draft.message.split()),
     )
+
+
+def _modes(draft: Draft) -> Json:
+    """Return the fields `mode` and `namespaceModes`."""
+    entries = [
+        {"namespaces": [name for name, its_mode in draft.namespace_modes.items() if its_mode == mode], "mode": mode}
+        for mode in dict.fromkeys(draft.namespace_modes.values())
+    ]
+    return _without_empty(mode=draft.mode, namespaceModes=entries)
 
 
 def _without_empty(**fields: Any) -> Json:

@@ -97,6 +97,7 @@ class Draft:
         images: The images that it matches.
         excluded: The images that it does not match.
         mode: Enforce, Warn or Audit.
+        namespace_modes: Other modes, by the name of the namespace.
         namespace: The namespace of a TrustPolicy; empty for a ClusterTrustPolicy.
         selectors: The `matchExpressions` of `namespaceSelector` and `objectSelector`.
         conditions: Match conditions in CEL.
@@ -131,6 +132,12 @@ class Draft:
     is_addition: bool = False
     is_for_unmatched: bool = False
     keep_tag_reason: str = ""
+    namespace_modes: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def modes(self) -> set[str]:
+        """The modes that the draft has in any namespace."""
+        return {self.mode, *self.namespace_modes.values()}
 
     def addition(self, word: str) -> "Draft":
         """Return a further draft of the same original, named `NAME-word`, with the same match and without checks."""

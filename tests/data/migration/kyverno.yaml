@@ -55,6 +55,12 @@
 - name: default action, with an override
   spec: {validationFailureAction: null, validationFailureActionOverrides: [{action: Enforce, namespaces: [prod-*]}]}
   verdicts: {shop/web: Audit, shop/web in=prod-eu: Deny}
+- name: an override that enforces in named namespaces
+  spec: {validationFailureAction: null, validationFailureActionOverrides: [{action: Enforce, namespaces: [pay]}]}
+  verdicts: {shop/web: Audit, shop/web in=pay: Deny}
+- name: an override that audits in named namespaces
+  spec: {validationFailureActionOverrides: [{action: Audit, namespaces: [lab]}]}
+  verdicts: {shop/web: Deny, shop/web in=lab: Audit}
 - name: exclusion for a user in a namespace
   spec: {rules: [{<<: *rule, exclude: {all: [{resources: {namespaces: [lab]}}, {subjects: [{kind: User, name: ops}]}]}}]}
   notes: ["exclude.all[0]: stricter"]

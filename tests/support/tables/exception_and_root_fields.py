@@ -11,6 +11,7 @@ from controller.policy.api.files import Document
 from controller.policy.api.trust_root import Tuf
 from controller.policy.compile.compiled import Snapshot
 from controller.verify.roots import TrustedRoot, parse
+from tests.support.builders.evidence import IMAGE, OTHER
 from tests.support.builders.policies import LIMITS, at, exception, policy_document, snapshot_of, spec, verdict
 from tests.support.servers.tuf import TufRepository
 from tests.support.tables.policy_fields.case import FieldCase
@@ -30,6 +31,7 @@ def excusing(before: dict[str, Any], after: dict[str, Any]) -> FieldCase:
 EXCEPTION_CASES: Final[dict[str, FieldCase]] = {
     "match.images": excusing({"match": ELSEWHERE}, {"match": HERE}),
     "match.namespaces": excusing({"match": {**HERE, "namespaces": ["other"]}}, {"match": HERE}),
+    "match.digests": excusing({"match": {**HERE, "digests": [str(OTHER)]}}, {"match": {**HERE, "digests": [str(IMAGE)]}}),
     "policies": excusing({"policies": ["other"]}, {"policies": ["corp"]}),
     "requirements": excusing({"requirements": ["other"]}, {"requirements": ["signed"]}),
     "expiresAt": excusing({"expiresAt": at(-10)}, {"expiresAt": at(3600)}),

@@ -96,6 +96,9 @@ def lint_exception(**fields: Any) -> dict[str, Any]:
 UNSIGNED = {"name": "vendor", "unsafeAllowUnsigned": {"reason": "the vendor does not sign"}}
 SIGNED = {"name": "signed", "signature": {"of": ["one"]}}
 LENIENT = policy("lenient", match={"images": ["registry.example.com/vendor/**"]}, require=[UNSIGNED])
+NAME_LABEL = "kubernetes.io/metadata.name"
+WARNS_IN_DEV = corp("corp-dev", mode="Warn")
+WARNS_IN_DEV["spec"]["match"] = {**IMAGES, "namespaceSelector": {"matchLabels": {NAME_LABEL: "dev"}}}
 PRIVATE = trust_root_of(PrivateSigstore())
 
 
@@ -167,6 +170,13 @@ CASES: list[tuple[str, Documents, Documents]] = [
     ("still-demanded", [LENIENT, corp()], [LENIENT, match(excludeImages=["registry.example.com/vendor/**"])]),
     ("still-demanded", [LENIENT, built(onMissing="Deny")], [LENIENT, built(onMissing="Warn")]),
     ("still-demanded", [LENIENT, require(SIGNED)], [LENIENT, require({**SIGNED, "mode": "Warn"})]),
+    *(("stricter-policy-applies", [corp(), WARNS_IN_DEV], [strict, WARNS_IN_DEV]) for strict in (
+        corp(namespaceModes=[{"namespaces": ["dev"], "mode": "Warn"}]),
+        match(namespaceSelector={"matchExpressions": [{"key": NAME_LABEL, "operator": "NotIn", "values": ["dev"]}]}),
+        match(excludeImages=["registry.example.com/vendor/**"]),
+        built(onMissing="Deny"),
+    )),
+    ("stricter-policy-applies", [corp(), corp("trial", mode="Audit")], [corp(), corp("trial")]),
     ("missing-passes", built(onMissing="Ignore"), built(onMissing="Deny")),
     ("missing-warns", require({"name": "bill", "sbom": {}}), require({"name": "bill", "sbom": {}, "onMissing": "Deny"})),
     ("unrecognized-licenses-pass", require({"name": "bill", "sbom": {"licenses": {"deny": ["GPL-*"]}}}),

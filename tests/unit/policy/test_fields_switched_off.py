@@ -51,6 +51,8 @@ SAME: Final[dict[str, Any]] = {
     "vex.of": ["security"],
     "knownSigners.signer": SUBJECT,
     "knownSigners.issuer": ISSUER,
+    "namespaceModes.namespaces": ["shop"],
+    "namespaceModes.mode": "Audit",
     "match.namespaces": ["*"],
     "policies": ["*"],
     "requirements": ["*"],

@@ -251,11 +251,10 @@ def test_an_exception_without_a_creation_timestamp_is_checked_as_if_created_now(
     waiting = lint_exception()
     waiting["metadata"] = {"name": "outage"}
     assert [one.rule for one in found([corp(), waiting])] == ["exception-without-age"]
-    for ends, says in (("2026-11-27T00:00:00Z", "is in the past"), ("2027-11-27T00:00:00Z", "is too late")):
+    for ends, rule in (("2026-11-27T00:00:00Z", "exception-expired"), ("2027-11-27T00:00:00Z", "invalid")):
         waiting["spec"]["expiresAt"] = ends
         first, second = found([corp(), waiting])
-        assert (first.rule, second.rule) == ("invalid", "exception-without-age")
-        assert (first.field, first.found.startswith(says)) == ("spec.expiresAt", True)
+        assert (first.rule, first.field, second.rule) == (rule, "spec.expiresAt", "exception-without-age")
 
 
 def test_the_period_for_soon_expiring_trust_can_be_set() -> None:

@@ -96,7 +96,8 @@ def test_the_status_is_a_subresource_and_has_printer_columns(definition: Definit
     assert (version["name"], version["served"], version["storage"]) == ("v1alpha1", True, True)
     assert version["subresources"] == {"status": {}}
     columns = {column["name"].upper(): column["jsonPath"] for column in version["additionalPrinterColumns"]}
-    assert list(columns) == ["MODE", "READY", "FAILING", "UNDECIDED", "IMAGES", "FAILING-WORKLOADS", "AGE"]
+    modes = ["OTHER-MODES"] if definition.is_cluster_scoped else []
+    assert list(columns) == ["MODE", "READY", "FAILING", "UNDECIDED", "IMAGES", "FAILING-WORKLOADS", "AGE", *modes]
     assert columns["READY"] == '.status.conditions[?(@.type=="Ready")].status'
     status = dict(nodes(root(definition)["properties"]["status"], ""))
     assert {"images.failing", "conditions[].observedGeneration", "authorities[].keys[].notAfter"} <= set(status)

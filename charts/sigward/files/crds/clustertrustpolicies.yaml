@@ -50,6 +50,10 @@ spec:
       type: date
       jsonPath: .metadata.creationTimestamp
       description: Time since the creation.
+    - name: Other-Modes
+      type: string
+      jsonPath: .status.otherModes
+      description: Namespaces with another mode.
     schema:
       openAPIV3Schema:
         description: Signatures and attestations that images need, in all namespaces or in selected ones.
@@ -81,6 +85,39 @@ spec:
                 - Audit
                 maxLength: 7
                 default: Enforce
+              namespaceModes:
+                description: Other modes for certain namespaces. The policy must be valid for the strictest of its modes.
+                  Only in a ClusterTrustPolicy. At most 64 entries.
+                type: array
+                maxItems: 64
+                items:
+                  description: The mode of a policy in certain namespaces.
+                  type: object
+                  required:
+                  - namespaces
+                  - mode
+                  properties:
+                    namespaces:
+                      description: Exact names of namespaces. A name may occur only once in the policy. At most 1,024 entries.
+                      type: array
+                      minItems: 1
+                      maxItems: 1024
+                      items:
+                        type: string
+                        minLength: 1
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      x-kubernetes-list-type: atomic
+                    mode:
+                      description: Mode in these namespaces, in place of the policy's `mode`.
+                      type: string
+                      enum:
+                      - Enforce
+                      - Warn
+                      - Audit
+                      maxLength: 7
+                  x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-list-type: atomic
               onUnavailable:
                 description: 'Effect if the result is unknown because a registry or another source does not answer: `Deny`,
                   or `Warn` (admit with a warning).'
@@ -1757,8 +1794,8 @@ spec:
               message: '`require` can only be left out if the policy has a single authority'
               reason: FieldValueRequired
               fieldPath: .require
-            - rule: '!has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == ''Enforce''
-                || item.mode == self.mode || item.mode == ''Audit'')'
+            - rule: has(self.namespaceModes) || !has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode)
+                || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')
               message: the mode of a requirement must not be stricter than spec.mode
               reason: FieldValueInvalid
               fieldPath: .require
@@ -1954,4 +1991,8 @@ spec:
                 type: integer
                 minimum: 0
                 maximum: 2147483647
+              otherModes:
+                description: Summary of `spec.namespaceModes`, such as `Warn in dev, staging`.
+                type: string
+                maxLength: 1024
         x-kubernetes-preserve-unknown-fields: true

@@ -58,7 +58,7 @@ spec:
           metadata:
             type: object
           spec:
-            description: The content of an exception. Every list is required, so that a missing list cannot mean everything.
+            description: The content of an exception. Lists of names are required, so that a missing list cannot mean everything.
             type: object
             required:
             - match
@@ -85,6 +85,20 @@ spec:
                       minLength: 1
                       maxLength: 512
                     x-kubernetes-list-type: atomic
+                  digests:
+                    description: Limits the exception to these digests. A Pod must have such a digest in its image name after
+                      pinning. By default the exception covers every image of the repositories, including later pushes. At
+                      most 64 entries.
+                    type: array
+                    minItems: 1
+                    maxItems: 64
+                    items:
+                      type: string
+                      minLength: 71
+                      maxLength: 135
+                      pattern: ^(sha256:[0-9a-f]{64}|sha512:[0-9a-f]{128})$
+                    x-kubernetes-list-type: atomic
+                    nullable: true
                   namespaces:
                     description: Names of namespaces. Write `*` for all. At most 256 entries.
                     type: array

@@ -81,6 +81,39 @@ spec:
                 - Audit
                 maxLength: 7
                 default: Enforce
+              namespaceModes:
+                description: Other modes for certain namespaces. The policy must be valid for the strictest of its modes.
+                  Only in a ClusterTrustPolicy. At most 64 entries.
+                type: array
+                maxItems: 64
+                items:
+                  description: The mode of a policy in certain namespaces.
+                  type: object
+                  required:
+                  - namespaces
+                  - mode
+                  properties:
+                    namespaces:
+                      description: Exact names of namespaces. A name may occur only once in the policy. At most 1,024 entries.
+                      type: array
+                      minItems: 1
+                      maxItems: 1024
+                      items:
+                        type: string
+                        minLength: 1
+                        maxLength: 63
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      x-kubernetes-list-type: atomic
+                    mode:
+                      description: Mode in these namespaces, in place of the policy's `mode`.
+                      type: string
+                      enum:
+                      - Enforce
+                      - Warn
+                      - Audit
+                      maxLength: 7
+                  x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-list-type: atomic
               onUnavailable:
                 description: 'Effect if the result is unknown because a registry or another source does not answer: `Deny`,
                   or `Warn` (admit with a warning).'
@@ -1730,8 +1763,8 @@ spec:
               message: '`require` can only be left out if the policy has a single authority'
               reason: FieldValueRequired
               fieldPath: .require
-            - rule: '!has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == ''Enforce''
-                || item.mode == self.mode || item.mode == ''Audit'')'
+            - rule: has(self.namespaceModes) || !has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode)
+                || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')
               message: the mode of a requirement must not be stricter than spec.mode
               reason: FieldValueInvalid
               fieldPath: .require
@@ -1792,6 +1825,10 @@ spec:
               message: only a ClusterTrustPolicy can name further repositories
               reason: FieldValueForbidden
               fieldPath: .signatureRepositories
+            - rule: '!has(self.namespaceModes) || size(self.namespaceModes) == 0'
+              message: only a ClusterTrustPolicy can have modes by namespace
+              reason: FieldValueForbidden
+              fieldPath: .namespaceModes
             - rule: '!has(self.unsafeKeepTag)'
               message: only a ClusterTrustPolicy can turn pinning off
               reason: FieldValueForbidden
@@ -1935,4 +1972,8 @@ spec:
                 type: integer
                 minimum: 0
                 maximum: 2147483647
+              otherModes:
+                description: Summary of `spec.namespaceModes`, such as `Warn in dev, staging`.
+                type: string
+                maxLength: 1024
         x-kubernetes-preserve-unknown-fields: true

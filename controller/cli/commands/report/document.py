@@ -52,7 +52,7 @@ def cluster_report(
     workloads.sort(key=lambda row: (states.WORST_FIRST.index(row.state), row.namespace, row.name, row.kind))
     total = _count_states("all", workloads)
     reports = [report for workload in evaluated for report in workload.reports]
-    reported_policies = policies.reported_policies(workloads, snapshot)
+    reported_policies = policies.reported_policies(workloads, reports, snapshot)
     omissions = scope.left_out
     if total.states["Refused"]:  # an exception that could not be read may admit such a workload
         omissions = in_order(as_incomplete(omissions, "Exceptions"))

@@ -2,12 +2,15 @@
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
 from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys
-from controller.policy.compile.compiled import Snapshot
+from controller.gate.decision.report import Report
+from controller.policy.api.field_types import Mode, describe_modes
+from controller.policy.compile.compiled import PolicyId, Snapshot
+from controller.policy.compile.effect import Effect
 from controller.report.cluster_report_models import ReportedExpiry, ReportedPolicy, ReportedWorkload
 from controller.verify.authorities.x509 import X509Authority
 
@@ -22,7 +25,7 @@ class _ExpiringTrust(NamedTuple):
     until: float
 
 
-def reported_policies(workloads: Sequence[ReportedWorkload], snapshot: Snapshot) -> list[ReportedPolicy]:
+def reported_policies(workloads: Sequence[ReportedWorkload], reports: Iterable[Report], snapshot: Snapshot) -> list[ReportedPolicy]:
     """Return every policy, even if it matches nothing.
 
     Invalid policies come first, then the policies with the most workloads.
@@ -31,6 +34,7 @@ def reported_policies(workloads: Sequence[ReportedWorkload], snapshot: Snapshot)
     for workload in workloads:
         for matched in workload.policies:
             results[matched.policy][matched.result] += 1
+    enforceable = _enforceable_namespaces(reports)
     policies = [
         ReportedPolicy(
             kind=policy.id.kind,
@@ -43,10 +47,26 @@ def reported_policies(workloads: Sequence[ReportedWorkload], snapshot: Snapshot)
             invalid=str(policy.invalid_reason or ""),
             failing=results[str(policy.id)]["Failing"],
             undecided=results[str(policy.id)]["Undecided"],
+            other_modes=describe_modes(policy.namespace_modes),
+            enforceable_namespaces=enforceable.get(policy.id, []),
         )
         for policy in snapshot.policies
     ]
     return sorted(policies, key=lambda row: (not row.invalid, -row.workloads, row.namespace, row.name))
+
+
+def _enforceable_namespaces(reports: Iterable[Report]) -> dict[PolicyId, list[str]]:
+    """Return the namespaces in which each policy does not enforce, and would certainly refuse none of its images."""
+    lenient: dict[PolicyId, set[str]] = defaultdict(set)
+    refusing: dict[PolicyId, set[str]] = defaultdict(set)
+    for report in reports:
+        namespace = report.container_image.namespace
+        for result in report.policies:
+            if namespace and result.policy.kind == "ClusterTrustPolicy" and result.mode is not Mode.ENFORCE:
+                lenient[result.policy].add(namespace)
+            if result.enforced is Effect.DENY or result.is_undecided:
+                refusing[result.policy].add(namespace)
+    return {policy: sorted(namespaces - refusing[policy]) for policy, namespaces in lenient.items()}
 
 
 def expiries(snapshot: Snapshot, now: float) -> list[ReportedExpiry]:

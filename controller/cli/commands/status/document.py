@@ -102,6 +102,7 @@ def _describe_resource(state: "ResourceState") -> status_models.Resource:
         namespace=state.namespace,
         name=state.name,
         mode=state.mode,
+        other_modes=str(state.status.get("otherModes") or ""),
         ready=_READY_VALUES.get(state.ready, "Unknown"),
         reason=state.reason,
         message=state.message,

@@ -123,7 +123,8 @@ def _resource_branch(resource: status_models.Resource) -> Branch:
         mark = Mark.WARN
     else:
         mark = _MARKS[resource.ready]
-    return Branch(f"{name} ({resource.mode})" if resource.mode else name, mark, tuple(fields))
+    modes = "; ".join(filter(None, (resource.mode, resource.other_modes)))
+    return Branch(f"{name} ({modes})" if modes else name, mark, tuple(fields))
 
 
 def _is_unused(resource: status_models.Resource) -> bool:

@@ -115,6 +115,13 @@ for _kind, _rule, _document in (
         "NoEvidence",
         (_document,),
     )
+_WARNS_IN_SHOP = spec(namespaceModes=[{"namespaces": ["shop"], "mode": "Warn"}])
+for _path, _enforces in {
+    "namespaceModes": spec(),
+    "namespaceModes.namespaces": spec(namespaceModes=[{"namespaces": ["dev"], "mode": "Warn"}]),
+    "namespaceModes.mode": spec(namespaceModes=[{"namespaces": ["shop"], "mode": "Enforce"}]),
+}.items():
+    CASES[_path] = FieldCase(_enforces, _WARNS_IN_SHOP, ("Deny", "Warn"), "NoEvidence", ())
 CASES["unsafeKeepTag"] = FieldCase(
     spec(), spec(unsafeKeepTag={"reason": "preloaded"}), ("Deny", "Allow"), "NotPinned", context={"unpinned": True}
 )

@@ -1,0 +1,136 @@
+"""`sigward verify --print-exception`: the narrowest TrustExceptions for the images that were refused.
+
+An exception covers every combination of its images, digests, namespaces, policies and requirements. So refusals share an
+exception only if that adds no combination. The images are evaluated again with the exceptions, and only those are printed
+that admit an image.
+"""
+
+import argparse
+import hashlib
+import json
+import re
+import time
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from typing import Any, Final, NamedTuple
+
+from controller.base.errors import Code, Invalid
+from controller.base.model.validity import format_time
+from controller.base.structs import replace
+from controller.cli.evaluation import evaluate
+from controller.cli.inputs import trust_flags
+from controller.cli.output.messages import note
+from controller.cli.output.yaml import as_yaml
+from controller.gate.decision.exceptions import names_of_all_requirements
+from controller.gate.decision.report import Report, Verdict
+from controller.policy.api.exception import EVERY
+from controller.policy.api.field_types import API_VERSION
+from controller.policy.api.files import TRUST_EXCEPTION, Document
+from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.effect import Effect
+from controller.policy.compile.exceptions import compile_exception
+from controller.report.enforcement import describe
+from controller.report.findings import refusals
+
+_STEM_LENGTH: Final = 40
+_HASH_LENGTH: Final = 8
+_MAX_NAMESPACES: Final = 256
+"""The namespaces in one exception, as `ExceptionMatch` limits them."""
+
+
+class _Refusal(NamedTuple):
+    """The requirements for which a policy denies a digest."""
+
+    repository: str
+    digest: str
+    policy: str
+    requirements: tuple[str, ...]
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Print the exceptions. The exit status is 0 if every image is admitted with them.
+
+    Raises:
+        SigwardError: The flags are wrong, or the images could not be checked.
+    """
+    _check_flags(arguments)
+    evaluation = evaluate.evaluate(arguments)
+    request, now = evaluation.request, time.time()
+    limits = request.settings.limits
+    if arguments.duration > limits.exception_lifetime:
+        expected = f"at most {limits.exception_lifetime / 3600:g}h (limits.exceptionLifetime)"
+        raise Invalid(Code.INVALID_USAGE, "is too long", field="--duration", expected=expected)
+    denied = [report for report in evaluation.reports if report.verdict is Verdict.DENY]
+    if any(not report.container_image.namespace for report in denied):
+        raise Invalid(Code.INVALID_USAGE, "is missing", field="--namespace", expected="the namespace of the exception")
+
+    documents = [_document(spec, arguments, now) for spec in _narrowest_specs(denied, request.policies)]
+    if documents:
+        compiled = [compile_exception(Document(document, "command line"), limits, now) for document in documents]
+        policies = replace(request.policies, exceptions=(*request.policies.exceptions, *compiled))
+        evaluation = evaluate.evaluate_again(replace(request, policies=policies), arguments)
+    admitted = [report for report in evaluation.reports if report.verdict is not Verdict.DENY]
+    used_names = {exception.name for report in admitted for result in report.policies for exception in result.exceptions}
+    if used := [document for document in documents if document["metadata"]["name"] in used_names]:
+        print(as_yaml(*used), end="")
+    if not denied:
+        note("no image is refused, so no exception is needed")
+    remaining = [report for report in evaluation.reports if report.verdict is Verdict.DENY]
+    for text in dict.fromkeys(f"{report.container_image.image}: {describe(refusals(report)[0])}" for report in remaining):
+        note(f"no exception for a digest admits {text}")
+    evaluation.print_notes()
+    return evaluation.document().exit_code
+
+
+def _check_flags(arguments: argparse.Namespace) -> None:
+    for flag in ("reason", "owner", "duration"):
+        if not getattr(arguments, flag):
+            raise Invalid(Code.INVALID_USAGE, "is missing", field=f"--{flag}", expected="--reason, --owner and --duration")
+    if trust_flags.names_signer(arguments):
+        expected = "the policies of the cluster, or --policy"
+        raise Invalid(Code.INVALID_USAGE, "needs the names of policies", field="--print-exception", expected=expected)
+    if arguments.running or arguments.print_policy or arguments.junit or arguments.output != "text":
+        message = "does not work with --running, --print-policy, --junit or --output"
+        raise Invalid(Code.INVALID_USAGE, message, field="--print-exception")
+
+
+def _narrowest_specs(denied: Iterable[Report], snapshot: Snapshot) -> Iterator[dict[str, Any]]:
+    """Yield `match`, `policies` and `requirements` for each digest and policy, with the namespaces that need just these."""
+    namespaces: dict[_Refusal, set[str]] = defaultdict(set)
+    for report in denied:
+        for refusal in _refusals_of(report, snapshot):
+            namespaces[refusal].add(report.container_image.namespace)
+    for refusal, names in sorted(namespaces.items()):
+        ordered = sorted(names)
+        for start in range(0, len(ordered), _MAX_NAMESPACES):
+            part = ordered[start : start + _MAX_NAMESPACES]
+            yield {
+                "match": {"images": [refusal.repository], "digests": [refusal.digest], "namespaces": part},
+                "policies": [refusal.policy],
+                "requirements": list(refusal.requirements),
+            }
+
+
+def _refusals_of(report: Report, snapshot: Snapshot) -> Iterator[_Refusal]:
+    if report.reference is None or report.digest is None:
+        return
+    for result in report.policies:
+        if result.effect is not Effect.DENY:
+            continue
+        names = frozenset(requirement.name for requirement in result.requirements if requirement.effect is Effect.DENY)
+        if result.reason is not None:  # the policy has failed as a whole
+            policy = next((policy for policy in snapshot.policies if policy.id == result.policy), None)
+            if policy is None:  # it is in a subfolder, and was not read
+                continue
+            names = names_of_all_requirements(policy) or frozenset({EVERY})
+        yield _Refusal(str(report.reference.repository), str(report.digest), str(result.policy), tuple(sorted(names)))
+
+
+def _document(narrowest: dict[str, Any], arguments: argparse.Namespace, now: float) -> dict[str, Any]:
+    """Return a TrustException. Its name has a hash of the content: the lifetime of an existing object cannot be renewed."""
+    expires = format_time(now + arguments.duration)
+    spec = {**narrowest, "expiresAt": expires, "reason": arguments.reason, "owner": arguments.owner}
+    last_segment = narrowest["match"]["images"][0].rpartition("/")[2]
+    stem = re.sub(r"[^a-z0-9]+", "-", last_segment)[:_STEM_LENGTH].strip("-")
+    name = f"{stem}-{hashlib.sha256(json.dumps(spec).encode()).hexdigest()[:_HASH_LENGTH]}"
+    return {"apiVersion": API_VERSION, "kind": TRUST_EXCEPTION, "metadata": {"name": name}, "spec": spec}

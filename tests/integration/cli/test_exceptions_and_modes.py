@@ -1,0 +1,123 @@
+"""The commands for exceptions and for modes by namespace: `verify --print-exception`, `lint` and `report`."""
+
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.registry import EmbeddedRegistry
+from controller.tools.demo.signer import Signer
+from tests.support.builders.policies import at
+from tests.support.builders.reviews import pod_spec, workload
+from tests.support.drivers.commandline import sigward
+from tests.support.drivers.gates import authority, policy
+from tests.support.signers.keys import signing_key
+
+RELEASE = signing_key("release")
+PRINT = ("--print-exception", "--reason", "no: 'signature' yet", "--owner", "team-shop", "--duration", "3d")
+GUIDE = Path(__file__).parents[3] / "docs/guides/policies/exceptions.md"
+
+
+def write(path: Path, *documents: Any) -> Path:
+    path.parent.mkdir(exist_ok=True)
+    path.write_text(yaml.safe_dump_all(documents), encoding="utf-8")
+    return path
+
+
+def corp(host: str, **spec: Any) -> dict[str, Any]:
+    return policy(match={"images": [f"{host}/shop/**"]}, authorities=[authority("release", RELEASE)], **spec)
+
+
+def pods(**images: Image) -> list[dict[str, Any]]:
+    """Return a Pod for each namespace."""
+    return [workload("Pod", pod_spec(str(image.reference)), namespace=name) for name, image in images.items()]
+
+
+async def test_the_printed_exceptions_admit_only_what_was_refused(
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
+) -> None:
+    first, second, later = (images.image("shop/legacy", tag) for tag in "123")
+    signer.sign(second, RELEASE)
+    require = [{"name": "signed", "signature": {}}, {"name": "bill", "sbom": {}, "onMissing": "Deny"}]
+    folder = write(tmp_path / "policies/corp.yaml", corp(registry.host, require=require)).parent
+    flags = ("--policy", folder, "--insecure-registry", registry.host)
+    manifests = write(tmp_path / "pods.yaml", *pods(shop=first, lab=first, pay=second))
+
+    printed = await sigward("verify", "-f", manifests, *flags, *PRINT)
+    assert printed.code == 0, printed.err
+    specs = [document["spec"] for document in yaml.safe_load_all(printed.out)]
+    assert {spec["match"]["digests"][0]: (spec["match"]["namespaces"], spec["requirements"]) for spec in specs} == {
+        str(first.digest): (["lab", "shop"], ["bill", "signed"]),
+        str(second.digest): (["pay"], ["bill"]),
+    }
+    (folder / "exceptions.yaml").write_text(printed.out, encoding="utf-8")
+    assert (await sigward("verify", "-f", manifests, *flags)).code == 0
+    for image, namespace in ((first, "pay"), (second, "shop"), (later, "shop")):
+        assert (await sigward("verify", image.reference, "-n", namespace, *flags)).code == 1
+    again = await sigward("verify", "-f", manifests, *flags, *PRINT)
+    assert (again.code, again.out, "no exception is needed" in again.err) == (0, "", True)
+
+
+async def test_no_exception_is_printed_for_an_image_that_it_would_not_admit(
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder
+) -> None:
+    revoked, unmatched = images.image("shop/legacy", "1"), images.image("other/web", "1")
+    file = write(tmp_path / "corp.yaml", corp(registry.host, revoked={"digests": [str(revoked.digest)]}))
+    names = (revoked.reference, unmatched.reference, f"{registry.host}/shop/legacy:missing")
+    ran = await sigward("verify", *names, "-n", "shop", "--policy", file, "--insecure-registry", registry.host, *PRINT)
+    assert (ran.code, ran.out, ran.err.count("no exception for a digest admits")) == (1, "", 3)
+
+
+@pytest.mark.parametrize(
+    ("flags", "problem"),
+    [
+        (PRINT, "--namespace: is missing"),
+        (PRINT[:-2], "--duration: is missing"),
+        ((*PRINT[:-1], "8d"), "at most 168h"),
+        (PRINT[1:], "works only with --print-exception"),
+        ((*PRINT, "-o", "html"), "does not work with"),
+    ],
+)
+async def test_wrong_flags_are_named(
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, flags: tuple[str, ...], problem: str
+) -> None:
+    image, file = images.image("shop/legacy", "1"), write(tmp_path / "corp.yaml", corp(registry.host))
+    ran = await sigward("verify", image.reference, "--policy", file, "--insecure-registry", registry.host, *flags)
+    assert (ran.code, ran.out) == (2, "")
+    assert problem in ran.err
+
+
+@pytest.mark.parametrize("seconds", [3600, -3600])
+async def test_the_exception_of_the_guide_fails_no_check_before_or_after_its_expiry(
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, seconds: int
+) -> None:
+    (block,) = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text(encoding="utf-8"), re.DOTALL)
+    example = yaml.safe_load(block)
+    example["spec"]["expiresAt"] = at(seconds)
+    file = write(tmp_path / "policies.yaml", corp(registry.host), example)
+    linted = await sigward("lint", file, "--strict")
+    assert (linted.code, "exception-expired" in linted.out) == (0, seconds < 0), linted.out
+
+    signer.sign(image := images.image("shop/web", "1"), RELEASE)
+    verified = await sigward("verify", image.reference, "--policy", file, "--insecure-registry", registry.host)
+    assert (verified.code, "invalid" in verified.err) == (0, False)
+
+
+async def test_the_report_names_the_namespaces_that_are_ready_to_enforce(
+    tmp_path: Path, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer
+) -> None:
+    signed, unsigned = images.image("shop/web", "1"), images.image("shop/web", "2")
+    signer.sign(signed, RELEASE)
+    modes = [{"namespaces": ["pay"], "mode": "Enforce"}]
+    file = write(tmp_path / "corp.yaml", corp(registry.host, mode="Audit", namespaceModes=modes))
+    manifests = write(tmp_path / "pods.yaml", *pods(pay=signed, shop=signed, lab=signed), *pods(lab=unsigned))
+    command = ("report", "-f", manifests, "--policy", file, "--insecure-registry", registry.host, "-o")
+    (reported,) = (await sigward(*command, "json")).document["policies"]
+    assert (reported["otherModes"], reported["enforceableNamespaces"]) == ("Enforce in pay", ["shop"])
+    for output in ("html", "markdown"):
+        text = (await sigward(*command, output)).out
+        assert "Enforce in pay" in text
+        assert "ready to enforce in shop" in text

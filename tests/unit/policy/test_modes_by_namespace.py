@@ -1,0 +1,79 @@
+"""The compilation of `namespaceModes`."""
+
+from itertools import permutations
+from typing import Any
+
+import pytest
+
+from controller.policy.api.field_types import Mode, describe_modes
+from controller.policy.compile.compiled import CompiledPolicy
+from tests.support.builders.policies import policy_document, snapshot_of, spec
+from tests.support.signers import pki
+from tests.support.tables.policy_fields import CASES
+from tests.support.tables.policy_fields.specs import ACME, ROOTS, pem
+
+
+def compiled(written: dict[str, Any], namespace: str = "") -> CompiledPolicy:
+    (policy,) = snapshot_of(policy_document(written, namespace=namespace), *ROOTS).policies
+    return policy
+
+
+def in_dev(mode: str) -> list[dict[str, Any]]:
+    return [{"namespaces": ["dev"], "mode": mode}]
+
+
+def effects(policy: CompiledPolicy) -> object:
+    limits = [
+        (each.ceiling, each.on_missing, each.on_failure, each.enforced_missing, each.enforced_failure)
+        for each in policy.requirements
+    ]
+    return policy.mode, policy.on_unavailable, policy.enforced_unavailable, policy.new_signers, policy.would_pin, limits
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("mode", "other"), list(permutations(Mode, 2)))
+def test_every_policy_has_the_effects_of_the_mode_of_its_namespace(mode: Mode, other: Mode) -> None:
+    compared = 0
+    for case in CASES.values():
+        written = {**case.after, "namespaceModes": []}
+        plain = {name: compiled({**written, "mode": each.value}) for name, each in (("shop", mode), ("dev", other))}
+        if not any(policy.invalid_reason for policy in plain.values()):
+            varying = compiled({**written, "mode": mode.value, "namespaceModes": in_dev(other.value)})
+            assert {name: effects(varying.in_namespace(name)) for name in plain} == {
+                name: effects(policy) for name, policy in plain.items()
+            }
+            compared += 1
+    assert compared > len(CASES) / 2
+
+
+def test_a_policy_must_be_valid_for_its_strictest_mode() -> None:
+    x509 = {"level": "Audit", "stores": {"ca": pem(pki.root())}, "identities": [ACME]}
+    untrusting = spec({"name": "release", "x509": x509}, mode="Warn")
+    assert compiled(untrusting).invalid_reason is None
+    assert "accepts untrusted signers" in str(compiled({**untrusting, "namespaceModes": in_dev("Enforce")}).invalid_reason)
+
+    warning = spec(mode="Audit", require=[{"name": "signed", "signature": {}, "mode": "Warn"}])
+    assert "is stricter" in str(compiled(warning).invalid_reason)
+    assert compiled({**warning, "namespaceModes": in_dev("Enforce")}).invalid_reason is None
+
+
+@pytest.mark.parametrize(
+    ("entries", "namespace", "problem", "mode"),
+    [
+        ([*in_dev("Warn"), *in_dev("Audit")], "", "namespaceModes[1].namespaces[0]: occurs twice", Mode.WARN),
+        ([{"namespaces": ["prod-*"], "mode": "Enforce"}], "", "namespaceModes[0].namespaces[0]", Mode.ENFORCE),
+        ([{"namespaces": [], "mode": "Warn"}], "", "namespaceModes[0].namespaces", Mode.WARN),
+        (in_dev("enforce"), "", "namespaceModes[0].mode", Mode.ENFORCE),
+        ({"dev": "Warn"}, "", "namespaceModes", Mode.ENFORCE),
+        (in_dev("Warn"), "dev", "only a ClusterTrustPolicy", Mode.WARN),
+    ],
+)
+def test_invalid_modes_leave_the_strictest_everywhere(entries: object, namespace: str, problem: str, mode: Mode) -> None:
+    policy = compiled(spec(mode="Audit", namespaceModes=entries), namespace)
+    assert problem in str(policy.invalid_reason)
+    assert policy.modes == {mode}
+
+
+def test_many_namespaces_are_counted() -> None:
+    modes = {**dict.fromkeys("abcd", "Audit"), "staging": "Warn", "dev": "Warn"}
+    assert describe_modes(modes) == "Warn in dev, staging; Audit in 4 namespaces"
