@@ -32,9 +32,15 @@
     resources: TrustPolicy v1alpha1 spec.authorities[].x509: rules: released null, present ["has(self.identities) != has(self.signingProfiles)", "!has(self.signingProfiles) || has(self.stores.signingAuthority)", "!has(self.signingProfiles)"]
     resources: Signer v1alpha1 spec.authorities[].keys[]: rules: released ["[has(self.pem), has(self.secretKeyRef), has(self.configMapKeyRef)].exists_one(given, given)"], present ["[has(self.pem), has(self.secretKeyRef), has(self.configMapKeyRef), has(self.kms)].exists_one(given, given)"]
     resources: Signer v1alpha1 spec.authorities[].x509: rules: released null, present ["has(self.identities) != has(self.signingProfiles)", "!has(self.signingProfiles) || has(self.stores.signingAuthority)"]
-- reason: The rule is about a new field. Earlier versions refused it as unknown.
+- reason: The rules differ only for the new fields unsafeKeepTag and namespaceModes. Earlier versions refused them as unknown.
   differences: |
-    resources: TrustPolicy v1alpha1 spec: rules: released [], present ["!has(self.unsafeKeepTag)"]
+    resources: ClusterTrustPolicy v1alpha1 spec: rules: released ["!has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')"], present ["has(self.namespaceModes) || !has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')"]
+    resources: TrustPolicy v1alpha1 spec: rules: released ["!has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')"], present ["has(self.namespaceModes) || !has(self.require) || self.require.all(item, !has(item.mode) || !has(self.mode) || self.mode == 'Enforce' || item.mode == self.mode || item.mode == 'Audit')", "!has(self.namespaceModes) || size(self.namespaceModes) == 0", "!has(self.unsafeKeepTag)"]
+- reason: Every exception in Git lacks a time of creation, so this rule failed the documented hook with --strict.
+  differences: |
+    lint: exception-without-age: severity: released "Warning", present "Info"
+- reason: An exception that had expired in Git was invalid, and failed lint in every pull request.
+  test: tests/integration/cli/test_exceptions_and_modes.py::test_the_exception_of_the_guide_fails_no_check_before_or_after_its_expiry
 - reason: The exception of this test lifts a policy that revokes digests, which the new lint rule revocation-avoidable reports.
   differences: |
     installation: writes TrustException outage: conditions: released {"LintPassed": "True"}, present {"LintPassed": "False"}

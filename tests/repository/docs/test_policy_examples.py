@@ -91,6 +91,8 @@ def base(path: str) -> dict[str, Any]:
         spec["match"][parts[1]] = {"matchExpressions": [dict(SELECTOR)]}
     if "matchConditions" in parts:
         spec["match"]["matchConditions"] = [{"name": "x", "expression": "true"}]
+    if "namespaceModes" in parts:
+        spec["namespaceModes"] = [{"namespaces": ["lab"], "mode": "Audit"}]
     if "knownSigners" in parts:
         spec["knownSigners"] = [{"signer": "somebody", "issuer": "https://issuer.example.com"}]
     if "claimPatterns" in parts:

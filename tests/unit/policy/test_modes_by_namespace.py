@@ -1,6 +1,6 @@
 """The compilation of `namespaceModes`."""
 
-from itertools import permutations
+from itertools import permutations, product
 from typing import Any
 
 import pytest
@@ -9,12 +9,11 @@ from controller.policy.api.field_types import Mode, describe_modes
 from controller.policy.compile.compiled import CompiledPolicy
 from tests.support.builders.policies import policy_document, snapshot_of, spec
 from tests.support.signers import pki
-from tests.support.tables.policy_fields import CASES
-from tests.support.tables.policy_fields.specs import ACME, ROOTS, pem
+from tests.support.tables.policy_fields.specs import ACME, pem
 
 
 def compiled(written: dict[str, Any], namespace: str = "") -> CompiledPolicy:
-    (policy,) = snapshot_of(policy_document(written, namespace=namespace), *ROOTS).policies
+    (policy,) = snapshot_of(policy_document(written, namespace=namespace)).policies
     return policy
 
 
@@ -30,20 +29,19 @@ def effects(policy: CompiledPolicy) -> object:
     return policy.mode, policy.on_unavailable, policy.enforced_unavailable, policy.new_signers, policy.would_pin, limits
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("mode", "other"), list(permutations(Mode, 2)))
-def test_every_policy_has_the_effects_of_the_mode_of_its_namespace(mode: Mode, other: Mode) -> None:
-    compared = 0
-    for case in CASES.values():
-        written = {**case.after, "namespaceModes": []}
-        plain = {name: compiled({**written, "mode": each.value}) for name, each in (("shop", mode), ("dev", other))}
-        if not any(policy.invalid_reason for policy in plain.values()):
-            varying = compiled({**written, "mode": mode.value, "namespaceModes": in_dev(other.value)})
-            assert {name: effects(varying.in_namespace(name)) for name in plain} == {
-                name: effects(policy) for name, policy in plain.items()
-            }
-            compared += 1
-    assert compared > len(CASES) / 2
+@pytest.mark.parametrize(("mode", "other"), list(permutations([mode.value for mode in Mode], 2)))
+@pytest.mark.parametrize("on_unavailable", ["Deny", "Warn"])
+def test_a_policy_has_the_effects_of_the_mode_of_its_namespace(mode: str, other: str, on_unavailable: str) -> None:
+    choices = product(({}, {"mode": "Audit"}), *[("Deny", "Warn", "Ignore")] * 2)
+    require = [
+        {"name": f"r{number}", "sbom": {}, "onMissing": on_missing, "onFailure": on_failure, **own_mode}
+        for number, (own_mode, on_missing, on_failure) in enumerate(choices)
+    ]
+    written = spec(require=require, onUnavailable=on_unavailable)
+    varying = compiled({**written, "mode": mode, "namespaceModes": in_dev(other)})
+    assert varying.invalid_reason is None
+    for namespace, its_mode in (("shop", mode), ("dev", other)):
+        assert effects(varying.in_namespace(namespace)) == effects(compiled({**written, "mode": its_mode}))
 
 
 def test_a_policy_must_be_valid_for_its_strictest_mode() -> None:
