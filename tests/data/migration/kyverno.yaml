@@ -59,8 +59,8 @@
   spec: {validationFailureAction: null, validationFailureActionOverrides: [{action: Enforce, namespaces: [pay]}]}
   verdicts: {shop/web: Audit, shop/web in=pay: Deny}
 - name: an override that audits in named namespaces
-  spec: {validationFailureActionOverrides: [{action: Audit, namespaces: [lab]}]}
-  verdicts: {shop/web: Deny, shop/web in=lab: Audit}
+  spec: {validationFailureActionOverrides: [{action: Audit, namespaces: [dev]}]}
+  verdicts: {shop/web: Deny, shop/web in=dev: Audit}
 - name: exclusion for a user in a namespace
   spec: {rules: [{<<: *rule, exclude: {all: [{resources: {namespaces: [lab]}}, {subjects: [{kind: User, name: ops}]}]}}]}
   notes: ["exclude.all[0]: stricter"]
