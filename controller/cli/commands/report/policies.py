@@ -25,7 +25,9 @@ class _ExpiringTrust(NamedTuple):
     until: float
 
 
-def reported_policies(workloads: Sequence[ReportedWorkload], reports: Iterable[Report], snapshot: Snapshot) -> list[ReportedPolicy]:
+def reported_policies(
+    workloads: Sequence[ReportedWorkload], reports: Iterable[Report], snapshot: Snapshot
+) -> list[ReportedPolicy]:
     """Return every policy, even if it matches nothing.
 
     Invalid policies come first, then the policies with the most workloads.
