@@ -74,6 +74,7 @@ def base(path: str) -> dict[str, Any]:
             authority("second", signing_key("second")),
         ],
         "require": [{"name": "signed", rule: dict(RULES[rule])}],
+        "namespaceModes": [{"namespaces": ["lab"], "mode": "Audit"}],
     }
     if parts[0] == "authorities":
         own = {"name": "release", **json.loads(json.dumps(KINDS[kind]))}
@@ -91,8 +92,6 @@ def base(path: str) -> dict[str, Any]:
         spec["match"][parts[1]] = {"matchExpressions": [dict(SELECTOR)]}
     if "matchConditions" in parts:
         spec["match"]["matchConditions"] = [{"name": "x", "expression": "true"}]
-    if "namespaceModes" in parts:
-        spec["namespaceModes"] = [{"namespaces": ["lab"], "mode": "Audit"}]
     if "knownSigners" in parts:
         spec["knownSigners"] = [{"signer": "somebody", "issuer": "https://issuer.example.com"}]
     if "claimPatterns" in parts:

@@ -32,9 +32,10 @@ def effects(policy: CompiledPolicy) -> object:
 @pytest.mark.parametrize(("mode", "other"), list(permutations([mode.value for mode in Mode], 2)))
 @pytest.mark.parametrize("on_unavailable", ["Deny", "Warn"])
 def test_a_policy_has_the_effects_of_the_mode_of_its_namespace(mode: str, other: str, on_unavailable: str) -> None:
-    choices = product(({}, {"mode": "Audit"}), *[("Deny", "Warn", "Ignore")] * 2)
+    findings = ("Deny", "Warn", "Ignore")
+    choices = product((None, "Audit"), findings, findings)
     require = [
-        {"name": f"r{number}", "sbom": {}, "onMissing": on_missing, "onFailure": on_failure, **own_mode}
+        {"name": f"r{number}", "sbom": {}, "onMissing": on_missing, "onFailure": on_failure, "mode": own_mode}
         for number, (own_mode, on_missing, on_failure) in enumerate(choices)
     ]
     written = spec(require=require, onUnavailable=on_unavailable)
