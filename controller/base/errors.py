@@ -164,14 +164,77 @@ class Trait(Enum):
     """Content is over the size limit for signatures, so it is something else."""
 
 
+class Clue(Enum):
+    """A circumstance that advice or wording must know, and that the code of a reason does not tell. No verdict reads it.
+
+    Some clues have a value, such as a host. The texts of a reason are for people, so no code searches them.
+    """
+
+    # The message only names the outcome of a requirement. `expected` and `found` have the details.
+    SAYS_MISSING = auto()
+    SAYS_NOT_MET = auto()
+    SAYS_UNDECIDED = auto()
+    # The form of the other texts
+    NAMES_OBJECT = auto()
+    """The message begins with the Kubernetes object at fault."""
+    FOUND_NOTHING = auto()
+    """The registry has no evidence for the requirement."""
+    FOUND_UNUSED_DOCUMENT = auto()
+    """`found` names a document that exists and does not count."""
+    UNTRUSTED_SIGNER = auto()
+    """The value continues the words "1 signature", as in "by an untrusted key"."""
+    # Settings of a registry. The value is the host, or empty if the setting of that host would not help.
+    NEEDS_PLAIN_HTTP = auto()
+    NEEDS_CA_FILE = auto()
+    NEEDS_PRIVATE_ADDRESS = auto()
+    NEEDS_PROXY_SETTING = auto()
+    NEEDS_TOKEN_REALM = auto()
+    # Other sources
+    CERTIFICATE_STATUS = auto()
+    """The server that did not answer has the revocation status of a certificate."""
+    API_SERVER_FAILED = auto()
+    NEEDS_CHART_VALUE = auto()
+    """Sigward may not read an object. The value is the chart value that gives the right."""
+    NEEDS_PERMITTED_USER = auto()
+    """The user of a command may not read an object. The value describes a user who may."""
+    UNUSABLE_ROOT = auto()
+    """A policy names a trusted root that cannot be used. The value is its name."""
+    OTHER_INSTANCE = auto()
+    """The certificate is from another known Sigstore instance, and `advice` says how to trust it."""
+    # Input that a command was not given
+    NEEDS_NAMESPACE = auto()
+    NEEDS_NAMESPACE_LABELS = auto()
+    """The value is the namespace."""
+    UNKNOWN_VARIABLE = auto()
+    """An expression reads a variable without a value. The value is the first part of its name."""
+    # Evidence
+    LIST_LIMIT = auto()
+    """The exceeded limit is about lists or manifests, so a shorter document does not help."""
+    NEEDS_STORED_AS = auto()
+    """The value is the entry of `storedAs` with which an existing document would count."""
+    NO_TIMESTAMP = auto()
+    """A signature of notation lacks the timestamp that the policy needs."""
+    AGE_UNPROVEN = auto()
+    """A rule needs the signing time of a statement, and nothing proves it."""
+    UNKNOWN_BUILD_TYPE = auto()
+    UNRECOGNIZED_LICENSE = auto()
+    """A licence is objected to only because it is not recognised."""
+    UNREAD_SBOM_FORMAT = auto()
+    """The value is the `--type` of cosign for the SBOM after its conversion to a supported format."""
+
+
+Clues = tuple[tuple[Clue, str], ...]
+"""Clues with their values."""
+
+
 class Reason(Struct, frozen=True, gc=False):
-    """A reason for people (`message`, `expected`, `found`) and for programs (`code`, `trait`).
+    """A reason for people (`message`, `expected`, `found`) and for programs (`code`, `trait`, `clues`).
 
     `expected` and `found` are short phrases without a full stop. `found` may quote the response of a foreign server, so
     `report/sanitize.py` cleans it before it is shown.
 
     `advice` replaces the default advice for the code (`report/advice.py`), where that would not help. If the reason is a
-    summary, `cause` is the underlying reason. No outcome depends on `advice` or `cause`.
+    summary, `cause` is the underlying reason. No outcome depends on `advice`, `cause` or `clues`.
     """
 
     code: Code
@@ -181,6 +244,19 @@ class Reason(Struct, frozen=True, gc=False):
     advice: str = ""
     cause: "Reason | None" = None
     trait: Trait | None = None
+    clues: Clues = ()
+
+    def noting(self, clue: Clue, value: str = "") -> "Reason":
+        """Return the reason with a further clue."""
+        return replace(self, clues=(*self.clues, (clue, value)))
+
+    def has(self, clue: Clue) -> bool:
+        """Whether the reason has this clue."""
+        return any(each is clue for each, _ in self.clues)
+
+    def value_of(self, clue: Clue) -> str:
+        """Return the value of a clue; empty if the reason lacks the clue."""
+        return next((value for each, value in self.clues if each is clue), "")
 
     def __str__(self) -> str:
         text = self.message
@@ -221,6 +297,16 @@ class SigwardError(Exception):
     def having(self, trait: Trait) -> Self:
         """Set `Reason.trait`, and return this error."""
         self.reason = replace(self.reason, trait=trait)
+        return self
+
+    def noting(self, clue: Clue, value: str = "") -> Self:
+        """Add a clue to the reason, and return this error."""
+        self.reason = self.reason.noting(clue, value)
+        return self
+
+    def keeping(self, clues: Clues) -> Self:
+        """Add the clues of the reason that this error repeats, and return this error."""
+        self.reason = replace(self.reason, clues=(*self.reason.clues, *clues))
         return self
 
 

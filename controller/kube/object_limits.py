@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from controller.base.errors import API_SERVER, Code, Reason
+from controller.base.errors import API_SERVER, Clue, Code, Reason
 from controller.base.settings import Limits
 from controller.kube import resources
 from controller.kube.resources import ApiResource
@@ -124,10 +124,12 @@ def unread_placeholder(referenced: ReferencedObject, reason: Reason) -> Referenc
     """
     if reason.code is Code.UNAUTHORIZED:
         helm_value = "rbac.configMaps" if referenced.ref.kind == CONFIG_MAP else "rbac.secrets"
-        text, found = "may not be read", f"no right ({helm_value})"
+        problem = Reason(Code.KEY_UNAVAILABLE, "may not be read", found=f"no right ({helm_value})")
+        problem = problem.noting(Clue.NEEDS_CHART_VALUE, helm_value)
     else:
-        text, found = "could not be read yet", f"no answer of {API_SERVER}"
-    return {"data": dict.fromkeys(referenced.keys, Reason(Code.KEY_UNAVAILABLE, text, found=found))}
+        problem = Reason(Code.KEY_UNAVAILABLE, "could not be read yet", found=f"no answer of {API_SERVER}")
+        problem = problem.noting(Clue.API_SERVER_FAILED)
+    return {"data": dict.fromkeys(referenced.keys, problem)}
 
 
 def _too_long_placeholder(referenced: ReferencedObject, allowed: int, scope_size: int) -> ReferencedTexts:

@@ -12,7 +12,7 @@ from aiohttp import ClientError, ClientSession, ClientTimeout, DummyCookieJar, T
 from yarl import URL
 
 from controller import __version__
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Clue, Code, Undecided
 from controller.base.model.verified import AwsSignerRequest, StatusRequest
 from controller.base.net.proxies import Proxies
 from controller.base.net.tls import client_context
@@ -86,9 +86,10 @@ class StatusClient:
                 return await self._exchange(request, url, host)
         except TimeoutError:
             message = f"{_WHAT}: no answer within {seconds:g} s from {host}"
-            raise Undecided(Code.UNREACHABLE, message, source=host) from None
+            raise Undecided(Code.UNREACHABLE, message, source=host).noting(Clue.CERTIFICATE_STATUS) from None
         except (ClientError, OSError, ValueError) as error:
-            raise Undecided(Code.UNREACHABLE, f"{_WHAT}: {host} failed", source=host, found=str(error)[:120]) from None
+            failure = Undecided(Code.UNREACHABLE, f"{_WHAT}: {host} failed", source=host, found=str(error)[:120])
+            raise failure.noting(Clue.CERTIFICATE_STATUS) from None
 
     async def close(self) -> None:
         """Close the connections."""

@@ -247,8 +247,8 @@ class RepositoryRequests(Struct, frozen=True):
             if reason.code is not Code.UNAUTHORIZED or not self.note:
                 raise
             message = f"{reason.message}; {self.note}"
-            raise Undecided(
-                reason.code, message, source=error.source, expected=reason.expected, found=reason.found
+            raise Undecided(reason.code, message, source=error.source, expected=reason.expected, found=reason.found).keeping(
+                reason.clues
             ) from None
 
     def check_status(self, answer: Answer, what: str) -> None:

@@ -1,16 +1,16 @@
 """The arguments that a printed command takes from the policy, quoted for a shell.
 
 The advice for a refused image contains a command such as `cosign sign --key KEY IMAGE`. The functions here fill in the
-policy's values. They do not get the policy's authorities, only `signers`: the text that describes them in a report.
+policy's values.
 """
 
-import re
 from collections.abc import Sequence
 from shlex import quote
 from typing import Final
 
+from controller.gate.decision.report import Demand
 from controller.policy.api.predicate_types import ALIASES
-from controller.verify.authorities.x509_options import SIGNING_PROFILE
+from controller.policy.compile.requirements import SignerKind
 
 ANY_ANNOTATION: Final = "-a NAME=VALUE"
 WITH_CERTIFICATE: Final = "--key KEY --certificate CERT --certificate-chain CHAIN"
@@ -23,8 +23,6 @@ given a URI, it keeps them (https://github.com/sigstore/cosign/issues/3433).
 """
 _ANNOTATIONS_LENGTH: Final = 400
 """The maximum length of all annotations in a command. Longer annotations could be cut off, so a placeholder is shown."""
-_CERTIFICATE_SIGNER: Final = re.compile(r"anybody under |[A-Za-z0-9.]+ ?=")
-"""Matches the description of an X.509 authority. It starts with "anybody under" or a subject such as `C=US, O=Corp`."""
 
 
 def cosign_type(predicate_type: str) -> str:
@@ -32,23 +30,14 @@ def cosign_type(predicate_type: str) -> str:
     return _SHORT_TYPES.get(predicate_type) or quote(predicate_type)
 
 
-def are_certificates(signers: str) -> bool:
-    """Return whether all authorities trust X.509 certificates. `signers` has a description per line; empty gives False."""
-    return all(_CERTIFICATE_SIGNER.match(line) for line in signers.split("\n"))
-
-
-def signing_profile(signers: str) -> str:
-    """Return a profile of AWS Signer to sign with, or an empty text unless all authorities name such profiles.
-
-    `signers` has the description of one authority per line.
-    """
-    lines = signers.split("\n")
-    if not all(line.startswith(SIGNING_PROFILE) for line in lines):
+def signing_profile(demand: Demand) -> str:
+    """Return a profile of AWS Signer to sign with, or an empty text unless all authorities name such profiles."""
+    if demand.signer_kinds != {SignerKind.AWS_PROFILE}:
         return ""
     # With several authorities, the missing signature may be that of any profile. So the command gets a placeholder.
-    if len(lines) > 1:
+    if len(demand.signers) > 1:
         return "PROFILE_ARN"
-    arn = lines[0].removeprefix(SIGNING_PROFILE).split()[0]
+    arn = demand.signers[0].signing_profile
     # The ARN is `arn:…:/signing-profiles/NAME`, optionally followed by `/VERSION`, which is left out.
     return "/".join(arn.split("/")[:3])
 

@@ -15,11 +15,10 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
-from controller.gate.decision.reasons import NOT_MET, UNDECIDED
-from controller.gate.decision.report import Outcome, PolicyResult, Report, RequirementResult, Verdict
+from controller.gate.decision.report import Demand, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
 from controller.report.advice import Step
@@ -54,8 +53,6 @@ _CODES_OF_ANOTHER_INSTANCE: Final = frozenset(
 )
 """The codes for evidence from another Sigstore instance. Its reason has `advice` if that instance is a known one."""
 
-OUTCOME_MESSAGES: Final = frozenset({"missing", NOT_MET})
-"""Messages that only repeat that a requirement did not pass. `expected` and `found` of the reason have the details."""
 _LONG_DIGEST: Final = re.compile(r"(?<!key:)(?<!x509:)\b(sha(?:256|512):[0-9a-f]{12})[0-9a-f]{52,}\b")
 """A digest to shorten. After `key:` or `x509:` it identifies a signer, and stays whole so that users can copy it."""
 
@@ -70,7 +67,6 @@ class Finding(Struct, frozen=True):
         kind: The field of the requirement, such as `signature`.
         is_definite: False if the result is unknown, so that the next attempt may have another result.
         denies: Whether it would deny the image if all modes were Enforce.
-        authorities: Descriptions of the requirement's authorities.
         platforms: All platforms of an index with this reason.
         situation: Further facts that the next step depends on.
     """
@@ -81,7 +77,6 @@ class Finding(Struct, frozen=True):
     kind: str = ""
     is_definite: bool = True
     denies: bool = False
-    authorities: tuple[str, ...] = ()
     platforms: tuple[str, ...] = ()
     situation: Situation = field(default_factory=Situation)
 
@@ -95,31 +90,24 @@ class Finding(Struct, frozen=True):
         """The next step for a user of the command line."""
         return self._step(command_line_step)
 
-    def _step(self, choose_step: Callable[..., Step]) -> Step:
+    def _step(self, choose_step: Callable[[Reason, str, Demand], Step]) -> Step:
         """Return the `advice` of the reason, or else the step that `choose_step` has for its code, adapted to the situation.
 
         If the reason has an underlying `cause`, the step is about that cause.
         """
-        reason = self.reason
-        cause = reason.cause or reason
+        cause = self.reason.cause or self.reason
         if cause.advice:
             return self.situation.adapt(Step(cause.advice))
-        # `choose_step` picks its advice by keywords in `expected`. A definite finding needs the kind of the trusted signers,
-        # such as "OpenPGP key", which `reason` names. An unknown result needs the missing setting, which `cause` names.
-        expected = reason.expected if self.is_definite else cause.expected
-        authorities = "\n".join(self.authorities)
-        predicate_type = next(iter(self.situation.demand.predicate_types), "")
-        step = choose_step(cause.code, self.kind, expected, reason.found, authorities, predicate_type=predicate_type)
-        return self.situation.adapt(step)
+        return self.situation.adapt(choose_step(cause, self.kind, self.situation.demand))
 
     @property
     def why(self) -> str:
         """A short text for the reason: what was expected and what was found, with shortened digests."""
         reason = self.reason
         text = str(reason)
-        if reason.message == UNDECIDED and reason.found:  # the expected evidence is not the problem
-            text = f"{UNDECIDED}: {reason.found}"
-        elif reason.expected and reason.message in OUTCOME_MESSAGES:
+        if reason.has(Clue.SAYS_UNDECIDED) and reason.found:  # the expected evidence is not the problem
+            text = f"{reason.message}: {reason.found}"
+        elif reason.expected and only_names_outcome(reason):
             text = f"expected {reason.expected}; found {reason.found or 'nothing'}"
         elif reason.found and not reason.expected:
             text = f"{reason.message} ({reason.found})"
@@ -136,6 +124,11 @@ class Finding(Struct, frozen=True):
         return f"{word} {names}, {self.requirement}{on_platforms}" if self.requirement else f"{word} {names}"
 
 
+def only_names_outcome(reason: Reason) -> bool:
+    """Whether the message only repeats that a requirement did not pass. `expected` and `found` have the details."""
+    return reason.has(Clue.SAYS_MISSING) or reason.has(Clue.SAYS_NOT_MET)
+
+
 def short_digests(text: str) -> str:
     """Shorten every digest in a text to 12 digits."""
     return _LONG_DIGEST.sub(r"\1…", text)
@@ -149,8 +142,8 @@ def shown_outcome(result: RequirementResult) -> Outcome:
     """
     if result.outcome is not Outcome.MISSING:
         return result.outcome
-    # The outcome MISSING has the message `NOT_MET` if evidence was found, but the `checks` of its signer failed.
-    has_untrusted_evidence = result.reason is not None and result.reason.message == NOT_MET and bool(result.checks)
+    # The outcome MISSING says "not met" if evidence was found, but the `checks` of its signer failed.
+    has_untrusted_evidence = result.reason is not None and result.reason.has(Clue.SAYS_NOT_MET) and bool(result.checks)
     return Outcome.FAILED if has_untrusted_evidence else Outcome.MISSING
 
 
@@ -260,7 +253,6 @@ def _requirement_finding(report: Report, policy: PolicyResult, requirement: Requ
     reason = requirement.reason or Reason(_NO_REASON.code, requirement.note or _NO_REASON.message)
     if requirement.exception:
         reason = exception_reason(requirement.exception, reason)
-    authorities = requirement.demand.signers or tuple(dict.fromkeys(check.expected for check in requirement.checks))
     return Finding(
         reason,
         policies=(str(policy.policy),),
@@ -268,7 +260,6 @@ def _requirement_finding(report: Report, policy: PolicyResult, requirement: Requ
         kind=requirement.kind,
         is_definite=requirement.outcome is not Outcome.UNDECIDED,
         denies=requirement.enforced is Effect.DENY,
-        authorities=authorities,
         platforms=(requirement.platform,) if requirement.platform else (),
         situation=Situation.of(report, requirement),
     )

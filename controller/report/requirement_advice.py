@@ -2,23 +2,16 @@
 
 Every reason code has a usual step (`USUAL_STEPS`). This module adapts it to the cause, the kind of requirement and the
 signing tool.
-
-The tool is recognised by the descriptions of the trusted signers. `Reason.expected` has them in parentheses, and the
-argument `authorities` has one per line. They begin with:
-
-- "key SHA256:…" for cosign with a key, and "identity …" for keyless cosign;
-- "C=…" or "anybody under CA" for X.509 certificates, usually with notation;
-- "OpenPGP key …" for skopeo.
 """
 
-import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from controller.base.errors import API_SERVER, Code
+from controller.base.errors import Clue, Code, Reason, Trait
 from controller.base.structs import replace
+from controller.gate.decision.report import Demand
 from controller.policy.api.predicate_types import ALIASES
-from controller.policy.predicates.markers import ALLOW_EMPTY, IN_JSON, ONLY_RECOGNIZED, UNKNOWN_BUILD_TYPE, UNPROVEN
+from controller.policy.compile.requirements import SignerKind
 from controller.report.advice import (
     ATTEST_DIGEST,
     ATTEST_NEW_IMAGE,
@@ -33,7 +26,7 @@ from controller.report.advice import (
     USUAL_STEPS,
     Step,
 )
-from controller.report.command_arguments import WITH_CERTIFICATE, are_certificates, cosign_type, signing_profile
+from controller.report.command_arguments import WITH_CERTIFICATE, cosign_type, signing_profile
 from controller.verify.formats.notation import AWS_SIGNER_PLUGIN
 
 
@@ -46,8 +39,6 @@ class _StatementDefaults(NamedTuple):
 
 
 _ADD_REGISTRY: Final = Step("ask the platform team to add this registry to the settings")
-_ALLOW_READING: Final = Step("ask the platform team to let Sigward read it (chart value rbac.secrets)")
-_ALLOW_CONFIG_MAPS: Final = Step("ask the platform team to let Sigward read it (chart value rbac.configMaps)")
 _SIGN_WITH_VALID_KEY: Final = Step("sign again, with a key that is valid today", COSIGN_SIGN)
 _SIGN_WITH_OPENPGP: Final = Step(
     "sign this digest, under this name, with an OpenPGP key the policy trusts",
@@ -59,8 +50,6 @@ _SIGN_WITH_TIMESTAMP: Final = Step(
     "sign this digest again, with a timestamp by an authority that the policy trusts",
     "notation sign --timestamp-url URL --timestamp-root-cert FILE IMAGE",
 )
-_CERTIFICATE_SIGNER: Final = re.compile(r"\((?:anybody under |(?:CN|OU|O|L|ST|C)=)")
-_OTHER_SIGNERS: Final = ("(key ", "(identity ", "(OpenPGP key ")
 
 _USE_VALIDATIONS: Final = Step(
     "ask the platform team to remove source for this build type, and to check its fields by validations of an attestation"
@@ -92,8 +81,6 @@ _WITHIN_LIMIT: Final = Step(
     COSIGN_ATTEST,
 )
 """The step for a document that exceeds a limit."""
-_LIMITS_OF_LISTS: Final = re.compile(r"PerImage|PerDocument|limits\.(?:referrer|manifestBytes|platformsPerIndex)")
-"""The names of limits that a shorter document does not help with, such as the number of attestations per image."""
 _KEEP_TYPE_URI: Final = "keep the URI as the type: with a short name, cosign drops members such as buildkit_completeness"
 _NAME_LICENSE: Final = Step(
     "use the licence's SPDX identifier in the SBOM, or ask the platform team to set licenses.onUnrecognized: Warn"
@@ -103,14 +90,6 @@ _ALLOW_EMPTY: Final = Step(
     "otherwise create the SBOM from the pushed image, and attest it",
     COSIGN_ATTEST,
 )
-_BY_EXPECTED: Final = {
-    (Code.LICENSE_DENIED, ONLY_RECOGNIZED): _NAME_LICENSE,
-    (Code.SBOM_INCOMPLETE, ALLOW_EMPTY): _ALLOW_EMPTY,
-}
-"""Steps for statements, by the code and the exact text of `Reason.expected`."""
-_PREDICATE_TYPE: Final = re.compile(r" of type (\S+) (?:by|or) ")
-_IDENTITY_SIGNER: Final = re.compile(r"(?:^|[(\n])identity ")
-_KEY_SIGNER: Final = re.compile(r"(?:^|[(\n])(?:key |OpenPGP key |C=|anybody under )")
 _OR_TRUST_SIGNER: Final = " or, if this signer is correct, add its key to the policy"
 
 _BUILD_VALID_CONFIG: Final = Step("build and push the image again: its manifest or configuration is not valid")
@@ -122,69 +101,74 @@ _CONFIG_STEPS: Final[Mapping[Code, Step]] = {
 }
 """Steps for the requirement `config`, where the usual step is about evidence."""
 
-_BY_WORDS: Final = (
-    (Code.UNREACHABLE, "in the settings", _ADD_REGISTRY),  # the registry answered, but needs other settings
-    (Code.UNREACHABLE, "the status of a certificate", USUAL_STEPS[Code.REVOCATION_UNKNOWN]),
-    (Code.UNAUTHORIZED, ".tokenRealms", Step("if it is the registry's token service, have it added to tokenRealms")),
-    (Code.KEY_UNAVAILABLE, "rbac.secrets", _ALLOW_READING),
-    (Code.KEY_UNAVAILABLE, "rbac.configMaps", _ALLOW_CONFIG_MAPS),
-    (Code.KEY_UNAVAILABLE, API_SERVER, USUAL_STEPS[Code.CLUSTER_ERROR]),
-)
-"""For codes with several causes: the code, words in `expected` or `found` that reveal the cause, and the step for it."""
+_BY_CLUE: Final[Mapping[tuple[Code, Clue], Step]] = {
+    (Code.UNREACHABLE, Clue.NEEDS_PLAIN_HTTP): _ADD_REGISTRY,
+    (Code.UNREACHABLE, Clue.NEEDS_CA_FILE): _ADD_REGISTRY,
+    (Code.UNREACHABLE, Clue.NEEDS_PROXY_SETTING): _ADD_REGISTRY,
+    (Code.UNREACHABLE, Clue.CERTIFICATE_STATUS): USUAL_STEPS[Code.REVOCATION_UNKNOWN],
+    (Code.UNAUTHORIZED, Clue.NEEDS_TOKEN_REALM): Step("if it is the registry's token service, have it added to tokenRealms"),
+    (Code.KEY_UNAVAILABLE, Clue.API_SERVER_FAILED): USUAL_STEPS[Code.CLUSTER_ERROR],
+    (Code.TIME_NOT_PROVEN, Clue.NO_TIMESTAMP): _SIGN_WITH_TIMESTAMP,
+}
+"""The steps for codes with several causes."""
+_KINDS_WITH_PRIVATE_KEY: Final = frozenset({SignerKind.KEY, SignerKind.OPENPGP, SignerKind.CERTIFICATE})
+_KINDS_WITHOUT_NOTATION: Final = frozenset({SignerKind.KEY, SignerKind.IDENTITY, SignerKind.OPENPGP})
+NO_DEMAND: Final = Demand()
 
 
-def next_step(
-    code: Code, kind: str = "", expected: str = "", found: str = "", authorities: str = "", *, predicate_type: str = ""
-) -> Step:
+def next_step(reason: Reason, kind: str = "", demand: Demand = NO_DEMAND) -> Step:
     """Return the next step for a reason.
 
     Args:
-        code: The reason code.
+        reason: The reason; for a summary, its cause.
         kind: The kind of requirement (`signature`, `attestation`, `sbom`, …); empty without a requirement.
-        expected: `Reason.expected`. It tells the signing tool (OpenPGP, certificates), and whether a setting is missing.
-        found: `Reason.found`.
-        authorities: Descriptions of the authorities, one per line.
-        predicate_type: The type of statement that the policy requires.
+        demand: The evidence that the requirement asks for.
     """
+    code = reason.code
     if kind == "config" and code in _CONFIG_STEPS:
         return _CONFIG_STEPS[code]
-    for special_code, words, special_step in _BY_WORDS:
-        if code is special_code and (words in expected or words in found):
-            return special_step
-    # This step has a command of notation. The text `UNPROVEN` also contains "no timestamp", but is about cosign.
-    if code is Code.TIME_NOT_PROVEN and "no timestamp" in found and found != UNPROVEN:
-        return _SIGN_WITH_TIMESTAMP
+    for clue, _ in reason.clues:
+        if (code, clue) in _BY_CLUE:
+            return _BY_CLUE[code, clue]
+    if code is Code.KEY_UNAVAILABLE and (chart_value := reason.value_of(Clue.NEEDS_CHART_VALUE)):
+        return Step(f"ask the platform team to let Sigward read it (chart value {chart_value})")
 
     step = USUAL_STEPS.get(code, REPORT_ERROR)
-    signers = f"{expected}\n{authorities}"
-    trusts_identity = bool(_IDENTITY_SIGNER.search(signers))
-    keyless = trusts_identity and not _KEY_SIGNER.search(signers)
-    if step is SIGN_IN_PIPELINE and "(key " in expected and not trusts_identity:  # this usual step assumes keyless signing
+    trusts_identity = SignerKind.IDENTITY in demand.signer_kinds
+    keyless = trusts_identity and not demand.signer_kinds & _KINDS_WITH_PRIVATE_KEY
+    # This usual step assumes keyless signing.
+    if step is SIGN_IN_PIPELINE and SignerKind.KEY in _sufficient_kinds(demand) and not trusts_identity:
         step = _SIGN_WITH_VALID_KEY if code is Code.OUTSIDE_VALIDITY else replace(step, command=COSIGN_SIGN)
 
     if kind in _STATEMENTS:
-        step = _for_statement(code, step, kind, expected, found, keyless=keyless)
-        signer_flags = "" if keyless else _key_flags(authorities)
-        return _with_arguments(step, kind, signer_flags, predicate_type or _expected_predicate_type(expected))
+        step = _for_statement(reason, step, kind, keyless=keyless)
+        signer_flags = "" if keyless else _key_flags(demand)
+        return _with_arguments(step, kind, signer_flags, next(iter(demand.predicate_types), ""))
     if step == ATTEST_DIGEST:  # this kind of requirement needs no attestation, only a signature
         step = SIGN_DIGEST
     if kind == "signature":
-        return _for_signature(code, step, expected, authorities, keyless=keyless)
+        return _for_signature(code, step, demand, keyless=keyless)
     return step
 
 
-def _for_signature(code: Code, step: Step, expected: str, authorities: str, *, keyless: bool) -> Step:
+def _sufficient_kinds(demand: Demand) -> frozenset[SignerKind]:
+    """Return the kinds of signers whose signature alone meets the requirement."""
+    return frozenset() if demand.needs_quorum else demand.signer_kinds
+
+
+def _for_signature(code: Code, step: Step, demand: Demand, *, keyless: bool) -> Step:
     """Adapt the step to the tool of the trusted signers: AWS Signer, OpenPGP, notation, or cosign without a key."""
-    if step.command.startswith(("cosign sign ", "notation sign ")) and (profile := signing_profile(authorities)):
+    if step.command.startswith(("cosign sign ", "notation sign ")) and (profile := signing_profile(demand)):
         command = f"notation sign --plugin {AWS_SIGNER_PLUGIN} --id {profile} IMAGE"
         return Step("sign this digest with a signing profile that the policy names", command)
-    expects_openpgp = "OpenPGP key" in expected and "key SHA256:" not in expected  # the latter is a key of cosign
+    sufficient = _sufficient_kinds(demand)
+    expects_openpgp = SignerKind.OPENPGP in sufficient and SignerKind.KEY not in sufficient
     needs_new_signature = step.command in _SIGN_COMMANDS or code is Code.SIGNATURE_EXPIRED
     if expects_openpgp and needs_new_signature:
         return _SIGN_WITH_OPENPGP
     signs_with_cosign = step.command.startswith("cosign sign ")
-    expects_certificate = _CERTIFICATE_SIGNER.search(expected) and not any(other in expected for other in _OTHER_SIGNERS)
-    if signs_with_cosign and (expects_certificate or are_certificates(authorities)):
+    expects_certificate = SignerKind.CERTIFICATE in sufficient and not sufficient & _KINDS_WITHOUT_NOTATION
+    if signs_with_cosign and (expects_certificate or demand.signer_kinds == {SignerKind.CERTIFICATE}):
         return _for_certificate(code, step)
     return _for_cosign(code, step, keyless=keyless)
 
@@ -210,10 +194,11 @@ def _for_cosign(code: Code, step: Step, *, keyless: bool) -> Step:
     return step
 
 
-def _for_statement(code: Code, step: Step, kind: str, expected: str, found: str, *, keyless: bool) -> Step:
+def _for_statement(reason: Reason, step: Step, kind: str, *, keyless: bool) -> Step:
     """Adapt the step to a requirement for a statement. Its command still has the placeholders TYPE and FILE."""
-    if special := _special_statement_step(code, kind, expected, found, keyless=keyless):
+    if special := _special_statement_step(reason, kind, keyless=keyless):
         return special
+    code = reason.code
     if code is Code.WRONG_DIGEST:  # the document is about another image, so attesting the same file again would be wrong
         return USUAL_STEPS[Code.CONTENT_CONTRADICTS]  # "create the document from the pushed image, …"
     if step is CREATE_AGAIN:
@@ -229,33 +214,28 @@ def _for_statement(code: Code, step: Step, kind: str, expected: str, found: str,
     return step
 
 
-def _special_statement_step(code: Code, kind: str, expected: str, found: str, *, keyless: bool) -> Step | None:
+def _special_statement_step(reason: Reason, kind: str, *, keyless: bool) -> Step | None:
     """Return the step for a statement if the usual step of the code does not help."""
-    if expected == IN_JSON:  # the SBOM is in a format that Sigward does not read; `found` names that format
-        name = "spdxjson" if found.startswith("SPDX") else "cyclonedx"
+    if converted_type := reason.value_of(Clue.UNREAD_SBOM_FORMAT):
         text = "create the SBOM of this digest in JSON (syft convert can convert the existing one), and attest it"
-        return Step(text, COSIGN_ATTEST.replace("TYPE", name))
+        return Step(text, COSIGN_ATTEST.replace("TYPE", converted_type))
     # Verifying a log entry or a timestamp needs a `trustRoot`. A keyless authority has one already, so it skips this step.
-    if code is Code.TIME_NOT_PROVEN and found in {UNPROVEN, ""} and not keyless:
+    if reason.has(Clue.AGE_UNPROVEN) and not keyless:
         return _PROVE_TIME
     # Sigward cannot find the source in provenance of this build type. Building again would give the same build type.
-    if code is Code.WRONG_SOURCE and UNKNOWN_BUILD_TYPE in found:
+    if reason.has(Clue.UNKNOWN_BUILD_TYPE):
         return _USE_VALIDATIONS
-    if code is Code.LIMIT_EXCEEDED and not _LIMITS_OF_LISTS.search(f"{expected} {found}"):
+    if reason.code is Code.LIMIT_EXCEEDED and not reason.has(Clue.LIST_LIMIT):
         return _WITHIN_LIMIT
-    if code is Code.CONTENT_CONTRADICTS and kind == "provenance":  # only a new build can create new provenance
+    if reason.code is Code.CONTENT_CONTRADICTS and kind == "provenance":  # only a new build can create new provenance
         return BUILD_FROM_SOURCE
-    return _BY_EXPECTED.get((code, expected))
+    if reason.has(Clue.UNRECOGNIZED_LICENSE):
+        return _NAME_LICENSE
+    return _ALLOW_EMPTY if reason.trait is Trait.NO_COMPONENTS else None
 
 
-def _key_flags(authorities: str) -> str:
-    return f"{WITH_CERTIFICATE} " if are_certificates(authorities) else "--key KEY "
-
-
-def _expected_predicate_type(expected: str) -> str:
-    """Return TYPE from a text such as "an attestation of type TYPE by …"; empty if the text names no type."""
-    match = _PREDICATE_TYPE.search(expected)
-    return match[1] if match else ""
+def _key_flags(demand: Demand) -> str:
+    return f"{WITH_CERTIFICATE} " if demand.signer_kinds == {SignerKind.CERTIFICATE} else "--key KEY "
 
 
 def _with_arguments(step: Step, kind: str, signer_flags: str, predicate_type: str) -> Step:

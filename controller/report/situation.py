@@ -13,12 +13,13 @@ from typing import Final, Self
 
 from msgspec import Struct
 
-from controller.base.errors import Code
+from controller.base.errors import Clue, Code
 from controller.base.model.evidence import Format
 from controller.base.structs import replace
 from controller.gate.decision.report import Check, Demand, Report, RequirementResult
+from controller.policy.compile.requirements import SignerKind
 from controller.report.advice import NEW_IMAGE, Step
-from controller.report.command_arguments import WITH_CERTIFICATE, are_certificates, with_annotations
+from controller.report.command_arguments import WITH_CERTIFICATE, with_annotations
 from controller.report.copy_advice import copy_hint
 from controller.report.document_commands import with_creation
 from controller.report.new_image import has_image_fault, needs_new_image
@@ -62,7 +63,7 @@ class Situation(Struct, frozen=True):
         is_cosign_evidence: Whether there is evidence, and all of it has a format of cosign.
         lacks_issuer: Whether a bundle has a company's certificate that does not chain to the policy's CAs.
         demand: The evidence that the requirement asks for. With `needs_name`, a signature must contain the image's name.
-        found: The text `found` of the requirement's reason.
+        needed_stored_as: The entry of `storedAs` with which an existing document would count; usually empty.
         copy_hint: A sentence about the settings for copies and mirrors; usually empty.
     """
 
@@ -75,14 +76,14 @@ class Situation(Struct, frozen=True):
     is_cosign_evidence: bool = False
     lacks_issuer: bool = False
     demand: Demand = Demand()
-    found: str = ""
+    needed_stored_as: str = ""
     copy_hint: str = ""
 
     @classmethod
     def of(cls, report: Report, result: RequirementResult) -> Self:
         """Return the situation of a requirement in a report."""
         reason = result.reason
-        found = reason.found if reason else ""
+        has_unused_document = reason is not None and reason.has(Clue.FOUND_UNUSED_DOCUMENT)
         # `NoEvidence` has a `cause` if an attachment exists but is unreadable.
         is_missing = reason is not None and reason.code is Code.NO_EVIDENCE and reason.cause is None
         # `check.failing` is the reference of a failing statement, or empty.
@@ -91,17 +92,16 @@ class Situation(Struct, frozen=True):
         is_untrusted = reason is not None and reason.code is Code.CERTIFICATE_UNTRUSTED
         return cls(
             platform=PlatformSituation.of(report, result),
-            # After "only", `found` names a document that does not count. The user must correct that document, and not copy
-            # evidence.
-            may_be_copy=is_missing and not has_evidence and not found.startswith("only "),
+            # If a document exists and does not count, the user must correct that document, and not copy evidence.
+            may_be_copy=is_missing and not has_evidence and not has_unused_document,
             needs_removal=result.needs_removal and not is_in_index,  # a part of a signed index cannot be removed
             failing_statements=tuple(dict.fromkeys(check.failing for check in result.checks if check.failing)),
             needs_new_image=needs_new_image(report, result),
             has_image_fault=has_image_fault(result),
             is_cosign_evidence=bool(result.checks) and all(check.format in _COSIGN_FORMATS for check in result.checks),
-            lacks_issuer=is_untrusted and any(map(_lacks_issuer, result.checks)),
+            lacks_issuer=is_untrusted and any(_lacks_issuer(check, result.demand) for check in result.checks),
             demand=demand_of(result),
-            found=found,
+            needed_stored_as=reason.value_of(Clue.NEEDS_STORED_AS) if reason else "",
             copy_hint=copy_hint(report, result),
         )
 
@@ -114,7 +114,7 @@ class Situation(Struct, frozen=True):
         step = self._for_tool(step)
         step = for_storage(step, self.demand, is_single=self.platform.is_single_platform)
         step = self.platform.adapt(step)
-        step = with_stored_as_hint(step, self.demand, self.found)
+        step = with_stored_as_hint(step, self.demand, self.needed_stored_as)
         command = with_annotations(step.command, self.demand.annotations)
         step = replace(step, command=with_creation(command))
         if self.demand.needs_name and step.command.startswith("cosign sign "):
@@ -175,7 +175,8 @@ class Situation(Struct, frozen=True):
         return step
 
 
-def _lacks_issuer(check: Check) -> bool:
+def _lacks_issuer(check: Check, demand: Demand) -> bool:
     """Whether a cosign bundle has a certificate that does not chain to the X.509 CAs of the policy."""
     is_untrusted = check.reason is not None and check.reason.code is Code.CERTIFICATE_UNTRUSTED
-    return is_untrusted and check.format == Format.BUNDLE and are_certificates(check.expected)
+    with_certificates = {signer.authority for signer in demand.signers if signer.kind is SignerKind.CERTIFICATE}
+    return is_untrusted and check.format == Format.BUNDLE and check.authority in with_certificates

@@ -22,7 +22,6 @@ from controller.gate.decision.report import Demand, RequirementResult
 from controller.policy.api.predicate_types import ALIASES, SPDX
 from controller.report.advice import NEW_IMAGE, Step
 
-_NEEDED_STORED_AS: Final = re.compile(r"counts only with storedAs: (SignedIndex|SignedManifest)")
 _SIGNED_OBJECTS: Final = {"SignedIndex": "the index", "SignedManifest": "the manifest of this document"}
 _IN_INDEX: Final = (
     "build the image again with a correct document in its index{options}, "
@@ -102,15 +101,13 @@ def _media_type(demand: Demand) -> str:
     return media_types.IN_TOTO
 
 
-def with_stored_as_hint(step: Step, demand: Demand, found: str) -> Step:
+def with_stored_as_hint(step: Step, demand: Demand, needed_value: str) -> Step:
     """Add the advice to change `storedAs`, if the image has a document that is stored in a way which the policy ignores.
 
-    `found` is the reason's text, which then contains for example "counts only with storedAs: SignedIndex".
+    `needed_value` is that way; empty if there is no such document.
     """
-    match = _NEEDED_STORED_AS.search(found)
-    if match is None:
+    if needed_value not in _SIGNED_OBJECTS:
         return step
-    needed_value = match[1]
     signed_object = _SIGNED_OBJECTS[needed_value]
     new_values = ", ".join(sorted({*demand.stored_as, needed_value}))
     change = f"if a trusted signer has signed {signed_object}, ask the platform team to set storedAs: [{new_values}]"

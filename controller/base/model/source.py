@@ -61,6 +61,7 @@ class PartialListing(Undecided):
         """Repeat the reason of `error`. `is_from_tag` says which of the two has answered."""
         reason = error.reason
         super().__init__(reason.code, reason.message, source=error.source, expected=reason.expected, found=reason.found)
+        self.keeping(reason.clues)
         self.listed = listed
         self.is_from_tag = is_from_tag
 

@@ -177,6 +177,7 @@ class UnreadableStatement(Refused):
         super().__init__(
             problem.code, problem.message, expected=problem.expected, found=problem.found, predicate_type=fact.predicate_type
         )
+        self.keeping(problem.clues)
         self.fact = replace(fact, problem=problem)
 
 

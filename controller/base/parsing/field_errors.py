@@ -20,7 +20,7 @@ from msgspec import Struct
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
-from controller.base.errors import Code, Invalid, Reason
+from controller.base.errors import Clues, Code, Invalid, Reason
 
 MAX_DESCRIBED_PROBLEMS: Final = 8
 """How many problems a message describes. Further problems are only counted."""
@@ -38,6 +38,7 @@ class Problem(Struct, frozen=True):
     expected: str = ""
     found: str = ""
     code: Code = Code.INVALID_POLICY
+    clues: Clues = ()
 
     def __str__(self) -> str:
         return f"{self.field}: {Reason(self.code, self.message, self.expected, self.found)}"
@@ -51,12 +52,13 @@ class InvalidFields(Invalid):
         first = self.problems[0]
         if len(self.problems) == 1:
             super().__init__(first.code, first.message, field=first.field, expected=first.expected, found=first.found)
-            return
-        message = "; also ".join(map(str, self.problems[:MAX_DESCRIBED_PROBLEMS]))
-        if len(self.problems) > MAX_DESCRIBED_PROBLEMS:
-            message += f"; and {len(self.problems) - MAX_DESCRIBED_PROBLEMS} more"
-        # The message begins with the first field. `Invalid` puts this field in front again, so it is removed here.
-        super().__init__(first.code, message.removeprefix(f"{first.field}: "), field=first.field)
+        else:
+            message = "; also ".join(map(str, self.problems[:MAX_DESCRIBED_PROBLEMS]))
+            if len(self.problems) > MAX_DESCRIBED_PROBLEMS:
+                message += f"; and {len(self.problems) - MAX_DESCRIBED_PROBLEMS} more"
+            # The message begins with the first field. `Invalid` puts this field in front again, so it is removed here.
+            super().__init__(first.code, message.removeprefix(f"{first.field}: "), field=first.field)
+        self.keeping(tuple(clue for problem in self.problems for clue in problem.clues))
 
 
 class Problems:

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import API_SERVER, Code, Invalid, Reason, Undecided
+from controller.base.errors import API_SERVER, Clue, Code, Invalid, Reason, Undecided
 from controller.base.settings import Limits
 from controller.cli.cluster.installation import find_installation
 from controller.cli.inputs import left_out
@@ -212,9 +212,9 @@ async def _read_object(client: ClusterClient, ref: ObjectRef, keys: MaxBytesByKe
     except Undecided as error:
         reason = error.reason
     if reason.code is Code.UNAUTHORIZED:
-        # Keep this wording: report/command_advice.py matches it to choose the next step that the user is shown.
-        expected = f"a user who may get {ref.kind}s in namespace {ref.namespace}, as Sigward itself may"
-        problem = Reason(Code.KEY_UNAVAILABLE, "may not be read by you", expected=expected, found=reason.found)
+        user = f"a user who may get {ref.kind}s in namespace {ref.namespace}"
+        problem = Reason(Code.KEY_UNAVAILABLE, "may not be read by you", f"{user}, as Sigward itself may", reason.found)
+        problem = problem.noting(Clue.NEEDS_PERMITTED_USER, user)
     else:
         problem = Reason(Code.KEY_UNAVAILABLE, "could not be read", found=reason.found or reason.message)
     return document_of(ref, {"data": dict.fromkeys(keys, problem)})

@@ -8,7 +8,7 @@ Otherwise it names the pattern that is most similar to the image.
 import difflib
 from typing import NamedTuple
 
-from controller.base.errors import Code
+from controller.base.errors import Clue, Clues, Code
 from controller.base.model.reference import Repository
 from controller.base.structs import replace
 from controller.gate.admission.subject import Workload
@@ -23,57 +23,73 @@ class _PolicyPattern(NamedTuple):
     policy_id: str
 
 
+class _Condition(NamedTuple):
+    """An unmet condition of a policy, and the clues for the advice."""
+
+    text: str
+    clues: Clues = ()
+
+
 def explain_unmatched(report: Report, workload: Workload, snapshot: Snapshot) -> Report:
     """Add the unmet condition of a policy to the report of an image that no policy matches."""
     reason, reference = report.reason, report.reference
     if reason is None or reference is None or reason.code is not Code.UNMATCHED:
         return report
     repository = reference.repository
-    expected = _first_unmet_condition(repository, workload, snapshot) or _similar_pattern(repository, snapshot)
-    return replace(report, reason=replace(reason, expected=expected))
+    unmet = _first_unmet_condition(repository, workload, snapshot) or _Condition(_similar_pattern(repository, snapshot))
+    return replace(report, reason=replace(reason, expected=unmet.text, clues=unmet.clues))
 
 
-def _first_unmet_condition(repository: Repository, workload: Workload, snapshot: Snapshot) -> str:
-    """Return the first unmet condition of a cluster policy that has a pattern for the image; empty if there is none."""
+def _first_unmet_condition(repository: Repository, workload: Workload, snapshot: Snapshot) -> _Condition | None:
+    """Return the first unmet condition of a cluster policy that has a pattern for the image; None if there is none."""
     for policy in snapshot.policies:
         scope = policy.scope
         if not policy.is_cluster or not any(pattern.matches(repository) for pattern in scope.images or ()):
             continue
         if not scope.matches(repository):
-            return f"that policy {policy.id} does not exclude it (match.excludeImages)"
+            return _Condition(f"that policy {policy.id} does not exclude it (match.excludeImages)")
         # A policy without requirements only lists revocations. Its images still count as unmatched.
         if not policy.counts_as_match:
-            return f"a requirement in policy {policy.id}, which only revokes"
+            return _Condition(f"a requirement in policy {policy.id}, which only revokes")
         if scope.namespace_selector is not None:
             condition = _unmet_namespace_condition(policy, scope.namespace_selector, workload, snapshot)
             if condition:
                 return condition
         if scope.object_selector is not None and not scope.object_selector.matches(workload.labels):
-            return f"labels that policy {policy.id} selects (match.objectSelector); -f reads those of a manifest"
+            return _Condition(f"labels that policy {policy.id} selects (match.objectSelector); -f reads those of a manifest")
         if scope.conditions:
-            return f"that the conditions of policy {policy.id} are met (match.matchConditions)"
-    return ""
+            return _Condition(f"that the conditions of policy {policy.id} are met (match.matchConditions)")
+    return None
 
 
-def _unmet_namespace_condition(policy: CompiledPolicy, selector: Selector, workload: Workload, snapshot: Snapshot) -> str:
-    """Return why the policy's namespace selector does not select the workload; empty if it does.
+def _unmet_namespace_condition(
+    policy: CompiledPolicy, selector: Selector, workload: Workload, snapshot: Snapshot
+) -> _Condition | None:
+    """Return why the policy's namespace selector does not select the workload; None if it does.
 
     This repeats the decision of gate/decision/matching.py. `NAME_LABEL` is `kubernetes.io/metadata.name`.
-    Keep the beginnings "a namespace" and "the labels of namespace": report/command_advice.py chooses advice by them.
     """
     name = workload.namespace
     if not name:
         # There is no namespace. An object with a kind is then cluster-scoped, and as in Kubernetes a namespace selector
         # never excludes it. A bare image from the command line is compared as if its namespace had no labels.
         selects = bool(workload.kind) or selector.matches({})
-        return "" if selects else f"a namespace, because policy {policy.id} selects namespaces: add -n"
+        return (
+            None
+            if selects
+            else _Condition(
+                f"a namespace, because policy {policy.id} selects namespaces: add -n", ((Clue.NEEDS_NAMESPACE, ""),)
+            )
+        )
     namespace = snapshot.namespaces.get(name)
     # If the namespace is None, its labels are unknown. A selector that reads only `NAME_LABEL` can still be evaluated.
     if namespace is None and selector.keys != {NAME_LABEL}:
-        return f"the labels of namespace {name}, by which policy {policy.id} selects"
+        return _Condition(
+            f"the labels of namespace {name}, by which policy {policy.id} selects", ((Clue.NEEDS_NAMESPACE_LABELS, name),)
+        )
     labels = namespace.labels if namespace else {}
     selects = selector.matches({**labels, NAME_LABEL: name})
-    return "" if selects else f"that policy {policy.id} selects namespace {name} (match.namespaceSelector)"
+    return None if selects else _Condition(f"that policy {policy.id} selects namespace {name} (match.namespaceSelector)")
 
 
 def _similar_pattern(repository: Repository, snapshot: Snapshot) -> str:

@@ -161,7 +161,7 @@ def with_origin(error: Invalid, origin: str) -> Invalid:
     reason = error.reason
     message = reason.message.removeprefix(f"{error.field}: ") if error.field else reason.message
     field = f"{origin}: {error.field}" if error.field else origin
-    return Invalid(reason.code, message, field=field, expected=reason.expected, found=reason.found)
+    return Invalid(reason.code, message, field=field, expected=reason.expected, found=reason.found).keeping(reason.clues)
 
 
 def with_line(error: Invalid, document: Document) -> Invalid:

@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
-from controller.base.errors import Code, Invalid, Reason, Undecided
+from controller.base.errors import Clue, Code, Invalid, Reason, Undecided
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.inputs.kms_keys import CommandKmsKeys
@@ -75,8 +75,7 @@ class CommandRoots:
     def cause_of(self, error: Invalid) -> Undecided | None:
         """If a policy did not compile because its root could not be fetched, return that failure. Otherwise return None."""
         for source, root in self._loaded.items():
-            # The policy compiler copies the message of an unusable root into its error, so search for that message.
-            if isinstance(root, Reason) and root.message in str(error):
+            if isinstance(root, Reason) and (Clue.UNUSABLE_ROOT, source.name) in error.reason.clues:
                 return _as_error(source.name, root)
         return None
 

@@ -187,7 +187,6 @@ def _distinct_checks(result: RequirementResult) -> list[Check]:
 
 def _message(reason: Reason) -> str:
     """Return the message of a reason; empty if the page's line `expected` makes it redundant."""
-    only_restates_outcome = reason.message in findings.OUTCOME_MESSAGES
-    if only_restates_outcome and reason.expected:
+    if findings.only_names_outcome(reason) and reason.expected:
         return ""
     return reason.message

@@ -60,7 +60,7 @@ def _next_step(error: SigwardError) -> str:
         return reason.advice
     if isinstance(error, Undecided) and error.source == API_SERVER:
         return str(cluster_step(reason.code))
-    step = command_line_step(reason.code, expected=reason.expected)
+    step = command_line_step(reason)
     # An error does not say which Sigstore instance is trusted, and cosign would use the public one.
     return step.text if step.command.startswith("cosign sign ") else str(step)
 

@@ -18,11 +18,11 @@ from controller.gate.decision.report import Check, Outcome, PolicyResult, Report
 from controller.policy.compile.compiled import TrustException
 from controller.policy.compile.effect import Effect
 from controller.report.findings import (
-    OUTCOME_MESSAGES,
     Finding,
     format_expiry,
     has_definite_refusal,
     leading_finding,
+    only_names_outcome,
     pinned_name,
     shown_outcome,
 )
@@ -186,7 +186,7 @@ def _requirement_branch(result: RequirementResult, repository_prefix: str, *, br
         title += f", {_EFFECT_WORDS[result.effect]}"
     reason = result.reason
     # Such a message only repeats the outcome in the title, so show just its code.
-    if reason and reason.message in OUTCOME_MESSAGES:
+    if reason and only_names_outcome(reason):
         title += f" ({reason.code})"
         reason = replace(reason, message="")
 

@@ -95,7 +95,7 @@ class MatchConditions:
         try:
             result = condition.expression.evaluate(values, budget)
         except Refused as error:
-            result = Reason(error.reason.code, message, error.reason.expected, error.reason.found)
+            result = Reason(error.reason.code, message, error.reason.expected, error.reason.found, clues=error.reason.clues)
         except Exception as error:  # noqa: BLE001 - an internal error must not exclude the policy
             result = Reason(Code.INTERNAL, message, found=type(error).__name__)
         if not any(name.startswith("image.") for name in condition.expression.variables):

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from cachetools import LRUCache
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Reason
+from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.model.reference import Reference, Repository
 from controller.base.settings import Limits, SecondName
 from controller.gate.admission.subject import Workload
@@ -411,7 +411,7 @@ def _unknown_namespace_reason(namespace: str) -> Reason:
         "whether the policy applies could not be decided",
         expected=f"the labels of namespace {namespace}",
         found="an unknown namespace",
-    )
+    ).noting(Clue.NEEDS_NAMESPACE_LABELS, namespace)
 
 
 def match_policies(

@@ -7,19 +7,27 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Evidence, Format
 from controller.gate.decision.findings import AuthorityResult, Findings
 from controller.policy.compile.compiled import CompiledPolicy
 
-NOT_MET: Final = "not met"
-UNDECIDED: Final = "could not be decided"
+_OUTCOME_MESSAGES: Final = {
+    Clue.SAYS_MISSING: "missing",
+    Clue.SAYS_NOT_MET: "not met",
+    Clue.SAYS_UNDECIDED: "could not be decided",
+}
 _MAX_NAMES: Final = 3
 """How many names a list shows. Further names are only counted."""
 
 _PREDICATE_HINTS: Final = ("dev.sigstore.bundle.predicateType", "predicateType")
 _CONTENT_HINT: Final = "dev.sigstore.bundle.content"
+
+
+def summary(outcome: Clue, code: Code, expected: str, found: str, cause: Reason | None = None) -> Reason:
+    """Return a reason whose message only names the outcome of a requirement. `outcome` is a clue `SAYS_…`."""
+    return Reason(code, _OUTCOME_MESSAGES[outcome], expected, found, cause=cause).noting(outcome)
 
 
 def hinted_type(evidence: Evidence) -> str | None:
@@ -95,7 +103,8 @@ def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) ->
         return unreadable or "none"
     if len(reasons) == 1:
         # "1 signature by an untrusted key" reads on without a colon, unlike "1 signature: the signer is revoked".
-        separator = " " if phrases[0].startswith(("by ", "that ", "with ")) else ": "
+        (only_reason,) = reasons.values()
+        separator = " " if only_reason.has(Clue.UNTRUSTED_SIGNER) else ": "
         text = f"1 {noun}{separator}{phrases[0]}"
     else:
         text = f"{len(reasons)} {noun}s, none of them valid: {shorten(phrases)}"
@@ -104,10 +113,8 @@ def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) ->
 
 def _rejection_phrase(reason: Reason) -> str:
     """Return the reason for one rejected piece of evidence as the end of a phrase such as "1 signature …"."""
-    if reason.code is Code.WRONG_KEY and reason.found:
-        is_key = reason.found.startswith(("key ", "OpenPGP key "))
-        # `found` is either a key ("key SHA256:9c41…"), or already a phrase that may begin with "a signature ".
-        return f"by an untrusted key ({reason.found})" if is_key else reason.found.removeprefix("a signature ")
+    if reason.has(Clue.UNTRUSTED_SIGNER):
+        return reason.value_of(Clue.UNTRUSTED_SIGNER)
     return f"{reason.message}: {reason.found}" if reason.found else reason.message
 
 
@@ -117,9 +124,10 @@ def no_valid_evidence_reason(results: Sequence[AuthorityResult], findings: Findi
     found = describe_rejected(results, findings)
     if not refusals:
         unreadable_reason = findings.unreadable[0].reason if findings.unreadable else None
-        return Reason(Code.NO_EVIDENCE, "missing", expected, found, cause=unreadable_reason)
+        missing = summary(Clue.SAYS_MISSING, Code.NO_EVIDENCE, expected, found, unreadable_reason)
+        return missing if unreadable_reason else missing.noting(Clue.FOUND_NOTHING)
     cause = _most_helpful(refusals)
-    return Reason(cause.code, NOT_MET, expected, found, cause=cause)
+    return summary(Clue.SAYS_NOT_MET, cause.code, expected, found, cause)
 
 
 def _most_helpful(refusals: Sequence[Reason]) -> Reason:
@@ -141,7 +149,7 @@ def undecided_reason(
     A lookup is reported before a verification, and a verification before the manifest.
     """
     if findings.unanswered_gaps:
-        return _gap_reason(findings.unanswered_gaps[0], UNDECIDED, expected)
+        return _gap_reason(findings.unanswered_gaps[0], Clue.SAYS_UNDECIDED, expected)
     error = manifest_error
     for result in results:
         if isinstance(result.verification, Undecided):
@@ -149,7 +157,7 @@ def undecided_reason(
             break
     if error is None:
         return None
-    return Reason(error.reason.code, UNDECIDED, expected, found=str(error.reason), cause=error.reason)
+    return summary(Clue.SAYS_UNDECIDED, error.reason.code, expected, str(error.reason), error.reason)
 
 
 def rejected_lookup_reason(findings: Findings, expected: str) -> Reason | None:
@@ -157,7 +165,7 @@ def rejected_lookup_reason(findings: Findings, expected: str) -> Reason | None:
 
     The evidence might have been in that answer, so the requirement is reported as failed, and not as missing.
     """
-    return _gap_reason(findings.rejected_gaps[0], NOT_MET, expected) if findings.rejected_gaps else None
+    return _gap_reason(findings.rejected_gaps[0], Clue.SAYS_NOT_MET, expected) if findings.rejected_gaps else None
 
 
 def too_much_evidence_reason(findings: Findings, expected: str) -> Reason | None:
@@ -168,11 +176,11 @@ def too_much_evidence_reason(findings: Findings, expected: str) -> Reason | None
     """
     for gap in findings.rejected_gaps:
         if gap.hides_attestations:
-            return _gap_reason(gap, NOT_MET, expected)
+            return _gap_reason(gap, Clue.SAYS_NOT_MET, expected)
     return None
 
 
-def _gap_reason(gap: Gap, message: str, expected: str) -> Reason:
+def _gap_reason(gap: Gap, outcome: Clue, expected: str) -> Reason:
     """Return the reason for a failed lookup. It names the source of the lookup, unless the error already does."""
     text = str(gap.reason)
     # `gap.source` starts with the repository. After a space, it may name the tag or referrer that was looked up.
@@ -180,4 +188,4 @@ def _gap_reason(gap: Gap, message: str, expected: str) -> Reason:
     # The error names its source in full, or in a phrase that ends with "of REPOSITORY".
     names_source = f" of {repository}" in text or gap.source in text
     found = text if names_source else f"{gap.source}: {text}"
-    return Reason(gap.reason.code, message, expected, found, cause=gap.reason)
+    return summary(outcome, gap.reason.code, expected, found, gap.reason)

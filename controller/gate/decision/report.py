@@ -20,6 +20,7 @@ from controller.base.model.verified import Agreement, Opinion, Signer, Verified
 from controller.policy.api.field_types import Mode, Platforms
 from controller.policy.compile.compiled import NO_HELP, Help, PolicyId, TrustException
 from controller.policy.compile.effect import Effect
+from controller.policy.compile.requirements import SignerKind
 
 
 class Verdict(StrEnum):
@@ -157,24 +158,39 @@ class SignedBy(Struct, frozen=True, gc=False):
     builder: str
 
 
+class DemandedSigner(Struct, frozen=True, gc=False):
+    """An authority of a requirement: its name, how its signers sign, and its first profile of AWS Signer if it has any."""
+
+    authority: str
+    kind: SignerKind
+    signing_profile: str = ""
+
+
 class Demand(Struct, frozen=True, gc=False):
     """The evidence that a requirement asks for. A refusal uses it to suggest a command, such as `cosign attest …`.
 
     Attributes:
-        signers: The descriptions of its authorities.
+        signers: Its authorities.
         predicate_types: The accepted types of a statement.
         annotations: The annotations that a signature must have.
         needs_name: Whether a signature must name the repository of the image.
         stored_as: The accepted ways to store a document.
         trust_roots: The names of its authorities' trusted roots; "" for an authority without one.
+        needs_quorum: Whether it needs several signatures, or the signature of a role.
     """
 
-    signers: tuple[str, ...] = ()
+    signers: tuple[DemandedSigner, ...] = ()
     predicate_types: tuple[str, ...] = ()
     annotations: tuple[tuple[str, str], ...] = ()
     needs_name: bool = False
     stored_as: frozenset[StoredAs] = frozenset({StoredAs.ATTESTATION})
     trust_roots: tuple[str, ...] = ()
+    needs_quorum: bool = False
+
+    @property
+    def signer_kinds(self) -> frozenset[SignerKind]:
+        """The kinds of all its signers."""
+        return frozenset(signer.kind for signer in self.signers)
 
 
 class RequirementResult(Struct, frozen=True, gc=False):

@@ -22,7 +22,7 @@ from controller.gate.decision.configs import CONFIG, evaluate_config
 from controller.gate.decision.effects import Effects, effects_of, milder, outcome_effects, undecided_effects
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.known_signers import new_signer_reason, refuse_new_signers
-from controller.gate.decision.report import Check, Demand, Evaluation, Outcome, RequirementResult, SignedBy
+from controller.gate.decision.report import Check, Demand, DemandedSigner, Evaluation, Outcome, RequirementResult, SignedBy
 from controller.gate.decision.signatures import evaluate_signature
 from controller.gate.decision.statements import evaluate_attestation, kind_of
 from controller.policy.api.field_types import Select
@@ -212,11 +212,17 @@ def _required_evidence(policy: CompiledPolicy, requirement: CompiledRequirement)
     rule = requirement.rule
     if not isinstance(rule, CompiledSignature | CompiledAttestation):
         return Demand()
-    signers = tuple(policy.authorities[index].verifier.description for index in rule.of)
-    roots = tuple(policy.authorities[index].trust_root for index in rule.of)
+    authorities = [policy.authorities[index] for index in rule.of]
+    signers = tuple(DemandedSigner(each.verifier.name, each.signer_kind, each.signing_profile) for each in authorities)
+    roots = tuple(each.trust_root for each in authorities)
     if isinstance(rule, CompiledSignature):
-        annotations = tuple(rule.annotations.items())
-        return Demand(signers, annotations=annotations, needs_name=rule.needs_repository_name, trust_roots=roots)
+        return Demand(
+            signers,
+            annotations=tuple(rule.annotations.items()),
+            needs_name=rule.needs_repository_name,
+            trust_roots=roots,
+            needs_quorum=rule.threshold > 1 or bool(rule.per_role),
+        )
     return Demand(signers, rule.predicate_types, stored_as=rule.stored_as, trust_roots=roots)
 
 

@@ -12,14 +12,16 @@ from typing import Final, assert_never
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason, Trait
+from controller.base.errors import Clue, Code, Reason, Trait
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.policy.api.field_types import Select
 from controller.policy.compile.requirements import CompiledAttestation, CompiledSbom
 from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 
-NO_PROVEN_TIME: Final = Reason(Code.TIME_NOT_PROVEN, "nothing proves which is the newest", expected="a proven time of each")
+NO_PROVEN_TIME: Final = Reason(
+    Code.TIME_NOT_PROVEN, "nothing proves which is the newest", expected="a proven time of each"
+).noting(Clue.AGE_UNPROVEN)
 _COMPONENTS_UNKNOWN: Final = frozenset({Code.SBOM_INCOMPLETE, Code.LIMIT_EXCEEDED})
 """The problems of an SBOM whose components could not all be checked."""
 _OPINION_CODES: Final = frozenset({Code.OPINION_DISAGREES, Code.OPINION_UNSUPPORTED})

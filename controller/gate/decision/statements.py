@@ -17,7 +17,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, Reason, Refused, Undecided
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim
 from controller.base.model.verified import Verified
@@ -294,7 +294,9 @@ def _missing_reason(
     attestations = [fact for result in results for fact in result.facts if fact.claim is Claim.ATTESTATION]
     if reason.code is Code.NO_EVIDENCE and attestations:
         other_types = sorted({_describe_type(fact) for fact in attestations})
-        return Reason(Code.WRONG_PREDICATE_TYPE, "missing", expected, found=f"only {reasons.shorten(other_types)}")
+        return reasons.summary(
+            Clue.SAYS_MISSING, Code.WRONG_PREDICATE_TYPE, expected, f"only {reasons.shorten(other_types)}"
+        )
     return reason
 
 

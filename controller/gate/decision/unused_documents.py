@@ -7,7 +7,7 @@ A user who sees an SBOM in the registry is puzzled by "SBOM missing". So the ref
 This module changes only the text of a reason, and never an outcome.
 """
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.model.document_places import DocumentPlace, StoredAs, UnusedDocument
 from controller.base.structs import replace
 from controller.gate.decision import reasons
@@ -38,7 +38,7 @@ def mention_unused_documents(reason: Reason, rule: CompiledAttestation, findings
         example = in_unaccepted_storage[0]
         reason = append_found(
             reason, f"a document in {_describe_holder(example)}, which counts only with storedAs: {example.place.stored_as}"
-        )
+        ).noting(Clue.NEEDS_STORED_AS, example.place.stored_as)
     return reason if documents else _mention_unknown_types(reason, rule, findings)
 
 
@@ -76,7 +76,7 @@ def _describe_holder(document: UnusedDocument) -> str:
 
 
 def append_found(reason: Reason, text: str) -> Reason:
-    """Append a text to `reason.found`, which is the word "none" if the registry has no evidence."""
-    if reason.found == "none":
-        return replace(reason, found=f"only {text}")
-    return replace(reason, found=f"{reason.found}; {text}")
+    """Add a document that does not count to `reason.found`. It replaces the word "none"."""
+    is_first = reason.has(Clue.FOUND_NOTHING) and not reason.has(Clue.FOUND_UNUSED_DOCUMENT)
+    found = f"only {text}" if is_first else f"{reason.found}; {text}"
+    return replace(reason, found=found).noting(Clue.FOUND_UNUSED_DOCUMENT)

@@ -32,7 +32,16 @@ from controller.policy.cel.syntax_tree import (
     Unsupported,
     walk,
 )
-from controller.policy.cel.values import UNKNOWN, EvaluationError, OptionalValue, check_known, symbol, type_name, undefined
+from controller.policy.cel.values import (
+    UNKNOWN,
+    EvaluationError,
+    OptionalValue,
+    UnknownVariableError,
+    check_known,
+    symbol,
+    type_name,
+    undefined,
+)
 
 _MISSING: Final = object()
 
@@ -109,7 +118,7 @@ def _compile_name(name: str) -> Evaluator:
     def read(frame: Frame) -> Any:
         value = frame.locals.get(name, frame.values.get(declared_name, type_value))
         if value is _MISSING:
-            raise EvaluationError(f"{declared_name} is not known here")
+            raise UnknownVariableError(declared_name)
         if type(value) is _FailedTotal:
             raise value.error
         if value is UNKNOWN:  # stands for a value that was too long to store, such as a huge annotation

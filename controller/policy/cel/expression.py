@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
 
 from controller.base import on_demand
-from controller.base.errors import Code, Invalid, Refused
+from controller.base.errors import Clue, Code, Invalid, Refused
 from controller.base.settings import Limits
 from controller.policy.cel.budget import OverLimitError, StepBudget
 from controller.policy.cel.conversions import TYPES
 from controller.policy.cel.syntax_tree import CallNode, Literal, Loop, Name, Node, SelectNode, Unsupported, children
-from controller.policy.cel.values import EvaluationError, type_name
+from controller.policy.cel.values import EvaluationError, UnknownVariableError, type_name
 
 if TYPE_CHECKING:
     from controller.policy.cel import checker, constants, evaluation
@@ -72,7 +72,10 @@ class CompiledExpression:
             budget.spend(self.steps)
             result = self._evaluate(evaluation.Frame(values, budget))
         except EvaluationError as error:
-            raise Refused(Code.EXPRESSION_FAILED, "the expression could not be evaluated", found=str(error)) from None
+            refusal = Refused(Code.EXPRESSION_FAILED, "the expression could not be evaluated", found=str(error))
+            if isinstance(error, UnknownVariableError):
+                refusal.noting(Clue.UNKNOWN_VARIABLE, error.name.partition(".")[0])
+            raise refusal from None
         except OverLimitError as error:
             message = "the expression needs too much work"
             raise Refused(Code.LIMIT_EXCEEDED, message, expected=error.expected, found=error.found) from None

@@ -41,6 +41,14 @@ class EvaluationError(Exception):
     """
 
 
+class UnknownVariableError(EvaluationError):
+    """An expression reads a declared variable for which the caller has no value."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(f"{name} is not known here")
+        self.name = name
+
+
 class Unknown:
     """Stands for a value that exists but is not available, such as an annotation of a namespace that was too long to keep.
 

@@ -13,7 +13,7 @@ from controller.policy.api.authorities import X509, Authority, PemSource
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.context import AuthorityContext
 from controller.policy.compile.references import without_content
-from controller.policy.compile.requirements import CompiledAuthority
+from controller.policy.compile.requirements import CompiledAuthority, SignerKind
 from controller.verify.authorities import x509_trust
 from controller.verify.authorities.unavailable import UnavailableAuthority
 from controller.verify.authorities.x509 import X509Authority
@@ -48,7 +48,15 @@ def compile_x509(
     compiled = None
     with context.problems.at(field):  # catches `Invalid`, and records it as a problem
         verifier = _create_verifier(authority, x509, field, context, root)
-        compiled = CompiledAuthority(verifier, role=authority.role or "", uses=_EVIDENCE_KINDS)
+        profile = next(iter(x509.signing_profiles or ()), "")
+        kind = SignerKind.AWS_PROFILE if profile else SignerKind.CERTIFICATE
+        compiled = CompiledAuthority(
+            verifier,
+            role=authority.role or "",
+            uses=_EVIDENCE_KINDS,
+            signer_kind=kind if isinstance(verifier, X509Authority) else SignerKind.UNKNOWN,
+            signing_profile=profile,
+        )
     return compiled  # noqa: RET504 - still None after an `Invalid`
 
 

@@ -10,7 +10,7 @@ from controller.base.errors import Reason
 from controller.base.parsing.field_errors import Problems
 from controller.policy.api.authorities import Authority, ClaimPattern, Identity, Keyless, ValuePattern
 from controller.policy.compile.context import AuthorityContext, compile_without_root
-from controller.policy.compile.requirements import CompiledAuthority
+from controller.policy.compile.requirements import CompiledAuthority, SignerKind
 from controller.verify.authorities.identity import IdentityPattern, Kind, TrustedIdentity
 from controller.verify.authorities.keyless import KeylessAuthority
 
@@ -39,7 +39,7 @@ def compile_keyless(
     )
     # A signature causes a warning if it is accepted by a pattern for every subject (`insecureAnySubject`).
     may_warn = any(identity.matches_any_subject for identity in identities)
-    return CompiledAuthority(verifier, role=authority.role or "", may_warn=may_warn)
+    return CompiledAuthority(verifier, role=authority.role or "", may_warn=may_warn, signer_kind=SignerKind.IDENTITY)
 
 
 def _compile_identities(

@@ -19,7 +19,7 @@ from controller.base.settings import Limits
 from controller.policy.api.authorities import Authority, Key
 from controller.policy.compile.context import AuthorityContext, ExternalText
 from controller.policy.compile.references import without_content
-from controller.policy.compile.requirements import CompiledAuthority
+from controller.policy.compile.requirements import CompiledAuthority, SignerKind
 from controller.verify import keys
 from controller.verify.authorities.public_keys import KeyedAuthority
 from controller.verify.authorities.unavailable import DisabledAuthority, IncompleteAuthority, UnavailableAuthority
@@ -65,11 +65,11 @@ def compile_keys(
         )
         verifier = keyed if first_unavailable is None else IncompleteAuthority(keyed, first_unavailable)
         # A signature that a key verifies never causes a warning, and the key alone identifies its signer.
-        return CompiledAuthority(verifier, role, may_warn=False, signers_are_keys=True)
+        return CompiledAuthority(verifier, role, may_warn=False, signers_are_keys=True, signer_kind=SignerKind.KEY)
     if first_unavailable is not None:
         return CompiledAuthority(first_unavailable, role)
     if disabled_uris:
-        return CompiledAuthority(DisabledAuthority(authority.name, disabled_uris), role)
+        return CompiledAuthority(DisabledAuthority(authority.name, disabled_uris), role, signer_kind=SignerKind.KEY)
     # The caller drops an authority that is None. Make sure that the policy is then invalid.
     if not context.problems:
         context.problems.add(field, "has no key")

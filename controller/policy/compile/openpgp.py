@@ -12,7 +12,7 @@ from controller.base.settings import Limits
 from controller.policy.api.authorities import Authority, Keyring
 from controller.policy.compile.context import AuthorityContext
 from controller.policy.compile.references import without_content
-from controller.policy.compile.requirements import CompiledAuthority
+from controller.policy.compile.requirements import CompiledAuthority, SignerKind
 from controller.verify.authorities.keyring import KeyRing
 from controller.verify.authorities.openpgp import OpenPgpAuthority
 from controller.verify.authorities.unavailable import UnavailableAuthority
@@ -42,7 +42,8 @@ def compile_openpgp(
             verifier = OpenPgpAuthority(authority.name, ring, context.limits)
     if verifier is None:
         return None
-    return CompiledAuthority(verifier, role=authority.role or "", uses=_SIMPLE_SIGNING)
+    kind = SignerKind.OPENPGP if isinstance(verifier, OpenPgpAuthority) else SignerKind.UNKNOWN
+    return CompiledAuthority(verifier, role=authority.role or "", uses=_SIMPLE_SIGNING, signer_kind=kind)
 
 
 def _parse_external_ring(content: bytes | Reason, limits: Limits) -> KeyRing | Reason:

@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Reason
+from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.model.kms import KmsAnswer, KmsKeyName
 from controller.base.parsing.strict_json import kubernetes_bytes
 from controller.base.settings import Limits
@@ -328,13 +328,14 @@ class ReferencedObjects:
         value = self._objects.get(object_ref)
         if value is None:
             advice = f"create this {object_ref.kind} with the key {key}, or ask the policy's owner to correct the reference"
-            return Reason(Code.KEY_UNAVAILABLE, f"{object_ref} not found", advice=advice)
+            return Reason(Code.KEY_UNAVAILABLE, f"{object_ref} not found", advice=advice).noting(Clue.NAMES_OBJECT)
         content = _decode_text(value, key, secret=object_ref.kind == SECRET)
         if isinstance(content, Reason):
-            return replace(content, message=f"{object_ref} {content.message}")
+            return replace(content, message=f"{object_ref} {content.message}").noting(Clue.NAMES_OBJECT)
         if content is None:
             expected = f"text in the key {key}"
-            return Reason(Code.KEY_UNAVAILABLE, f"{object_ref} has no text in this key", expected=expected, found="none")
+            reason = Reason(Code.KEY_UNAVAILABLE, f"{object_ref} has no text in this key", expected=expected, found="none")
+            return reason.noting(Clue.NAMES_OBJECT)
         return content
 
 

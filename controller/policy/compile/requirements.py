@@ -10,6 +10,7 @@ A docstring that begins with a word such as `signature` names the field of the p
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from enum import Enum, auto
 from typing import Any
 
 from msgspec import Struct
@@ -25,6 +26,18 @@ from controller.policy.predicates.image_config import ConfigRules
 from controller.policy.predicates.validations import PathHashes, ValidationAuthority
 
 
+class SignerKind(Enum):
+    """How the signers of an authority sign. Advice chooses the signing tool by it."""
+
+    KEY = auto()
+    IDENTITY = auto()
+    CERTIFICATE = auto()
+    AWS_PROFILE = auto()
+    OPENPGP = auto()
+    UNKNOWN = auto()
+    """The keys or the trusted root of the authority could not be loaded."""
+
+
 class CompiledAuthority(Struct, frozen=True):
     """An authority of a policy.
 
@@ -35,6 +48,8 @@ class CompiledAuthority(Struct, frozen=True):
         may_warn: Whether a signature that it accepts may still cause a warning, as with `insecureAnySubject`.
         signers_are_keys: Whether its signers are identified only by their public keys, and not by certificates.
         trust_root: The name of its trusted root, for advice; empty if it has none.
+        signer_kind: How its signers sign, for advice.
+        signing_profile: The first profile of AWS Signer that it trusts, for advice; empty if it has none.
     """
 
     verifier: EvidenceVerifier
@@ -43,6 +58,8 @@ class CompiledAuthority(Struct, frozen=True):
     may_warn: bool = True
     signers_are_keys: bool = False
     trust_root: str = ""
+    signer_kind: SignerKind = SignerKind.UNKNOWN
+    signing_profile: str = ""
 
 
 class CompiledSignature(Struct, frozen=True):

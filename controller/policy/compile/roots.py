@@ -19,7 +19,7 @@ from typing import Final
 
 from pydantic import ValidationError
 
-from controller.base.errors import Code, Invalid, Reason
+from controller.base.errors import Clue, Code, Invalid, Reason
 from controller.base.parsing import field_errors
 from controller.base.parsing.field_errors import Problem, Problems
 from controller.base.settings import Limits
@@ -166,7 +166,7 @@ def _parse_shipped_root(name: str, limits: Limits) -> TrustedRoot:
 def _not_fetched_reason(name: str, source: Tuf) -> Reason:
     return Reason(
         Code.ROOT_UNAVAILABLE, f"TrustRoot {name} has not been fetched yet", found=f"{source.url[:120]} was not asked"
-    )
+    ).noting(Clue.NAMES_OBJECT)
 
 
 def _version_of(root: TrustedRoot | Reason) -> InputVersion:
@@ -267,7 +267,9 @@ def root_problems(policy_authorities: Sequence[authorities.Authority], roots: Ro
         if isinstance(root, Reason):
             # For an author, a missing root is a mistake in the policy and not an outage.
             code = Code.INVALID_POLICY if root.code is Code.ROOT_UNAVAILABLE else root.code
-            problems.append(Problem(root_field, root.message, root.expected, root.found, code))
+            problems.append(
+                Problem(root_field, root.message, root.expected, root.found, code, ((Clue.UNUSABLE_ROOT, name),))
+            )
         elif authority.log_required and not root.logs:
             message = f"trusted root {name} has no transparency log"
             problems.append(Problem(f"{field}.transparencyLog", message, expected="Optional", found="Required"))

@@ -15,14 +15,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from controller.base import on_demand
-from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused
+from controller.base.errors import STOP_EXCEPTIONS, Clue, Code, Reason, Refused
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Claim, Envelope, Evidence
 from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, RemotePredicate, Verified, map_facts
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import matches_type
-from controller.policy.predicates.markers import UNPROVEN
 from controller.policy.predicates.reading import ReadContext, ReadResult
 
 if TYPE_CHECKING:
@@ -191,7 +190,10 @@ class ContentAuthority:
             return None, math.inf
         expected = f"at most {_format_hours(self._max_age)} old"
         if created_at is None:
-            return Reason(Code.TIME_NOT_PROVEN, "nothing proves when it was signed", expected, UNPROVEN), math.inf
+            unproven = Reason(
+                Code.TIME_NOT_PROVEN, "nothing proves when it was signed", expected, "no timestamp or log entry"
+            )
+            return unproven.noting(Clue.AGE_UNPROVEN), math.inf
         if now > created_at + self._max_age:
             return Reason(Code.TOO_OLD, "it is too old", expected, _format_hours(now - created_at)), math.inf
         return None, created_at + self._max_age

@@ -226,7 +226,7 @@ def check_rule(
     except Refused as error:
         reason = error.reason
         cause = reason.found if reason.code is Code.EXPRESSION_FAILED else str(reason)
-        return Reason(reason.code, message, expected=expression, found=cause)
+        return Reason(reason.code, message, expected=expression, found=cause, clues=reason.clues)
     except Exception as error:  # noqa: BLE001 - a rule that cannot be evaluated is violated (CVE-2026-44310)
         message = "a rule of the policy could not be evaluated"
         return Reason(Code.INTERNAL, message, expected=expression, found=type(error).__name__)

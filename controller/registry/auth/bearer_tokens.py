@@ -19,7 +19,7 @@ from yarl import URL
 
 from controller.base.concurrency.lookup import begin_shared_lookup, current_lookup, current_requesters
 from controller.base.concurrency.requesters import Requesters
-from controller.base.errors import Code, Refused, Undecided
+from controller.base.errors import Clue, Code, Refused, Undecided
 from controller.base.model.reference import DEFAULT_REGISTRY
 from controller.base.parsing import strict_json
 from controller.base.settings import Limits
@@ -147,7 +147,7 @@ class BearerTokens:
                 f"{call.what}: the credentials for {registry} are not sent to {host}",
                 source=host,
                 expected=f"a token service in the registry's domain, or in {hosts_setting(endpoint, host)} or .tokenRealms",
-            )
+            ).noting(Clue.NEEDS_TOKEN_REALM)
         try:
             answer = await self._fetch(call)
             if answer.good:

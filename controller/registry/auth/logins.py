@@ -252,4 +252,5 @@ class _Attempt(Struct, Generic[T]):
         message = f"{reason.message}; tried {count} {noun}, and the request without one"
         if self.logins.left_out:
             message += f"; {self.logins.left_out} further logins in the pull secrets were not tried"
-        return Undecided(reason.code, message, source=error.source, expected=reason.expected, found=reason.found)
+        summary = Undecided(reason.code, message, source=error.source, expected=reason.expected, found=reason.found)
+        return summary.keeping(reason.clues)

@@ -7,7 +7,7 @@ from typing import Final, TypeVar
 from aiohttp import ClientConnectorCertificateError, ClientConnectorDNSError, ClientResponseError, ClientSSLError
 
 from controller.base.concurrency.requesters import Requesters
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Clue, Clues, Code, Undecided
 from controller.registry.http.addresses import BlockedAddressError, ResolverBusyError
 from controller.registry.http.calls import Call, NoAnswer, unreachable
 from controller.registry.http.endpoints import host_and_port, hosts_setting
@@ -62,7 +62,7 @@ def final_error(call: Call, host: str, error: Exception, proxy_hint: str) -> Und
             source=host,
             expected=f"a public address, or {setting} in the settings",
             found=blocked.address,
-        )
+        ).noting(Clue.NEEDS_PRIVATE_ADDRESS, host if host == call.endpoint.name else "")
     if isinstance(error, TimeoutError):
         return unreachable(call.what, host, f"no answer in time{proxy_hint}")
     if isinstance(error, ClientSSLError):
@@ -81,16 +81,20 @@ def _tls_error(call: Call, host: str, error: ClientSSLError) -> Undecided:
     """Explain a failed TLS handshake: the certificate is not trusted, or the registry speaks plain HTTP."""
     tls_failure = error.certificate_error if isinstance(error, ClientConnectorCertificateError) else error.os_error
     expected, found = "", str(tls_failure)
+    clues: Clues = ()
     if isinstance(tls_failure, ssl.SSLCertVerificationError):
         expected, found = f"a certificate of a trusted CA, or caFile for {host} in the settings", tls_failure.verify_message
         if tls_failure.verify_code in _WRONG_NAME_CODES:
             expected = f"a certificate for the name {host}"
+        else:
+            clues = ((Clue.NEEDS_CA_FILE, host),)
     elif isinstance(tls_failure, ssl.SSLError) and tls_failure.reason in _PLAIN_HTTP_REASONS:
         expected = f"TLS, or insecure: true for {host} in the settings (--insecure-registry)"
         found = "an answer without TLS"
+        clues = ((Clue.NEEDS_PLAIN_HTTP, host),)
     message = f"{call.what}: the TLS handshake with {host} failed"
     error_class = Undecided if _tls_answer(tls_failure) else NoAnswer
-    return error_class(Code.UNREACHABLE, message, source=host, expected=expected, found=found[:160])
+    return error_class(Code.UNREACHABLE, message, source=host, expected=expected, found=found[:160]).keeping(clues)
 
 
 def _tls_answer(error: BaseException) -> ssl.SSLError | None:

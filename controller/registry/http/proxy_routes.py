@@ -24,7 +24,7 @@ from cachetools import TTLCache
 from msgspec import Struct
 from yarl import URL
 
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Clue, Code, Undecided
 from controller.base.net.proxies import Proxies, is_listed
 from controller.base.net.tls import client_context
 from controller.base.settings import Limits
@@ -140,7 +140,8 @@ class ProxyRoutes:
                 else:
                     setting = f"{call.endpoint.name} in proxy.trustedRegistries"
                 message = f"{call.what}: the name {host} was not resolved, so its address cannot be checked for the proxy"
-                raise Undecided(Code.UNREACHABLE, message, source=name, expected=f"{setting} in the settings") from None
+                error = Undecided(Code.UNREACHABLE, message, source=name, expected=f"{setting} in the settings")
+                raise error.noting(Clue.NEEDS_PROXY_SETTING) from None
             address = _UNRESOLVED
         self._addresses[host, trusted] = address
         return address

@@ -14,7 +14,7 @@ from functools import partial
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, Invalid, Reason, Refused, Undecided
 from controller.base.model.evidence import Claim
 from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, StatusRequest, StatusResponses
 from controller.base.structs import replace
@@ -174,9 +174,9 @@ def _requirement_error(result: RequirementResult, signed: SignedArtifact) -> Ref
     hints = [hint.message for piece in signed.pieces for hint in piece.hints if hint.code is reason.code]
     # The advice of a reason is written for images, and is dropped. The exception is the advice to pass `--root NAME` for a
     # certificate of another Sigstore instance, which helps for files too.
-    advice = (reason.cause or reason).advice
-    if "--root " in advice:
-        hints.append(advice)
+    cause = reason.cause or reason
+    if cause.has(Clue.OTHER_INSTANCE):
+        hints.append(cause.advice)
     message = "; ".join(dict.fromkeys([message, *hints]))
     error_type = Undecided if result.outcome is Outcome.UNDECIDED else Refused
     return error_type(reason.code, f"{result.name}: {message}", expected=reason.expected, found=found)

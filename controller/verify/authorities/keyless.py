@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Reason, Refused, Trait, Undecided, merge_refusals
+from controller.base.errors import Clue, Code, Invalid, Reason, Refused, Trait, Undecided, merge_refusals
 from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
 from controller.base.model.evidence import Content, Envelope, Evidence, Format, MessageSignature, SimpleSigning
@@ -165,7 +165,9 @@ class KeylessAuthority:
             trusted_chain = self._find_chain(root, leaf, supplied, verified_proofs, now)
         except Refused as error:
             # These steps fail for a signature from another Sigstore instance. In that case, name that instance.
-            raise error.advising(_other_instance_advice(leaf, root) or error.reason.advice) from None
+            if advice := _other_instance_advice(leaf, root):
+                error.advising(advice).noting(Clue.OTHER_INSTANCE)
+            raise error from None
 
         # 5. Identity.
         certified = identity.read(leaf)

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Invalid, Refused, merge_refusals
+from controller.base.errors import Clue, Code, Invalid, Refused, merge_refusals
 from controller.base.model.validity import format_time
 from controller.base.parsing.text_files import as_utf8
 from controller.base.settings import Limits
@@ -138,9 +138,16 @@ class KeyRing:
                 refusal = merge_refusals(refusal, error)
             else:
                 return VerifiedMessage(content, signer, min(signature.expires, state.expires), state.key.spki_sha256)
-        found = key_name(signature.issuer) if signature.issuer else "a signature that names no key"
+        if refusal:
+            raise refusal
+        if signature.issuer:
+            found = key_name(signature.issuer)
+            phrase = f"by an untrusted key ({found})"
+        else:
+            found, phrase = "a signature that names no key", "that names no key"
         expected = list_names(self.certificates)
-        raise refusal or Refused(Code.WRONG_KEY, "no trusted key made this signature", expected=expected, found=found)
+        unknown_key = Refused(Code.WRONG_KEY, "no trusted key made this signature", expected=expected, found=found)
+        raise unknown_key.noting(Clue.UNTRUSTED_SIGNER, phrase)
 
     def _read_message(self, message: bytes) -> tuple[bytes, SignaturePacket]:
         """Return the signed content and the signature packet of a message. Nothing is verified yet."""

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec import Struct
 
 from controller.base import on_demand
-from controller.base.errors import Code, Invalid, Refused, SigwardError, merge_refusals
+from controller.base.errors import Clue, Code, Invalid, Refused, SigwardError, merge_refusals
 from controller.base.fingerprints import fingerprint_of, unordered
 from controller.base.model import validity
 from controller.base.model.evidence import Envelope, Evidence, Format, NotationEnvelope, OpenPgpMessage
@@ -265,7 +265,13 @@ class KeyedAuthority:
                 reason = f"the signature names key {hinted_key.key.fingerprint}, but is not by that key over this content"
                 return Refused(Code.SIGNATURE_INVALID, reason, expected=self._listed_fingerprints)
         reason = "no trusted key made this signature"
-        return Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=describe_signer(evidence))
+        if key := describe_key(evidence):
+            found, phrase = key, f"by an untrusted key ({key})"
+        else:
+            phrase = "with a certificate" if evidence.material.certificate else "by an untrusted key"
+            found = f"a signature {phrase}"
+        error = Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=found)
+        return error.noting(Clue.UNTRUSTED_SIGNER, phrase)
 
     def _find_signer_of_digest(self, evidence: Evidence, message: Message) -> NamedKey | None:
         """Return the Ed25519 key that signed the 32 bytes of the message's SHA-256, and not the message.
@@ -307,8 +313,8 @@ def _list_keys(names: Sequence[str]) -> str:
     return "key " + ", ".join(names[:_MAX_KEYS_IN_MESSAGE]) + more
 
 
-def describe_signer(evidence: Evidence) -> str:
-    """Describe the signer of an untrusted signature, by the key in its log entry or else by the hint to its key.
+def describe_key(evidence: Evidence) -> str:
+    """Describe the key of an untrusted signature, by its log entry or else by its hint; empty if it has neither.
 
     The result is unverified, and serves only for error messages. The signature is not checked against that key: the key is
     untrusted anyway, and an attacker could choose a key that is slow to verify with.
@@ -319,9 +325,7 @@ def describe_signer(evidence: Evidence) -> str:
     for _, hint in _signatures_and_hints(evidence):
         if hint:
             return f"key hint {_format_hint(hint)}"
-    if evidence.material.certificate:
-        return "a signature with a certificate"
-    return "a signature by an untrusted key"
+    return ""
 
 
 def _logged_key(evidence: Evidence) -> str:

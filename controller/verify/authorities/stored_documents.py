@@ -211,7 +211,7 @@ def _read_malformed_statement(payload: bytes, holder: Holder, problem: Reason) -
         return SignedContent(Claim.ATTESTATION, predicate_type, problem=problem)
     raise Refused(
         problem.code, problem.message, expected=problem.expected, found=problem.found, predicate_type=predicate_type
-    )
+    ).keeping(problem.clues)
 
 
 def _check_statement_subjects(parsed: statement.Statement, holder: Holder) -> None:

@@ -10,7 +10,7 @@ Like all authorities, they have a `description` for messages, and a `fingerprint
 from collections.abc import Sequence
 from typing import Final
 
-from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.errors import Clue, Code, Reason, Refused, Undecided
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
@@ -57,10 +57,10 @@ class UnavailableAuthority:
         """Return why the authority cannot verify."""
         reason = self._reason
         # A message that starts with the Kubernetes object at fault needs no prefix that names it again.
-        names_object = reason.message.startswith(("Secret ", "ConfigMap ", "TrustRoot "))
+        names_object = reason.has(Clue.NAMES_OBJECT)
         message = reason.message if names_object else f"{self._missing_part} cannot be used: {reason.message}"
         error = Undecided(self._code, message, source=self._missing_part, expected=reason.expected, found=reason.found)
-        return error.advising(_CORRECT_ROOT_ADVICE if self.root_rejected else reason.advice)
+        return error.keeping(reason.clues).advising(_CORRECT_ROOT_ADVICE if self.root_rejected else reason.advice)
 
 
 class DisabledAuthority:

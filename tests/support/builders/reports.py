@@ -1,8 +1,9 @@
 """Reports of decisions, for tests of the output."""
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.model.reference import Digest, Reference
 from controller.base.structs import replace
+from controller.gate.decision.reasons import summary
 from controller.gate.decision.report import (
     Check,
     ContainerImage,
@@ -34,7 +35,7 @@ WRONGLY_SIGNED = RequirementResult(
     "signature",
     Outcome.FAILED,
     Effect.DENY,
-    Reason(Code.WRONG_KEY, "not met", f"a signature by release ({RELEASE})", f"1, by {INTERN}"),
+    summary(Clue.SAYS_NOT_MET, Code.WRONG_KEY, f"a signature by release ({RELEASE})", f"1, by {INTERN}"),
     (BY_INTERN,),
 )
 NO_SBOM = RequirementResult(
@@ -42,7 +43,7 @@ NO_SBOM = RequirementResult(
     "sbom",
     Outcome.MISSING,
     Effect.WARN,
-    Reason(Code.NO_EVIDENCE, "missing", "an SBOM of type https://cyclonedx.org/bom by ci", "none"),
+    summary(Clue.SAYS_MISSING, Code.NO_EVIDENCE, "an SBOM of type https://cyclonedx.org/bom by ci", "none"),
     coverage=Coverage(is_single=True),
 )
 UNREACHABLE = Reason(Code.UNREACHABLE, "image: registry.example.com did not answer", found="the connection broke: refused")

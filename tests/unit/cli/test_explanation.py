@@ -2,12 +2,13 @@ import io
 
 import pytest
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.cli.output import html
 from controller.cli.output.text import explanation, summary
 from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
+from controller.gate.decision.reasons import summary
 from controller.gate.decision.report import Outcome, Verdict
 from controller.policy.compile.effect import Effect
 from controller.report.command_advice import command_line_step
@@ -107,7 +108,7 @@ def test_a_revoked_image_is_reported_with_its_next_step() -> None:
 
 
 def test_lines_fit_into_100_columns_except_links_and_commands() -> None:
-    reason = Reason(Code.NO_EVIDENCE, "missing", "word " * 60, f"https://example.com/{'x' * 120} and more")
+    reason = summary(Clue.SAYS_MISSING, Code.NO_EVIDENCE, "word " * 60, f"https://example.com/{'x' * 120} and more")
     long = replace(reports.WRONGLY_SIGNED, reason=reason)
     text = explanation(reports.image_report(Verdict.DENY, reports.policy_result(long)), TerminalStyle())
     too_long = [line for line in text.splitlines() if len(line) > 100]
@@ -200,28 +201,25 @@ def test_a_policy_with_an_undecided_requirement_is_undecided() -> None:
 
 
 def test_the_next_step_for_an_insecure_registry_is_a_setting() -> None:
-    assert next_step(Code.UNREACHABLE, "", "TLS, or insecure: true for x in the settings").text.startswith(
+    assert next_step(Reason(Code.UNREACHABLE, "").noting(Clue.NEEDS_PLAIN_HTTP, "x")).text.startswith(
         "ask the platform team to add this registry"
     )
-    assert next_step(Code.UNREACHABLE).text.startswith("check the registry's name; try again")
+    assert next_step(Reason(Code.UNREACHABLE, "")).text.startswith("check the registry's name; try again")
 
 
 @pytest.mark.parametrize(
-    ("code", "expected", "flag"),
+    ("code", "clue", "flag"),
     [
-        (Code.UNREACHABLE, "TLS, or insecure: true for x:5000 in the settings", "--insecure-registry x:5000"),
-        (Code.UNREACHABLE, "a certificate of a trusted CA, or caFile for x:5000 in the settings", "--config"),
-        (
-            Code.ADDRESS_NOT_ALLOWED,
-            "a public address, or privateAddress: true for x:5000 in the settings",
-            "--private-registry x:5000",
-        ),
+        (Code.UNREACHABLE, Clue.NEEDS_PLAIN_HTTP, "--insecure-registry x:5000"),
+        (Code.UNREACHABLE, Clue.NEEDS_CA_FILE, "--config"),
+        (Code.ADDRESS_NOT_ALLOWED, Clue.NEEDS_PRIVATE_ADDRESS, "--private-registry x:5000"),
     ],
 )
-def test_the_next_step_of_a_command_names_a_flag(code: Code, expected: str, flag: str) -> None:
-    assert flag in command_line_step(code, "", expected).text
-    assert "x:5000" in command_line_step(code, "", expected).text
-    assert "--" not in next_step(code, "", expected).text  # a refusal of the webhook is not read at a command line
+def test_the_next_step_of_a_command_names_a_flag(code: Code, clue: Clue, flag: str) -> None:
+    reason = Reason(code, "").noting(clue, "x:5000")
+    assert flag in command_line_step(reason).text
+    assert "x:5000" in command_line_step(reason).text
+    assert "--" not in next_step(reason).text  # a refusal of the webhook is not read at a command line
 
 
 def test_the_html_page_shows_each_reason_and_check_once() -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from controller.base.errors import Code
+from controller.base.errors import Clue, Code, Reason
 from controller.cli.inputs.unread_policies import find_unread
 from controller.report.command_advice import command_line_step
 from tests.support.drivers.commandline import run
@@ -59,13 +59,9 @@ def test_suggest_says_how_to_name_an_image() -> None:
 
 
 @pytest.mark.parametrize(
-    ("found", "advice"),
-    [
-        ("namespace.labels is not known here", "with -n"),
-        ("object is not known here", "with -f"),
-        ("request.userInfo.username is not known here", "--dry-run=server"),
-        ("no such key: approved", "attest a statement"),
-    ],
+    ("variable", "advice"),
+    [("namespace", "with -n"), ("object", "with -f"), ("request", "--dry-run=server"), ("", "attest a statement")],
 )
-def test_a_variable_that_the_command_lacks_needs_no_new_attestation(found: str, advice: str) -> None:
-    assert advice in command_line_step(Code.EXPRESSION_FAILED, "attestation", "", found).text
+def test_a_variable_that_the_command_lacks_needs_no_new_attestation(variable: str, advice: str) -> None:
+    reason = Reason(Code.EXPRESSION_FAILED, "", clues=((Clue.UNKNOWN_VARIABLE, variable),) if variable else ())
+    assert advice in command_line_step(reason, "attestation").text

@@ -3,10 +3,11 @@
 import pytest
 import yaml
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.settings import parse
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_MESSAGE
+from controller.gate.decision.reasons import summary
 from controller.gate.decision.report import Verdict
 from controller.policy.compile.compiled import Help, PolicyId
 from controller.report.denial import message
@@ -19,7 +20,9 @@ from tests.support.signers.authorities import ISSUER, SUBJECT
 def test_the_issuer_is_shortened_before_the_workflow(code: Code, *, keeps_issuer: bool) -> None:
     workflows = [f"{SUBJECT}-{number}" for number in range(6)]
     expected = ", ".join(f"{workflow} (issuer {ISSUER})" for workflow in workflows)
-    text = message([reports.image_report(Verdict.DENY, reports.failed(Reason(code, "not met", expected, "x" * 450)))])
+    text = message(
+        [reports.image_report(Verdict.DENY, reports.failed(summary(Clue.SAYS_NOT_MET, code, expected, "x" * 450)))]
+    )
     assert all(workflow in text for workflow in workflows)
     assert (ISSUER in text) is keeps_issuer
     assert ("x" * 450 in text) is not keeps_issuer

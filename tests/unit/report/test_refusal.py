@@ -2,18 +2,35 @@ import json
 
 import pytest
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
 from controller.gate.admission.review import MAX_AUDIT_VALUE, MAX_MESSAGE, MAX_WARNING, MAX_WARNINGS, fit_warnings
-from controller.gate.decision.report import ContainerImage, Outcome, Report, RequirementResult, Verdict
+from controller.gate.decision.reasons import summary
+from controller.gate.decision.report import (
+    ContainerImage,
+    Demand,
+    DemandedSigner,
+    Outcome,
+    Report,
+    RequirementResult,
+    Verdict,
+)
 from controller.policy.api.field_types import Mode
 from controller.policy.compile.compiled import PolicyId
 from controller.policy.compile.effect import Effect
-from controller.policy.predicates.markers import ONLY_RECOGNIZED, UNKNOWN_BUILD_TYPE, UNPROVEN
+from controller.policy.compile.requirements import SignerKind
+from controller.report.advice import Step
 from controller.report.requirement_advice import next_step
 from controller.webhook.answer import answer
 from tests.support.builders import reports
+
+KEYLESS, KEYED, CERTIFICATE = SignerKind.IDENTITY, SignerKind.KEY, SignerKind.CERTIFICATE
+
+
+def step_for(code: Code, kind: str = "", *signers: SignerKind, clue: Clue | None = None, predicate_type: str = "") -> Step:
+    demand = Demand(tuple(DemandedSigner("ci", each) for each in signers), (predicate_type,) if predicate_type else ())
+    return next_step(Reason(code, "", clues=((clue, ""),) if clue else ()), kind, demand)
 
 
 def test_a_refusal_names_image_field_policy_expected_found_and_next_step() -> None:
@@ -32,7 +49,7 @@ def test_a_long_expected_text_does_not_displace_the_found_text() -> None:
         f"a signature by ci (identity https://{'a' * 3000}.example)",
         "1, signed by a different identity: URI https://b.example/x",
     )
-    reason = Reason(Code.WRONG_SUBJECT, "not met", wanted, found)
+    reason = summary(Clue.SAYS_NOT_MET, Code.WRONG_SUBJECT, wanted, found)
     refused = reports.image_report(Verdict.DENY, reports.failed(reason, Outcome.FAILED))
     text = answer([refused]).message
     assert len(text) <= MAX_MESSAGE // 2
@@ -237,8 +254,8 @@ def test_a_denial_without_a_cause_is_reported_as_an_internal_fault() -> None:
 
 @pytest.mark.parametrize("code", list(Code))
 def test_every_reason_has_a_next_step(code: Code) -> None:
-    step = next_step(code)
-    assert step is not next_step(Code.INTERNAL) or code is Code.INTERNAL, "add it to controller/report/advice.py"
+    step = step_for(code)
+    assert step is not step_for(Code.INTERNAL) or code is Code.INTERNAL, "add it to controller/report/advice.py"
     assert str(step).isprintable()
     assert len(str(step)) <= 160
 
@@ -249,70 +266,61 @@ def test_every_reason_has_a_next_step(code: Code) -> None:
 )
 @pytest.mark.parametrize("code", [Code.NO_EVIDENCE, Code.WRONG_KEY, Code.WRONG_PREDICATE_TYPE, Code.SIGNATURE_INVALID])
 def test_the_command_fits_the_kind_of_missing_evidence(code: Code, kind: str, command: str) -> None:
-    assert command in next_step(code, kind).command
+    assert command in step_for(code, kind).command
 
 
 @pytest.mark.parametrize("code", [Code.NO_EVIDENCE, Code.WRONG_SUBJECT, Code.CERTIFICATE_UNTRUSTED])
 @pytest.mark.parametrize(
-    ("expected", "command"),
-    [
-        ("a signature by pki (C=DE, ST=Berlin, O=Acme, CN=release)", "notation sign "),
-        ("a signature by pki (anybody under CN=Root,O=Acme,ST=Berlin,C=DE)", "notation sign "),
-        ("a signature by ci (identity https://ci.example/x (issuer https://ci.example))", "cosign sign "),
-        ("a signature by pki (C=DE, ST=Berlin, O=Acme) or release (key SHA256:ab12…)", "cosign sign "),
-    ],
+    ("signers", "command"),
+    [([CERTIFICATE], "notation sign "), ([KEYLESS], "cosign sign "), ([CERTIFICATE, KEYED], "cosign sign ")],
 )
-def test_the_signing_tool_fits_the_expected_signer(code: Code, expected: str, command: str) -> None:
-    assert next_step(code, "signature", expected).command.startswith(command)
+def test_the_signing_tool_fits_the_expected_signer(code: Code, signers: list[SignerKind], command: str) -> None:
+    assert step_for(code, "signature", *signers).command.startswith(command)
 
 
 def test_a_missing_timestamp_is_not_added_by_signing_the_same_way_again() -> None:
-    expected = "a signature by pki (C=DE, ST=Berlin, O=Acme)"
-    step = next_step(Code.TIME_NOT_PROVEN, "signature", expected, "1, the signature has no timestamp")
+    step = step_for(Code.TIME_NOT_PROVEN, "signature", CERTIFICATE, clue=Clue.NO_TIMESTAMP)
     assert "--timestamp-url URL" in step.command
-    assert "--timestamp-url" not in next_step(Code.WRONG_SUBJECT, "signature", expected).command
+    assert "--timestamp-url" not in step_for(Code.WRONG_SUBJECT, "signature", CERTIFICATE).command
 
 
-KEYLESS, KEYED = "identity https://ci.example/x (issuer https://ci.example)", "key SHA256:ab12cd34ef56…"
 CUSTOM = "https://acme.example/review/v1"
 
 
 @pytest.mark.parametrize(
-    ("code", "kind", "expected", "command"),
+    ("code", "kind", "predicate_type", "command"),
     [
         (
             Code.NO_EVIDENCE,
             "provenance",
-            "provenance of type https://slsa.dev/provenance/v1 or x",
+            "https://slsa.dev/provenance/v1",
             "--type https://slsa.dev/provenance/v1 ",
         ),
         (Code.LEVEL_NOT_MET, "provenance", "", "--type https://slsa.dev/provenance/v1 --predicate provenance.json "),
-        (Code.WRONG_SUBJECT, "attestation", f"an attestation of type {CUSTOM}", f"--type {CUSTOM} "),
-        (Code.NO_EVIDENCE, "attestation", "an attestation of type https://openvex.dev/ns", "--type openvex "),
-        (Code.NO_EVIDENCE, "attestation", "an attestation of type x:$(id)", "--type 'x:$(id)' "),
-        (Code.NO_EVIDENCE, "sbom", "an SBOM of type https://spdx.dev/Document", "--type spdxjson --predicate sbom.json "),
-        (Code.TOO_OLD, "sbom", "at most 1h old", "--type cyclonedx --predicate sbom.json "),
-        (Code.PACKAGE_DENIED, "sbom", "none of pkg:npm/x", "--type cyclonedx --predicate sbom.json "),
+        (Code.WRONG_SUBJECT, "attestation", CUSTOM, f"--type {CUSTOM} "),
+        (Code.NO_EVIDENCE, "attestation", "https://openvex.dev/ns", "--type openvex "),
+        (Code.NO_EVIDENCE, "attestation", "x:$(id)", "--type 'x:$(id)' "),
+        (Code.NO_EVIDENCE, "sbom", "https://spdx.dev/Document", "--type spdxjson --predicate sbom.json "),
+        (Code.TOO_OLD, "sbom", "", "--type cyclonedx --predicate sbom.json "),
+        (Code.PACKAGE_DENIED, "sbom", "", "--type cyclonedx --predicate sbom.json "),
         (Code.LOG_PROOF_INVALID, "vulnerabilities", "", "--type vuln --predicate scan.json "),
     ],
 )
-def test_the_attest_command_fits_signer_and_predicate_type(code: Code, kind: str, expected: str, command: str) -> None:
-    for authorities, key in ((KEYLESS, ""), (KEYED, "--key KEY ")):
-        by_words = next_step(
-            code, kind, f"{expected} by ci ({authorities})" if " of type " in expected else expected, "", authorities
-        )
-        assert by_words.command.startswith(f"cosign attest {key}{command}")
-        assert not (key == "" and " with a key " in by_words.text)
-        assert not by_words.text.startswith("sign ")
+def test_the_attest_command_fits_signer_and_predicate_type(code: Code, kind: str, predicate_type: str, command: str) -> None:
+    for signer, key in ((KEYLESS, ""), (KEYED, "--key KEY ")):
+        step = step_for(code, kind, signer, predicate_type=predicate_type)
+        assert step.command.startswith(f"cosign attest {key}{command}")
+        assert not (key == "" and " with a key " in step.text)
+        assert not step.text.startswith("sign ")
 
 
 @pytest.mark.parametrize("kind", ["attestation", "sbom", "vulnerabilities"])
 def test_an_unproven_age_needs_a_trust_root_and_not_another_statement(kind: str) -> None:
-    assert next_step(Code.TIME_NOT_PROVEN, kind, "at most 1h old", UNPROVEN, KEYED).text == (
+    assert step_for(Code.TIME_NOT_PROVEN, kind, KEYED, clue=Clue.AGE_UNPROVEN).text == (
         "add a trustRoot to the authority, and sign with a log entry or a timestamp"
     )
-    assert "trustRoot" not in next_step(Code.TIME_NOT_PROVEN, kind, "at most 1h old", UNPROVEN, KEYLESS).text
-    assert "trustRoot" not in next_step(Code.TOO_OLD, kind, "at most 1h old", "720h", KEYED).text
+    assert "trustRoot" not in step_for(Code.TIME_NOT_PROVEN, kind, KEYLESS, clue=Clue.AGE_UNPROVEN).text
+    assert "trustRoot" not in step_for(Code.TOO_OLD, kind, KEYED).text
 
 
 @pytest.mark.parametrize(
@@ -325,42 +333,40 @@ def test_an_unproven_age_needs_a_trust_root_and_not_another_statement(kind: str)
     ],
 )
 def test_an_unreadable_document_must_be_created_again(kind: str, what: str) -> None:
-    step = next_step(Code.MALFORMED, kind, "", "", KEYED)
+    step = step_for(Code.MALFORMED, kind, KEYED)
     assert what in step.text
     assert step.command.startswith("cosign attest --key KEY ")
-    assert next_step(Code.MALFORMED, "signature", "", "", KEYED).text.endswith("create it again")
+    assert step_for(Code.MALFORMED, "signature", KEYED).text.endswith("create it again")
 
 
 def test_a_source_missing_from_buildkit_provenance_needs_a_build_by_git_url() -> None:
-    assert "by Git URL" in next_step(Code.WRONG_SOURCE, "provenance", "https://github.com/acme/shop").text
-    unknown = next_step(
-        Code.WRONG_SOURCE, "provenance", "https://github.com/acme/shop", f"{UNKNOWN_BUILD_TYPE} https://ci.example/v1"
-    )
+    assert "by Git URL" in step_for(Code.WRONG_SOURCE, "provenance").text
+    unknown = step_for(Code.WRONG_SOURCE, "provenance", clue=Clue.UNKNOWN_BUILD_TYPE)
     assert "validations" in unknown.text
 
 
 def test_the_advice_for_an_unrecognized_licence_names_the_setting() -> None:
-    assert "licenses.onUnrecognized: Warn" in next_step(Code.LICENSE_DENIED, "sbom", ONLY_RECOGNIZED).text
-    assert "onUnrecognized" not in next_step(Code.LICENSE_DENIED, "sbom", f"none of agpl-*, {ONLY_RECOGNIZED}").text
+    assert "licenses.onUnrecognized: Warn" in step_for(Code.LICENSE_DENIED, "sbom", clue=Clue.UNRECOGNIZED_LICENSE).text
+    assert "onUnrecognized" not in step_for(Code.LICENSE_DENIED, "sbom").text
 
 
 def test_the_command_for_a_keyless_signer_has_no_key() -> None:
     for code in (Code.NO_EVIDENCE, Code.WRONG_DIGEST, Code.THRESHOLD_NOT_MET, Code.LOG_REQUIRED):
-        assert next_step(code, "signature", authorities=KEYLESS).command == "cosign sign IMAGE"
-        assert next_step(code, "signature", authorities=f"{KEYLESS}\n{KEYED}").command == "cosign sign --key KEY IMAGE"
+        assert step_for(code, "signature", KEYLESS).command == "cosign sign IMAGE"
+        assert step_for(code, "signature", KEYLESS, KEYED).command == "cosign sign --key KEY IMAGE"
 
 
 def test_the_advice_for_an_untrusted_key_includes_adding_it_to_the_policy() -> None:
     advice = " or, if this signer is correct, add its key to the policy"
     for kind in ("signature", "attestation", "sbom", "provenance", "vulnerabilities"):
-        assert next_step(Code.WRONG_KEY, kind, authorities=KEYED).text.endswith(advice)
-        assert advice not in next_step(Code.WRONG_KEY, kind, f"by ci ({KEYLESS})").text
-        assert advice not in next_step(Code.NO_EVIDENCE, kind, authorities=KEYED).text
+        assert step_for(Code.WRONG_KEY, kind, KEYED).text.endswith(advice)
+        assert advice not in step_for(Code.WRONG_KEY, kind, KEYLESS).text
+        assert advice not in step_for(Code.NO_EVIDENCE, kind, KEYED).text
 
 
 def test_evidence_for_another_image_must_be_created_for_this_image() -> None:
-    assert next_step(Code.WRONG_DIGEST, "sbom").text == "create the document from the pushed image, and attest it again"
-    assert next_step(Code.WRONG_DIGEST, "signature").text == "a signature is valid for a single digest: sign this digest"
+    assert step_for(Code.WRONG_DIGEST, "sbom").text == "create the document from the pushed image, and attest it again"
+    assert step_for(Code.WRONG_DIGEST, "signature").text == "a signature is valid for a single digest: sign this digest"
 
 
 def test_digests_are_shortened_in_a_refusal() -> None:

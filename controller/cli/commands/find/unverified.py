@@ -28,7 +28,7 @@ from controller.gate.decision.reasons import hinted_type
 from controller.policy.predicates import described_image
 from controller.policy.predicates.reading import ReadContext
 from controller.verify.authorities import identity
-from controller.verify.authorities.public_keys import describe_signer
+from controller.verify.authorities.public_keys import describe_key
 from controller.verify.formats import buildkit, statement
 from controller.verify.pki import chain
 
@@ -124,7 +124,7 @@ def _read_signer(query: SignerQuery, piece: VerifiedPiece, limits: Limits) -> Se
         claimed = identity.read(certificate)
         return SearchedDocument(query.read(f"{claimed.name.value} (issuer {claimed.issuer})"))
     # Last choice: the key that the log entry or the key hint names.
-    key_description = describe_signer(piece.evidence)
+    key_description = describe_key(piece.evidence)
     fingerprint_match = _SHORT_FINGERPRINT.search(key_description)
     if not fingerprint_match:
         return SearchedDocument(problem=Reason(Code.WRONG_KEY, "an unverified signature does not name its signer"))

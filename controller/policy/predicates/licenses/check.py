@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.structs import replace
 from controller.policy.api.field_types import OnFinding
 from controller.policy.predicates.fields import first_few
@@ -35,9 +35,9 @@ from controller.policy.predicates.licenses.list_matching import (
 from controller.policy.predicates.licenses.names import identifier_of, possible_identifiers
 from controller.policy.predicates.licenses.stated import NO_LICENSE_VALUES, License, StatedLicense, is_exact
 from controller.policy.predicates.licenses.texts import licences_in_text
-from controller.policy.predicates.markers import ONLY_RECOGNIZED
 from controller.policy.predicates.patterns import matches_wildcard
 
+ONLY_RECOGNIZED: Final = "only recognised licences"
 _IDENTIFIER: Final = re.compile(r"[A-Za-z0-9.-]+\+?(:[A-Za-z0-9.-]+)?", re.ASCII)
 _IDENTIFIER_ENTRY: Final = re.compile(r"[a-z0-9.*+:-]+")
 """An entry of a list (in lower case) that can only mean identifiers."""
@@ -291,7 +291,11 @@ class LicenseEvaluation:
         """The number of licences that are not recognised, as a warning, if the policy asks for a warning."""
         if self.lists.unrecognized is not OnFinding.WARN or not self.unrecognized:
             return ()
-        return (Reason(Code.LICENSE_DENIED, self._unrecognized_summary, expected=ONLY_RECOGNIZED),)
+        return (
+            Reason(Code.LICENSE_DENIED, self._unrecognized_summary, expected=ONLY_RECOGNIZED).noting(
+                Clue.UNRECOGNIZED_LICENSE
+            ),
+        )
 
     @property
     def _unrecognized_summary(self) -> str:

@@ -15,7 +15,6 @@ build parameters or with another kind of document? The answer must be no.
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from controller.policy.predicates.markers import UNKNOWN_BUILD_TYPE
 from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance import buildkit, tekton
 from controller.policy.predicates.provenance.builds import (
@@ -36,7 +35,12 @@ def source_of(build: Build) -> BuildSource | str:
     for build_type in BUILD_TYPES:
         if build_type.pattern.matches(build.build_type):
             return build_type.reader(build)
-    return f"{UNKNOWN_BUILD_TYPE} {build.build_type or 'none'}"
+    return f"unknown build type {build.build_type or 'none'}"
+
+
+def has_known_type(build: Build) -> bool:
+    """Whether `source_of` has a reader for the build type."""
+    return any(build_type.pattern.matches(build.build_type) for build_type in BUILD_TYPES)
 
 
 def builds_own_repository(build: Build) -> bool:

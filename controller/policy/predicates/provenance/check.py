@@ -6,11 +6,11 @@ source.
 
 from typing import Any, Final
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.fingerprints import Fingerprinted
 from controller.policy.predicates.patterns import UriPattern, any_matches, describe_patterns
 from controller.policy.predicates.provenance import buildkit, workflow_runs
-from controller.policy.predicates.provenance.build_types import source_of
+from controller.policy.predicates.provenance.build_types import has_known_type, source_of
 from controller.policy.predicates.provenance.builds import DOCUMENT_NAME, Build, member, normalize_repository
 from controller.policy.predicates.reading import ReadContext, ReadResult
 
@@ -93,7 +93,8 @@ class ProvenanceRule(Fingerprinted, frozen=True):
             return None
         source = source_of(build)
         if isinstance(source, str):  # a text in place of the source says why none was found
-            return Reason(Code.WRONG_SOURCE, f"{DOCUMENT_NAME} names no source", self.repository, source[:200])
+            reason = Reason(Code.WRONG_SOURCE, f"{DOCUMENT_NAME} names no source", self.repository, source[:200])
+            return reason if has_known_type(build) else reason.noting(Clue.UNKNOWN_BUILD_TYPE)
         if source.repository != normalize_repository(self.repository):
             return Reason(Code.WRONG_SOURCE, "built from another repository", self.repository, source.repository[:200])
         if self.refs and not any_matches(self.refs, source.ref):

@@ -13,14 +13,14 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import FieldInfo, fields
 
-from controller.base.errors import Code, Reason, Refused, Trait
+from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.structs import replace
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.fields import first_few, read_document, unwrapped
-from controller.policy.predicates.licenses.check import LicenseEvaluation, LicenseLists
+from controller.policy.predicates.licenses.check import ONLY_RECOGNIZED, LicenseEvaluation, LicenseLists
 from controller.policy.predicates.licenses.stated import License
-from controller.policy.predicates.markers import ALLOW_EMPTY, EMPTY_SBOM_CONTENT, IN_JSON, ONLY_RECOGNIZED
+from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.sbom import cyclonedx, generators, package_urls, spdx, spdx3
 from controller.policy.predicates.sbom.component_table import ComponentFilter
@@ -203,7 +203,8 @@ class SbomRule(Fingerprinted, frozen=True):
         lists_only = LicenseEvaluation(replace(self.licences, unrecognized=None))
         if any(lists_only.problem(licence) for licence in licences_of_refused_components):
             return Reason(Code.LICENSE_DENIED, "a licence in the image is not accepted", str(self.licences), found)
-        return Reason(Code.LICENSE_DENIED, "a licence in the image is not recognised", ONLY_RECOGNIZED, found)
+        reason = Reason(Code.LICENSE_DENIED, "a licence in the image is not recognised", ONLY_RECOGNIZED, found)
+        return reason.noting(Clue.UNRECOGNIZED_LICENSE)
 
     def _non_package_licence_problem(self, candidates: Iterable[Component], sbom: Mapping[str, Any]) -> Reason | None:
         """Find a denied licence of a file, or of the program that the document describes.
@@ -248,7 +249,7 @@ def read_sbom(predicate: Any) -> Mapping[str, Any]:
         if content.lstrip("\ufeff \t\r\n").startswith("<"):
             raise _unsupported_format("XML")
         if _SPDX_TAG_VALUE.search(content):
-            raise _unsupported_format("SPDX tag-value")
+            raise _unsupported_format("SPDX tag-value", convert_to="spdxjson")
     sbom = read_document(predicate, _LABEL, members=("bomFormat", "spdxVersion", "@context"))
     if spdx3.is_spdx3(sbom):
         return spdx3.as_spdx2(sbom, _LABEL)
@@ -301,9 +302,8 @@ def _incompleteness(
             expected, found = "components that are software", f"only {other_content}"
             return Reason(Code.WRONG_PREDICATE_TYPE, "it does not list the software in the image", expected, found)
         if not allow_empty:
-            return Reason(
-                Code.SBOM_INCOMPLETE, f"{_LABEL} has no components", expected=ALLOW_EMPTY, trait=Trait.NO_COMPONENTS
-            )
+            expected = "at least one component, or sbom.allowEmpty in the policy"
+            return Reason(Code.SBOM_INCOMPLETE, f"{_LABEL} has no components", expected, trait=Trait.NO_COMPONENTS)
 
     unnamed = [str(package) for package in packages if not package.name]
     if unnamed:
@@ -311,8 +311,10 @@ def _incompleteness(
     return None
 
 
-def _unsupported_format(name: str) -> Refused:
-    return Refused(Code.MALFORMED, f"{_LABEL} has a format that Sigward does not read", expected=IN_JSON, found=name)
+def _unsupported_format(name: str, convert_to: str = "cyclonedx") -> Refused:
+    message = f"{_LABEL} has a format that Sigward does not read"
+    error = Refused(Code.MALFORMED, message, expected="CycloneDX or SPDX in JSON", found=name)
+    return error.noting(Clue.UNREAD_SBOM_FORMAT, convert_to)
 
 
 def _over_limit(max_components: int) -> Refused:

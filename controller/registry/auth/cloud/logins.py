@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Final
 
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Clue, Code, Undecided
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.registry.auth.cloud.aws import Aws
@@ -131,7 +131,9 @@ class _Login:
         is_listed = host in endpoint.settings.hosts or host in listed_realms or url.raw_host in listed_realms
         if not belongs_to_cloud and not is_listed:
             expected = f"the registry's own token service, or one in the setting registries.{self.registry}.tokenRealms"
-            raise misconfigured(f"the token for {self.registry} is not sent to {host}", expected)
+            raise misconfigured(f"the token for {self.registry} is not sent to {host}", expected).noting(
+                Clue.NEEDS_TOKEN_REALM
+            )
 
     async def _current_credential(self) -> Credential:
         identity = self.identity
