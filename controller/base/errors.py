@@ -181,7 +181,7 @@ class Clue(Enum):
     """The registry has no evidence for the requirement."""
     FOUND_UNUSED_DOCUMENT = auto()
     """`found` names a document that exists and does not count."""
-    UNTRUSTED_SIGNER = auto()
+    SHORT_PHRASE = auto()
     """The value continues the words "1 signature", as in "by an untrusted key"."""
     # Settings of a registry. The value is the host, or empty if the setting of that host would not help.
     NEEDS_PLAIN_HTTP = auto()

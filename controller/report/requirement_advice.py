@@ -109,6 +109,9 @@ _BY_CLUE: Final[Mapping[tuple[Code, Clue], Step]] = {
     (Code.UNAUTHORIZED, Clue.NEEDS_TOKEN_REALM): Step("if it is the registry's token service, have it added to tokenRealms"),
     (Code.KEY_UNAVAILABLE, Clue.API_SERVER_FAILED): USUAL_STEPS[Code.CLUSTER_ERROR],
     (Code.TIME_NOT_PROVEN, Clue.NO_TIMESTAMP): _SIGN_WITH_TIMESTAMP,
+    # Sigward cannot find the source in provenance of this build type. Building again would give the same build type.
+    (Code.WRONG_SOURCE, Clue.UNKNOWN_BUILD_TYPE): _USE_VALIDATIONS,
+    (Code.LICENSE_DENIED, Clue.UNRECOGNIZED_LICENSE): _NAME_LICENSE,
 }
 """The steps for codes with several causes."""
 _KINDS_WITH_PRIVATE_KEY: Final = frozenset({SignerKind.KEY, SignerKind.OPENPGP, SignerKind.CERTIFICATE})
@@ -222,15 +225,10 @@ def _special_statement_step(reason: Reason, kind: str, *, keyless: bool) -> Step
     # Verifying a log entry or a timestamp needs a `trustRoot`. A keyless authority has one already, so it skips this step.
     if reason.has(Clue.AGE_UNPROVEN) and not keyless:
         return _PROVE_TIME
-    # Sigward cannot find the source in provenance of this build type. Building again would give the same build type.
-    if reason.has(Clue.UNKNOWN_BUILD_TYPE):
-        return _USE_VALIDATIONS
     if reason.code is Code.LIMIT_EXCEEDED and not reason.has(Clue.LIST_LIMIT):
         return _WITHIN_LIMIT
     if reason.code is Code.CONTENT_CONTRADICTS and kind == "provenance":  # only a new build can create new provenance
         return BUILD_FROM_SOURCE
-    if reason.has(Clue.UNRECOGNIZED_LICENSE):
-        return _NAME_LICENSE
     return _ALLOW_EMPTY if reason.trait is Trait.NO_COMPONENTS else None
 
 

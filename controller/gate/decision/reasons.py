@@ -104,7 +104,7 @@ def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) ->
     if len(reasons) == 1:
         # "1 signature by an untrusted key" reads on without a colon, unlike "1 signature: the signer is revoked".
         (only_reason,) = reasons.values()
-        separator = " " if only_reason.has(Clue.UNTRUSTED_SIGNER) else ": "
+        separator = " " if only_reason.has(Clue.SHORT_PHRASE) else ": "
         text = f"1 {noun}{separator}{phrases[0]}"
     else:
         text = f"{len(reasons)} {noun}s, none of them valid: {shorten(phrases)}"
@@ -113,8 +113,8 @@ def describe_rejected(results: Iterable[AuthorityResult], findings: Findings) ->
 
 def _rejection_phrase(reason: Reason) -> str:
     """Return the reason for one rejected piece of evidence as the end of a phrase such as "1 signature …"."""
-    if reason.has(Clue.UNTRUSTED_SIGNER):
-        return reason.value_of(Clue.UNTRUSTED_SIGNER)
+    if reason.has(Clue.SHORT_PHRASE):
+        return reason.value_of(Clue.SHORT_PHRASE)
     return f"{reason.message}: {reason.found}" if reason.found else reason.message
 
 

@@ -147,7 +147,7 @@ class KeyRing:
             found, phrase = "a signature that names no key", "that names no key"
         expected = list_names(self.certificates)
         unknown_key = Refused(Code.WRONG_KEY, "no trusted key made this signature", expected=expected, found=found)
-        raise unknown_key.noting(Clue.UNTRUSTED_SIGNER, phrase)
+        raise unknown_key.noting(Clue.SHORT_PHRASE, phrase)
 
     def _read_message(self, message: bytes) -> tuple[bytes, SignaturePacket]:
         """Return the signed content and the signature packet of a message. Nothing is verified yet."""

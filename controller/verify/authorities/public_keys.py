@@ -271,7 +271,7 @@ class KeyedAuthority:
             phrase = "with a certificate" if evidence.material.certificate else "by an untrusted key"
             found = f"a signature {phrase}"
         error = Refused(Code.WRONG_KEY, reason, expected=self._listed_fingerprints, found=found)
-        return error.noting(Clue.UNTRUSTED_SIGNER, phrase)
+        return error.noting(Clue.SHORT_PHRASE, phrase)
 
     def _find_signer_of_digest(self, evidence: Evidence, message: Message) -> NamedKey | None:
         """Return the Ed25519 key that signed the 32 bytes of the message's SHA-256, and not the message.

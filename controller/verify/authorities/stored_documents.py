@@ -23,7 +23,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from controller.base.errors import Code, Reason, Refused
+from controller.base.errors import Clue, Code, Reason, Refused
 from controller.base.fingerprints import fingerprint_of
 from controller.base.model import media_types
 from controller.base.model.document_places import StoredAs
@@ -150,7 +150,8 @@ class DocumentAuthority:
     def _check_stage(self, document: SignedContent, holder: Holder) -> None:
         """Refuse the SBOM of a build stage. It names the image as its subject, but does not describe it."""
         if describes_stage(holder, document.predicate_type, document.predicate):
-            raise Refused(Code.WRONG_PREDICATE_TYPE, "that describes a build stage, and not the image")
+            phrase = "that describes a build stage, and not the image"
+            raise Refused(Code.WRONG_PREDICATE_TYPE, phrase).noting(Clue.SHORT_PHRASE, phrase)
 
 
 def describes_stage(holder: Holder, predicate_type: str, predicate: Any) -> bool:

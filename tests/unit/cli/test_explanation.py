@@ -8,7 +8,7 @@ from controller.base.structs import replace
 from controller.cli.output import html
 from controller.cli.output.text import explanation, summary
 from controller.cli.output.tree import Branch, Field, Mark, TerminalStyle, draw
-from controller.gate.decision.reasons import summary
+from controller.gate.decision import reasons
 from controller.gate.decision.report import Outcome, Verdict
 from controller.policy.compile.effect import Effect
 from controller.report.command_advice import command_line_step
@@ -108,7 +108,7 @@ def test_a_revoked_image_is_reported_with_its_next_step() -> None:
 
 
 def test_lines_fit_into_100_columns_except_links_and_commands() -> None:
-    reason = summary(Clue.SAYS_MISSING, Code.NO_EVIDENCE, "word " * 60, f"https://example.com/{'x' * 120} and more")
+    reason = reasons.summary(Clue.SAYS_MISSING, Code.NO_EVIDENCE, "word " * 60, f"https://example.com/{'x' * 120} and more")
     long = replace(reports.WRONGLY_SIGNED, reason=reason)
     text = explanation(reports.image_report(Verdict.DENY, reports.policy_result(long)), TerminalStyle())
     too_long = [line for line in text.splitlines() if len(line) > 100]
