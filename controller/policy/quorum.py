@@ -1,8 +1,8 @@
 """Decides whether enough different signers have signed: every signer counts once (docs/explanation/rules.md, rule 5).
 
-An *authority* is an entry of a policy that trusts some signers. A *matching* gives authorities one signer each, and no
-signer to two of them. A threshold is met if the largest matching is large enough. For example, if the authorities A and B
-both trust Alice and only she has signed, the largest matching has size 1, and a threshold of 2 is not met.
+A *matching* gives authorities one signer each, and no signer to two of them. A threshold is met if the largest matching is
+large enough. For example, if the authorities A and B both trust Alice and only she has signed, the largest matching has size
+1, and a threshold of 2 is not met.
 
 A policy may also require a number of authorities for each *role*. One matching must then meet both the threshold and the
 roles. It is enough to check them separately, with `matched_authorities` and `roles_met`: a matching that meets the roles can

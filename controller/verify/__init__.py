@@ -8,8 +8,6 @@ Start with `authorities/public_keys.py`, the simplest authority, then `authoriti
 
 Terms that the whole package uses:
 - *Evidence* is a signature or an attestation that was fetched, but is not verified yet.
-- An *authority* is a trusted signer of a policy (keys, identities or CAs), and the object that verifies evidence for it.
-- A *fact* (`Verified`) records that an authority's signer has signed something about an image digest.
 - A *proven time* is a signing time that a trusted log or timestamp authority has signed, not one that the signer claims.
 - `Refused` means that the evidence is invalid or untrusted. `Undecided` means that the result is unknown at present.
 """

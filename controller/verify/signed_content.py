@@ -6,7 +6,7 @@ signature.
 
 The authorities use this module in three steps: `signed_message` returns the bytes over which to verify the signature,
 `read_for_signer` parses them and checks that they name the image's digest, and `SignedContent.verified` adds the signer to
-make the *fact* (`Verified`) that policies evaluate.
+make the `Verified` fact that policies evaluate.
 """
 
 import hashlib

@@ -158,7 +158,7 @@ class DocumentLayer(Struct, frozen=True):
 
 
 class HeldDocuments(Struct, frozen=True):
-    """The documents in a manifest, and the signatures that may cover them. `DocumentPlace` explains their *holder*.
+    """The documents in a manifest, and the signatures that may cover them. Their `Holder` has these signatures.
 
     Attributes:
         place: How the manifest was found.

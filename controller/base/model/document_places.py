@@ -1,8 +1,7 @@
 """Where documents without a signature of their own are stored. A policy accepts them with the field `storedAs`.
 
 Builders store SBOMs and provenance as plain files in a manifest. Such a document is trusted only if a trusted signer has
-signed its *holder*: the manifest that contains it, or the index that lists this manifest. The holder names the document by
-its digest, so its signature covers the document too.
+signed its `Holder`.
 """
 
 from enum import StrEnum

@@ -205,7 +205,7 @@ class Holder(Struct, frozen=True):
     """The signed index or manifest that covers an unsigned document, such as an SBOM that a builder put into an index.
 
     The document is a layer of a manifest, the "document manifest". The holder is either the document manifest, or the index
-    that lists the document manifest.
+    that lists the document manifest. The holder names the document by digests, so its signature covers the document too.
 
     Attributes:
         place: How the document was found.
@@ -236,6 +236,9 @@ class Holder(Struct, frozen=True):
 
 class Evidence(Struct, frozen=True, gc=False):
     """A signature or an attestation that is stored with an image and not verified yet.
+
+    Each such object is a *piece* of evidence. A document without a signature of its own is a piece together with one
+    signature of its `Holder`.
 
     Attributes:
         id: A hash of the format, the content and the material, which is everything that an authority may read. So a

@@ -1,10 +1,6 @@
 """The result of a verification, and the interface of the authorities that create it.
 
-`Verified` is a fact about a digest: a trusted signer made a signature or an attestation. Only `verify/` creates it, and the
-requirements of a policy accept nothing else.
-
-An "authority" is an entry of a policy that names trusted signers, such as a public key or a keyless identity. In the code it
-is an `EvidenceVerifier`, which turns `Evidence` into facts.
+An `EvidenceVerifier` turns `Evidence` into `Verified` facts. The requirements of a policy accept nothing else.
 """
 
 import math
@@ -91,7 +87,7 @@ class RemotePredicate(ABC):
 
 
 class Verified(Struct, frozen=True, gc=False):
-    """A verified fact: `signer` signed `digest` or made a statement about it, and `authority` trusts this signer.
+    """A *fact*: `signer` signed `digest` or made a statement about it, and `authority` trusts this signer.
 
     Only `verify/` creates it, and `predicates/` adds the result of its content checks.
 
@@ -270,7 +266,10 @@ class Incomplete(Protocol):
 
 
 class EvidenceVerifier(Protocol):
-    """An authority of a policy, with its trusted keys loaded. It verifies evidence and does no I/O."""
+    """An *authority*: an entry of a policy that names trusted signers, such as a public key or a keyless identity.
+
+    It has its trusted keys loaded, verifies evidence, and does no I/O.
+    """
 
     @property
     def name(self) -> str:

@@ -1,8 +1,8 @@
 """Reports as trees for a terminal: image, policy, requirement, authority and check.
 
-The functions build a `Branch` per level, and `tree.py` draws them. An authority is a signer that the policy trusts. A check
-is the result of an authority for a single signature or attestation. If an image has a problem, its last branch is the
-*next step*: advice on how to fix the problem, often with a command.
+The functions build a `Branch` per level, and `tree.py` draws them. A check is the result of an authority for a single
+signature or attestation. If an image has a problem, its last branch is the *next step*: advice on how to fix the problem,
+often with a command.
 
 A `Mark` is the sign before a line: `GOOD` is ✓, `BAD` ✗, `WARN` !, `NOTE` a dot, and `OPEN` a ? for an undecided result.
 """

@@ -4,9 +4,7 @@ A *document* is the content of an attestation, such as an SBOM or a scan. It *na
 the platform's manifest or configuration. `platform_documents.py` evaluates the groups separately, so that a passing scan of
 amd64 cannot make up for a failing scan of arm64.
 
-A *fact* (`Verified`) is the content of a piece that a trusted signer has signed. Its `problem` says why it cannot meet the
-requirement, and is otherwise None. *The image's digests* are those of its own manifest and configuration; they do not
-include the digests of its platforms.
+*The image's digests* are those of its own manifest and configuration; they do not include the digests of its platforms.
 
 Example: an index has three scans. The first contains the digest of amd64, and goes to `by_platform`. The second contains no
 digest; it forms a `DocumentGroup`, which covers all platforms. The third has no vulnerabilities, but contains only the

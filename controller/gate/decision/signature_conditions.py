@@ -1,7 +1,7 @@
 """The conditions that `signature` puts on each signature: its annotations, the name in it, and its age.
 
-A *fact* (`Verified`) is a signature or attestation that an authority (a trusted signer) has verified. An `AuthorityResult`
-is the answer of one authority for one stored signature or attestation. Its `verification` is either facts or an error.
+An `AuthorityResult` is the answer of one authority for one stored signature or attestation. Its `verification` is either
+facts or an error.
 
 A single signature must meet all conditions. So the `check_*` functions are applied in turn, and each keeps only the
 signatures that pass. If none passes, `verification` becomes a refusal. A result without signatures is returned unchanged.

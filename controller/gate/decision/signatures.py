@@ -1,12 +1,12 @@
 """The requirement `signature`: `threshold` authorities must have signed, and no signer counts for two of them.
 
-An *authority* is an entry of the policy that trusts some signers. `rule.of` selects the requirement's authorities by their
-*index* in `policy.authorities`. A *position* is an offset in `rule.of`, and every list "by authority" has that order.
+`rule.of` selects the requirement's authorities by their *index* in `policy.authorities`. A *position* is an offset in
+`rule.of`, and every list "by authority" has that order.
 
 A *matching* assigns each authority a signer of its own, for as many authorities as possible. It maps position to signer ID.
 
 An authority may have a *role*, and `rule.per_role` demands a number of authorities per role. An `AuthorityResult` is the
-result of verifying some evidence under one authority. Its *facts* are the signatures or attestations that were accepted.
+result of verifying some evidence under one authority.
 """
 
 import math

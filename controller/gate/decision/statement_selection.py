@@ -1,6 +1,6 @@
 """The field `select` of a requirement: which of several verified statements decide whether it passes.
 
-A statement is a *fact* (`Verified`). It passes if its `problem` is None.
+A statement is a `Verified` fact. It passes if its `problem` is None.
 
 Example: an old scan passes and a new scan has a forbidden vulnerability. With `select: Any`, the old scan
 *outvotes* the new one: the requirement passes with a warning. It fails with `Newest` and with `All`.

@@ -3,9 +3,8 @@
 A requirement is *missing* if no statement of the required type is verified. It *fails* if a verified statement does not have
 the required content.
 
-A statement arrives here as a *fact* (`Verified`): its signature is verified, and its content was already compared with the
-requirement. `fact.problem` describes the fault in the content; None means that the statement passes. `requirements.py`
-calls `evaluate_attestation`.
+A statement arrives here as a `Verified` fact whose content was already compared with the requirement. `fact.problem`
+describes the fault in the content; None means that the statement passes. `requirements.py` calls `evaluate_attestation`.
 
 The *document* of a statement is its predicate, such as an SBOM. `findings` holds all evidence for the image with the results
 of its verification. `revoked` lists the signers whose evidence is ignored.

@@ -1,8 +1,8 @@
 """`storedAs`: which documents without a signature of their own a requirement sees, and for which platform.
 
 An example is the SBOM that BuildKit stores in an index. Such a document is a layer of a manifest. It is trusted if a trusted
-signer has signed its *holder*: that manifest, or the index that lists the manifest. A `DocumentPlace` says where the
-manifest is: inside the index, or attached to an image as a referrer.
+signer has signed its `Holder`. A `DocumentPlace` says where the manifest is: inside the index, or attached to an image as a
+referrer.
 
 `Findings.evidence` keeps these documents apart from signatures and attestations, so they affect only a requirement that
 asks for them. For such a requirement, `add_stored_documents` adds them to the evidence, where they count like attestations.

@@ -1,7 +1,7 @@
 """Tell in a refusal that a document of the required type exists, and why it does not count (`storedAs`).
 
 A *document* is a plain file in a manifest, such as an SBOM that BuildKit stored. It has no signature of its own. It counts
-only if its *holder* (that manifest, or the index that lists it) is signed, and the requirement's `storedAs` accepts this.
+only if its `Holder` is signed, and the requirement's `storedAs` accepts this.
 
 A user who sees an SBOM in the registry is puzzled by "SBOM missing". So the refusal says which of the two conditions fails.
 This module changes only the text of a reason, and never an outcome.

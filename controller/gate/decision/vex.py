@@ -3,9 +3,8 @@
 Example: a scan reports CVE-2024-1234, and a trusted signer has attested that the image is `not_affected` by it. The finding
 is removed, and the scan passes unless another one remains. `statements.py` calls `VexStatements.apply` for each scan.
 
-A *fact* (`Verified`) is a verified attestation. Its `content` has the vulnerabilities of a scan, or the statements of an
-OpenVEX document. Its `problem` says why it fails. The type `Findings` is not about vulnerabilities: it holds all verified
-evidence of the image.
+The `content` of a fact has the vulnerabilities of a scan, or the statements of an OpenVEX document. Its `problem` says why
+it fails. The type `Findings` is not about vulnerabilities: it holds all verified evidence of the image.
 """
 
 from collections.abc import Sequence

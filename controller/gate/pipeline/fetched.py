@@ -28,7 +28,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
     """The evidence of a source, not verified.
 
     Attributes:
-        pieces: The *pieces*: single signatures, attestations or documents.
+        pieces: The signatures, attestations and documents.
         gaps: The listings and entries that could not be read.
         unreadable: Attachments that are not in a known format.
         ids_without_payload: The IDs of the pieces that lost their payload after verification, to save memory.

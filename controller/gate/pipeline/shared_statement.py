@@ -5,8 +5,6 @@ two `ContentAuthority` objects that wrap it and check the content. Separately, a
 
 So the first of these verifiers, the *leader*, checks the signature and parses the statement. Its *followers* only check the
 content of the parsed statement. `verification.py` forms the groups with `followers_by_leader`.
-
-*Facts* are the result of a successful verification: the signer, and the content of the statement.
 """
 
 from collections.abc import Iterable, Sequence

@@ -1,8 +1,8 @@
 """The requirements of a policy: the items of `require`.
 
-A requirement names the evidence that an image needs from the policy's *authorities*, its trusted signers. An authority
-*counts* for a requirement if `of` lists it. These pydantic models only validate single fields; their descriptions are
-published in the CRDs and the manual.
+A requirement names the evidence that an image needs from the policy's authorities. An authority *counts* for a requirement
+if `of` lists it. These pydantic models only validate single fields; their descriptions are published in the CRDs and the
+manual.
 """
 
 from typing import Annotated

@@ -1,8 +1,8 @@
 """Compiles authorities with certificates (`x509`).
 
-An *authority* is an entry of a policy that names trusted signers; `compile/policy.py` calls `compile_x509` for this kind.
-Its trust stores are either in the policy, or in a Secret or ConfigMap. A bad store in the policy makes the policy invalid. A
-bad or missing Secret makes only this authority *undecided*: its result is unknown, and the remaining authorities work.
+`compile/policy.py` calls `compile_x509` for this kind of authority. Its trust stores are either in the policy, or in a
+Secret or ConfigMap. A bad store in the policy makes the policy invalid. A bad or missing Secret makes only this authority
+*undecided*: its result is unknown, and the remaining authorities work.
 """
 
 from typing import Final

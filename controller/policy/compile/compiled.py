@@ -1,8 +1,8 @@
 """Compiled policies and exceptions, and the snapshot that contains them.
 
 These immutable values are the result of this package, and admission requests are evaluated against them. A `Snapshot` has
-all `CompiledPolicy` objects. A policy has a `Scope` (the images that it matches), *authorities* (the trusted signers) and
-*requirements* (the evidence that an image needs). A result has an *effect* on a request: ignore, audit, warn or deny.
+all `CompiledPolicy` objects. A policy has a `Scope` (the images that it matches), authorities and *requirements* (the
+evidence that an image needs). A result has an *effect* on a request: ignore, audit, warn or deny.
 """
 
 import hashlib

@@ -1,4 +1,4 @@
-"""Compiles authorities with public keys. An authority is an entry of a policy that names trusted signers.
+"""Compiles authorities with public keys.
 
 A key in the policy itself must be valid, or the policy is invalid. A key in a Secret, ConfigMap or KMS can disappear or
 change later, which must not break the whole policy. So the verifier depends on which keys could be read:

@@ -1,8 +1,8 @@
 """Compiled requirements of a policy, and the authorities to which they refer.
 
-An *authority* names trusted signers, and a *requirement* names the evidence that an image needs from them. The class of
-a requirement's `Rule` is its kind. A rule refers to authorities by their indexes in
-`CompiledPolicy.authorities`. `compile/rules.py` builds these values, and `gate/decision` evaluates them.
+A *requirement* names the evidence that an image needs from the authorities. The class of a requirement's `Rule` is its kind.
+A rule refers to authorities by their indexes in `CompiledPolicy.authorities`. `compile/rules.py` builds these values, and
+`gate/decision` evaluates them.
 
 An *effect* is what an unmet requirement does to the admission request: ignore, audit, warn or deny. A *validation* is a CEL
 expression that an attestation or an image configuration must satisfy. It may also read variables of the admission request.

@@ -3,8 +3,8 @@
 They are computed when the policy is compiled. The webhook for policies returns them as warnings, and the status of the
 policy and `sigward lint` contain them.
 
-An *authority* is an entry of a policy that names trusted signers. A signer counts only once towards a threshold. So if
-two authorities trust the same key, a signature by it satisfies only a single authority, which may surprise the author.
+A signer counts only once towards a threshold. So if two authorities trust the same key, a signature by it satisfies only a
+single authority, which may surprise the author.
 """
 
 from collections.abc import Hashable, Iterator, Sequence

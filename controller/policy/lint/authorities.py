@@ -1,8 +1,7 @@
 """Rules for authorities: wide identities, weak certificate checks, and keys that expire.
 
-An *authority* is an entry of a policy that names trusted signers. The functions yield findings under the name of a lint
-rule; `finding.RULES` has the explanation and the correction for every name. `field` is always the path of the checked part,
-such as `spec.authorities[0]`.
+The functions yield findings under the name of a lint rule; `finding.RULES` has the explanation and the correction for every
+name. `field` is always the path of the checked part, such as `spec.authorities[0]`.
 """
 
 import re

@@ -1,9 +1,7 @@
 """Check the content of verified statements.
 
-An *authority* is the verifier for a trusted signer of a policy. It verifies an in-toto statement, and returns a *fact*
-(`Verified`) for each valid signature. `ContentAuthority` wraps an authority, and also checks the statement's predicate.
-A *rule* only passes or fails a predicate. A *reader* also extracts values that the admission decision needs later, such as
-the findings of a scan.
+`ContentAuthority` wraps an authority, and also checks the statement's predicate. A *rule* only passes or fails a predicate.
+A *reader* also extracts values that the admission decision needs later, such as the findings of a scan.
 
 The caller caches the facts of every authority, by the evidence and the authority's `fingerprint`. The fingerprint of a
 `ContentAuthority` covers its rules, so the result of the rules is cached, too, and a long predicate is read only once.

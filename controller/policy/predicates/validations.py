@@ -1,7 +1,6 @@
 """Evaluate `validations`: rules in CEL about a verified statement, its signer, and the request for the image.
 
-`ValidationAuthority` wraps an authority, a trusted signer of a policy, and marks its verified statements (*facts*) that
-violate a rule.
+`ValidationAuthority` wraps an authority, and marks its facts that violate a rule.
 
 A `Path` is a variable and the members that a rule reads: `predicate.builder.id` is `("predicate", "builder", "id")`.
 The name of a variable may contain a dot, as in `image.tag`.

@@ -3,7 +3,6 @@
 An artifact is a file, a package or a Git object. Its signatures (`Piece`s) were read before. `evaluate` lets every
 authority try every piece, and then uses the same evaluation of requirements as for images.
 
-An authority that accepts a piece returns *facts*: the signer, and whether the piece is a plain signature or an attestation.
 `Findings` holds the facts and errors of all pieces, and is the input for the evaluation of requirements.
 """
 

@@ -4,8 +4,7 @@ A user (the requester) creates a SigningRequest for an image. Approvers sign the
 `sigward.dev/request=UID`. A keyless signature needs no annotation if it was provably made after the request. An approval
 must not come from the requester, and it expires after `approvalLifetime`, a field of the Signer resource.
 
-An authority is a trusted signer of the policy, and its verifier turns evidence into facts (verified signatures and
-attestations). `approvals.evaluate` wraps every verifier in a `FilteredVerifier` that calls a shared `ApprovalRule`. So the
+`approvals.evaluate` wraps the verifier of every authority in a `FilteredVerifier` that calls a shared `ApprovalRule`. So the
 ordinary policy evaluation sees no signatures except approvals.
 """
 

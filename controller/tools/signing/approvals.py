@@ -3,9 +3,8 @@
 A Signer is a resource with a signing key and the requirements for its use. A request (a SigningRequest) asks it to sign an
 image. A `signature` requirement asks for approvals: signatures of people on that image. The entry point is `evaluate`.
 
-A *fact* (`Verified`) is a signature that an authority of the Signer has verified. `fact.signer` is the key or identity of
-the approver, and not the Signer resource. The ordinary policy evaluation counts these keys and identities, but a person may
-have two keys. So `_Approvals` also counts people.
+The `signer` of a fact is the key or identity of the approver, and not the Signer resource. The ordinary policy evaluation
+counts these keys and identities, but a person may have two keys. So `_Approvals` also counts people.
 """
 
 import asyncio

@@ -1,9 +1,9 @@
 """The people behind the authorities of a Signer. A requester cannot approve, and a person counts once in a quorum.
 
-An authority is a key or identity that the Signer trusts. `spec.approvers` lists the Kubernetes users that can sign as an
-authority: a single user, or a whole team. Example: the authority `alice` has the user alice, and `security` has alice and
-bob. If alice creates a signing request, neither authority may approve it. If carol creates the request, the approvals of the
-two authorities count as one, because alice may have made both.
+`spec.approvers` lists the Kubernetes users that can sign as an authority: a single user, or a whole team. Example: the
+authority `alice` has the user alice, and `security` has alice and bob. If alice creates a signing request, neither authority
+may approve it. If carol creates the request, the approvals of the two authorities count as one, because alice may have made
+both.
 
 The same person is spelled differently by the API server (`oidc:Alice@example.com`) and in a certificate
 (`alice@example.com`). In doubt, two names are taken for the same person, because this can only withhold a signature.

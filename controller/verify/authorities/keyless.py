@@ -2,8 +2,7 @@
 
 This is Sigstore's keyless signing. Fulcio issues a certificate that is valid for minutes, so the certificate has usually
 expired when the image is verified. It is therefore checked at the *proven times*: the signing times that a trusted
-transparency log or timestamp authority has signed. `KeylessAuthority.verify` lists the steps. Its result is a *fact*
-(`Verified`), which records the signer and the signed content.
+transparency log or timestamp authority has signed. `KeylessAuthority.verify` lists the steps.
 
 The `fingerprint` of an authority is a hash of everything that it trusts. Results are cached by it.
 """

@@ -3,8 +3,8 @@
 containers-signature(5) specifies the format. Unlike a cosign signature, such a signature is valid only for the image name
 that it contains. This module returns the signed name, and `decision/` compares it with the image's name (docs/adr/0007).
 
-A *claim* is the signed JSON document with the image's digest and name. A *fact* (`Verified`) is the result of a successful
-verification. The `fingerprint` of the authority is a hash of its key ring, by which results are cached.
+A *claim* is the signed JSON document with the image's digest and name. The `fingerprint` of the authority is a hash of its
+key ring, by which results are cached.
 """
 
 import math

@@ -1,8 +1,7 @@
 """The authority that trusts public keys, as `cosign verify --key` does.
 
-`KeyedAuthority.verify` lists the steps. Its results are *facts* (`Verified`), which record signer and signed content. A
-*hint* is the unsigned key ID that comes with a signature. A *proven time* is a signing time that a trusted transparency log
-or timestamp authority has signed.
+`KeyedAuthority.verify` lists the steps. A *hint* is the unsigned key ID that comes with a signature. A *proven time* is a
+signing time that a trusted transparency log or timestamp authority has signed.
 
 The `fingerprint` of an authority is a hash of everything that it trusts. Results are cached by it.
 """

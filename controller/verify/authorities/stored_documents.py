@@ -6,9 +6,9 @@ Example: BuildKit stores an unsigned SBOM inside the image index.
       attestation manifest      listed in the index by its digest; called *the document's manifest* below
         SBOM                    a layer, listed in the manifest by its digest
 
-The signature of the index covers the SBOM through these digests, which were checked during the download. The signed object
-is called the *holder*. It is either the index, as here, or the document's manifest itself. The class `Holder` has
-the digests of both ends: `holder.digest` is the signed object, and `holder.subject` is the image that is being verified.
+The signature of the index covers the SBOM through these digests, which were checked during the download. Here the index is
+the `Holder`, which has the digests of both ends: `holder.digest` is the signed object, and `holder.subject` is the image
+that is being verified.
 
 `DocumentAuthority.verify` lists the checks. They have three outcomes:
 

@@ -2,7 +2,7 @@
 
 `X509Authority.verify` has two steps. First `notation.py` or `cosign_x509.py` verifies the signature and its chain. Then the
 chain is checked for revocation. This package does no I/O, so the second step raises `NeedsStatus` with the OCSP and CRL
-requests, and the caller resumes it with the answers. The result is a *fact* (`Verified`).
+requests, and the caller resumes it with the answers.
 
 The `fingerprint` of an authority is a hash of everything that it trusts. Results are cached by it.
 """

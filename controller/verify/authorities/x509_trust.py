@@ -1,9 +1,8 @@
 """The configuration of an X.509 authority, and the result of its checks. Notary Project and cosign signatures share both.
 
-An X.509 *authority* is an entry of a policy that trusts signers by their certificates. `x509.py` builds an `X509Trust` from
-it. `notation.py` and `cosign_x509.py` verify a signature against the `X509Trust`, and return a `TrustResult`. A *store* is a
-list of trust anchors. The *level* (Strict, Permissive, Audit) decides which failed checks refuse a signature, and which only
-cause a warning.
+`x509.py` builds an `X509Trust` from an authority with certificates. `notation.py` and `cosign_x509.py` verify a signature
+against the `X509Trust`, and return a `TrustResult`. A *store* is a list of trust anchors. The *level* (Strict, Permissive,
+Audit) decides which failed checks refuse a signature, and which only cause a warning.
 """
 
 import math

@@ -1,13 +1,11 @@
 """Turn unsigned documents into evidence, by pairing them with the signatures of their holder. Nothing is verified here.
 
 A *document* is an SBOM, a scan or a statement that is stored as a layer without a signature of its own (`storedAs` in a
-policy). Its *holder* is the manifest with this layer, or the index that lists this manifest. A signature of the holder
-covers the document through the digests in between.
+policy). A signature of its `Holder` covers it.
 
-Every pair of a document and a signature becomes a separate `Evidence`, here called a *piece*: two documents and three
-signatures give six pieces. So a forged signature cannot spoil the result of a valid signature. The evidence pipeline calls
-`read` with the documents of a manifest and the signatures of their holder (`HeldDocuments`), and
-`authorities/stored_documents.py` verifies the pieces.
+Every pair of a document and a signature becomes a separate `Evidence`: two documents and three signatures give six pieces.
+So a forged signature cannot spoil the result of a valid signature. The evidence pipeline calls `read` with the documents of
+a manifest and the signatures of their holder (`HeldDocuments`), and `authorities/stored_documents.py` verifies the pieces.
 """
 
 import hashlib

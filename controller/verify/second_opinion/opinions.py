@@ -1,8 +1,8 @@
 """Ask sigstore-python about verified facts, and apply its answer.
 
-A *fact* (`Verified`) is the result of Sigward's own verification. For keyless facts, `add` has the library verify the same
-evidence again, and records its *opinion* in the fact: agreed, disagreed, or unchecked if the library does not support the
-form. The opinion changes a verdict only if it is `required`.
+For the keyless facts of Sigward's own verification, `add` has the library verify the same evidence again, and records its
+*opinion* in the fact: agreed, disagreed, or unchecked if the library does not support the form. The opinion changes a
+verdict only if it is `required`.
 """
 
 import importlib.util

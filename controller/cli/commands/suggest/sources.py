@@ -7,8 +7,7 @@ A source gets a single policy. For example, `ghcr.io/acme/web` and `ghcr.io/acme
 signed both, and both have an SBOM. A repository with a doubtful signer is left open: the report lists it with the reason,
 and it gets no policy until the user names a signer with `--signer`.
 
-A *fact* is a verified signature or attestation. A *publisher* is a project in Sigward's built-in list, such as cert-manager,
-with the signers that its documentation names.
+A *publisher* is a project in Sigward's built-in list, such as cert-manager, with the signers that its documentation names.
 """
 
 from collections import defaultdict

@@ -6,8 +6,7 @@ accepts such a document only if its field `storedAs` names the place: `SignedInd
 Whether the document is then accepted depends on many checks. This module does not repeat them. It evaluates a trial policy
 with a requirement per type and place, with the same code as an admission, and sees which requirements pass.
 
-A *source* (`ImageSource`) is a group of repositories with the same signers, for which a policy is suggested. A *fact*
-(`Fact`) records that a signer has signed an image, or a document of some predicate type about it.
+A *source* (`ImageSource`) is a group of repositories with the same signers, for which a policy is suggested.
 """
 
 from collections.abc import Iterator, Sequence

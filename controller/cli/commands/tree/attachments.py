@@ -1,9 +1,9 @@
 """List everything that a registry stores for an image, and verify it under the authorities of the policies.
 
 An attachment is a signature, attestation or other artifact that is stored for the image: as an OCI referrer, under one of
-cosign's tags, or as an entry of the index. An authority is a trusted signer in a policy. Unlike an admission, `sigward
-tree` evaluates no requirements: it shows the result of every authority for every attachment.
-The type and format of an attachment are only claims until an authority verifies it.
+cosign's tags, or as an entry of the index. Unlike an admission, `sigward tree` evaluates no requirements: it shows the
+result of every authority for every attachment. The type and format of an attachment are only claims until an authority
+verifies it.
 """
 
 import asyncio
