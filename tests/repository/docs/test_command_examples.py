@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from controller.base.errors import Code
+from controller.base.errors import Code, Reason
 from controller.cli import COMMANDS, command_line
 from controller.policy.api.files import read_directory
 from controller.report.requirement_advice import next_step
@@ -62,7 +62,8 @@ def test_the_policy_folders_in_examples_exist() -> None:
 
 
 def test_commands_in_the_next_steps_of_reason_codes() -> None:
-    typed = [step.command.removeprefix("sigward ") for step in map(next_step, Code) if step.command.startswith("sigward ")]
+    steps = [next_step(Reason(code, "")) for code in Code]
+    typed = [step.command.removeprefix("sigward ") for step in steps if step.command.startswith("sigward ")]
     assert typed
     assert all(map(is_accepted, typed))
 

@@ -40,7 +40,8 @@ def _is_text(node: ast.AST, aliases: set[str]) -> bool:  # noqa: PLR0911 - a ret
             return _is_text(first, aliases) or _is_text(second, aliases)
         case ast.JoinedStr(values=parts) | ast.BoolOp(values=parts):
             return any(_is_text(part.value if isinstance(part, ast.FormattedValue) else part, aliases) for part in parts)
-    return False
+        case _:
+            return False
 
 
 def _searched(node: ast.AST) -> list[ast.expr]:
@@ -54,7 +55,8 @@ def _searched(node: ast.AST) -> list[ast.expr]:
             return [text]
         case ast.Call(func=ast.Attribute(attr=method), args=arguments) if method in PATTERN_SEARCHES:
             return arguments
-    return []
+        case _:
+            return []
 
 
 def _searching_functions(source: str, *, with_parameters: bool) -> Iterator[str]:
