@@ -12,7 +12,7 @@ result of verifying some evidence under one authority.
 import math
 from collections.abc import Sequence
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE
 from controller.base.model.verified import Verified
 from controller.gate.decision import reasons
@@ -204,5 +204,5 @@ def _no_signature_reason(results: Sequence[AuthorityResult], expected: str, find
     attestations = sorted({fact.predicate_type for result in results for fact in result.facts})
     if reason.code is Code.NO_EVIDENCE and attestations:
         found = f"no signature, only attestations of type {reasons.shorten(attestations)}"
-        return Reason(Code.WRONG_PREDICATE_TYPE, "not met", expected, found)
+        return reasons.summary(Clue.SAYS_NOT_MET, Code.WRONG_PREDICATE_TYPE, expected, found)
     return reason
