@@ -170,10 +170,13 @@ async def _search(query: Query | ImageQuery, inventory: Inventory, arguments: ar
     settings, snapshot = inventory.settings, inventory.policies
     targets = find_targets(inventory.workloads.items, snapshot, settings, time.time())
     named_registries = session.registries_of(arguments.images) | snapshot.named_registries
+    if isinstance(query, ImageQuery):
+        named_registries |= {repository.registry for named in query.digests.values() for repository in named}
     async with session.open_session(settings, arguments.timeout, named_registries) as gate_session:
         source = with_cache(gate_session.source, arguments.cache_size * MIB)
         search = ImageSearch(query, source, settings, arguments.timeout, unverified=arguments.unverified)
         try:
+            await search.look_up_digests(targets, arguments.parallel)
             images = await progress.map_parallel(search.answer, targets, arguments.parallel, "images")
         finally:
             await search.close()

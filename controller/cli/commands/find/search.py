@@ -12,18 +12,20 @@ documents, and the reasons why parts of the image are unknown.
 import asyncio
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 
 from controller.base.errors import Code, Invalid, Reason, Refused, Undecided
-from controller.base.model.reference import Reference
+from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.cli.commands.find.collection import DocumentCollection, SearchTools
 from controller.cli.commands.find.coverage import WHOLE_IMAGE, ImageManifests, SearchedImage, UnknownPart, assess_coverage
-from controller.cli.commands.find.image_query import ImageQuery
+from controller.cli.commands.find.image_query import DigestLookup, ImageQuery
 from controller.cli.commands.find.queries import Query, SignerQuery
 from controller.cli.commands.find.targets import SearchTarget
+from controller.cli.output import progress
 from controller.gate.pipeline.digests import DigestResolver
 from controller.gate.pipeline.evidence_parser import EvidenceParser
 from controller.gate.pipeline.lookups import Caller
@@ -52,6 +54,49 @@ class ImageSearch:
         self._tools = SearchTools(document_query, unverified, settings.limits, parser, Verification(settings, time.time))
         self._searches: dict[object, asyncio.Task[SearchedImage]] = {}
         self._rate_limited: dict[str, Reason] = {}
+        self._digest_lookups: dict[Digest, DigestLookup] = {}
+        self._indexes: set[Digest] = set()
+
+    async def look_up_digests(self, targets: Sequence[SearchTarget], parallel: int) -> None:
+        """Read the digests of `--image`, because a workload may name one platform of an index. Call it before `answer`."""
+        if not isinstance(self._query, ImageQuery):
+            return
+        repositories: dict[Repository, None] = {}
+        for target in targets:
+            with suppress(Invalid):  # `answer` reports an invalid name
+                repositories[Reference.parse(target.image).repository] = None
+        for digest, named in self._query.digests.items():
+            others = [repository for repository in named if repository not in repositories]
+            self._digest_lookups[digest] = await self._look_up(digest, (list(repositories), others), parallel)
+
+    async def _look_up(self, digest: Digest, stages: Sequence[Sequence[Repository]], parallel: int) -> DigestLookup:
+        """Ask repositories for a digest, one stage after the other, until one has it."""
+        entries: frozenset[Digest] | None = None
+        errors: dict[Repository, Reason] = {}
+
+        async def ask(repository: Repository) -> None:
+            nonlocal entries
+            if entries is not None:
+                return
+            if repository.registry in self._rate_limited:
+                errors[repository] = self._rate_limited[repository.registry]
+                return
+            try:
+                manifest = await self._digests.manifest(self._new_caller(), Reference(repository, digest=digest))
+                entries = frozenset(manifest.children)
+            except (Refused, Undecided) as error:
+                if error.reason.code is not Code.NOT_FOUND:
+                    errors[repository] = error.reason
+                if error.reason.code is Code.RATE_LIMITED:
+                    self._rate_limited[repository.registry] = error.reason
+
+        for repositories in stages:
+            await progress.map_parallel(ask, repositories, parallel, "repositories")
+        return DigestLookup(entries, errors)
+
+    def _new_caller(self) -> Caller:
+        # The caller carries the registry client and the deadline. Its namespace is empty, so no limit per namespace applies.
+        return Caller(self._source, namespace="", deadline=asyncio.get_running_loop().time() + self._time_limit)
 
     async def answer(self, target: SearchTarget) -> SearchedImage:
         """Search the image of a target. An error makes the image unknown."""
@@ -65,7 +110,11 @@ class ImageSearch:
         except Invalid:
             return by_names
         image = await self._search_registry(target, reference)
-        return replace(image, documents=by_names.documents + image.documents, unknown=by_names.unknown + image.unknown)
+        parts = [by_names, image]
+        if not image.has_hit and image.digest not in self._indexes:
+            parts.append(self._query.read_indexes(target, image.digest, self._digest_lookups))
+        documents = [document for part in parts for document in part.documents]
+        return replace(image, documents=documents, unknown=[unknown for part in parts for unknown in part.unknown])
 
     async def _search_documents(self, target: SearchTarget) -> SearchedImage:
         try:
@@ -91,10 +140,8 @@ class ImageSearch:
         # The registry has reported its rate limit. If we asked it again, we would use up the quota that nodes pull with.
         if registry in self._rate_limited:
             return _with_unknown(unsearched, [self._rate_limited[registry]])
-        # The caller carries the registry client and the deadline. Its namespace is empty, so no limit per namespace applies.
-        caller = Caller(self._source, namespace="", deadline=asyncio.get_running_loop().time() + self._time_limit)
         try:
-            image = await self._search_running(target, reference, caller)
+            image = await self._search_running(target, reference, self._new_caller())
         except (Refused, Undecided) as error:
             image = _with_unknown(unsearched, [error.reason])
         for _, reason in image.unknown:
@@ -170,6 +217,7 @@ class ImageSearch:
         image = await self._digests.with_children(caller, reference, resolved, revocable=False)
         if not image.is_index:
             return ImageManifests(image)
+        self._indexes.add(image.digest)
         platforms = await self._digests.platforms(caller, reference.repository, image, is_volume=target.is_volume)
         return ImageManifests(image, platforms)
 

@@ -13,6 +13,7 @@ from controller.cli.commands.find.package_values import parse_value, words_in
 from controller.policy.api.predicate_types import ALIASES, CYCLONEDX, IN_TOTO_VULNS, SPDX, VULN
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.packages import DeniedPackages
+from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.predicates import DemoComponent
 from controller.tools.demo.signer import Signer
 from tests.support.builders import scans
@@ -22,6 +23,7 @@ from tests.support.drivers.commandline import sigward
 from tests.support.scenes.find import CLEAN, LOG4J, OLD_LOG4J, SearchScene, found_and_unknown
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
 CVE = f"CVE-{datetime.now(UTC).year}-7001"
@@ -150,16 +152,42 @@ async def test_images_by_name_and_digest(scene: SearchScene) -> None:
     for value, expected in (
         (web.repository, (1, ["pinned", "web"], [])),
         (web.reference, (1, ["web"], ["pinned"])),
+        ("multi", (1, ["multi"], [])),
+        ("shop/multi:1", (1, ["multi"], [])),
+        ("other/multi", (0, [], [])),
         (f"{index.repository}:2", (0, [], [])),
         (web.digest, (1, ["pinned", "web"], [])),
         (f"other.example.com/copy@{web.digest}", (1, ["pinned", "web"], [])),
         (index.platforms[1].digest.hex, (1, ["multi"], [])),
-        (f"sha256:{'0' * 64}", (0, [], [])),
+        (f"sha256:{'0' * 64}", (3, [], ["pinned"])),
     ):
         assert await scene.answer("--image", value) == expected
     assert "unverified" not in (await scene.find("--image", web.digest)).out
-    assert (await scene.find("--image", "multi", "-o", "json")).document["similar"] == [str(index.reference)]
+    assert (await scene.find("--image", "mult", "-o", "json")).document["similar"] == [str(index.reference)]
     assert [(await scene.find("--image", value)).code for value in (web.digest.hex[:12], "a b")] == [2, 2]
+
+
+async def test_the_digest_of_an_index_finds_a_workload_that_names_one_platform(scene: SearchScene) -> None:
+    index = ImageBuilder(scene.registry).index("shop/multi", "1")
+    scene.image("web")
+    scene.deployments["platform"] = str(index.platforms[1].pinned)
+    assert await scene.answer("--image", index.digest) == (1, ["platform"], [])
+
+    deleted = f"{index.repository}@sha256:{'d' * 64}"
+    assert await scene.answer("--image", deleted) == (3, [], ["platform"])
+    del scene.deployments["platform"]
+    ran = await scene.find("--image", deleted)
+    assert (ran.code, "its platforms were not compared" in ran.out) == (0, True)
+
+
+async def test_an_index_that_cannot_be_read_proves_no_absence(scene: SearchScene) -> None:
+    scene.image("web")
+    async with FaultyRegistry() as origin:
+        index = ImageBuilder(origin).index("vendor/multi", "1")
+        query = ("--image", index.pinned, "--insecure-registry", origin.host)
+        assert await scene.answer(*query) == (0, [], [])
+        origin.inject(faults.status(401))
+        assert await scene.answer(*query) == (3, [], ["web"])
 
 
 async def test_a_deleted_image_is_found_in_a_cluster_without_sigward(scene: SearchScene, api: ApiServer) -> None:
