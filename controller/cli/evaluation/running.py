@@ -21,6 +21,7 @@ from controller.base.structs import replace
 from controller.cli.cluster import connection as live_cluster
 from controller.cli.cluster.connection import LiveCluster
 from controller.cli.evaluation import session
+from controller.cli.evaluation.attached_sboms import mention_attached_sboms
 from controller.cli.evaluation.subfolder_policies import SubfolderPolicies
 from controller.cli.evaluation.undated_exceptions import with_creation_time
 from controller.cli.evaluation.workloads import OwnedWorkload, Workloads
@@ -165,6 +166,7 @@ async def evaluate_workloads(
 
         async def evaluate(workload: OwnedWorkload) -> impact.EvaluatedWorkload:
             reports = await _evaluate_pods(workload, policies, gate_session, digests)
+            reports = list(await mention_attached_sboms(reports, gate_session, settings))
             reports = [subfolders.added_to(*pair) for pair in zip(reports, workload.subjects, strict=True)]
             workload_object = output_models.Object(
                 file="", kind=workload.kind, namespace=workload.namespace, name=workload.name
