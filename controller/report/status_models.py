@@ -6,7 +6,7 @@ but never renamed. The docstrings of the classes are published in the JSON Schem
 
 from typing import Literal
 
-from controller.report.output_models import ExitCode, Gap, Shape, Version
+from controller.report.output_models import ExitCode, Gap, LeftOut, Shape, Version
 
 WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undecided"]
 """The states of a failing workload, worst first. `WorkloadCounts` explains them."""
@@ -134,6 +134,7 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
 
     - `complete`: false until all workloads were evaluated with the present policies.
     - `omitted`: the number of workloads that are included in `counts`, but left out of `images` because of a size limit.
+    - `leftOut`: the namespaces that the operator does not evaluate, and Pods that no policy matches unlike their template.
     """
 
     version: Version
@@ -142,6 +143,7 @@ class FailingWorkloads(Shape, frozen=True, tag_field="kind", tag="FailingWorkloa
     counts: WorkloadCounts
     omitted: int
     images: list[FailingImage]
+    left_out: list[LeftOut]
 
 
 class InstallationCheck(Shape, frozen=True):

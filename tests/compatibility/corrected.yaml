@@ -262,3 +262,5 @@
   test: tests/interop/test_alert_causes.py::test_the_cause_fires_the_alert
 - reason: A changed file with an SSH signature by a trusted key had the code WrongKey.
   test: tests/integration/cli/test_verify_file.py::test_a_hardware_key_signs_its_application_and_counter
+- reason: status --failing exited with 0 for a namespace that the operator does not evaluate.
+  test: tests/integration/operator/test_failing_workloads.py::test_an_excluded_namespace_gets_no_all_clear

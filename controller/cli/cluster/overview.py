@@ -126,6 +126,7 @@ class Overview:
         namespace: Empty if the installation was not found.
         is_installed: Whether the Deployment of the replicas exists; None if that could not be read.
         reverifies: False if the settings of the installation turn re-verification off.
+        excluded_namespaces: The namespaces that these settings exclude from re-verification.
         resources: Policies, exceptions and trusted roots.
         pods: The Pods of the replicas and of the operator.
         replica_count: The replicas that the Deployment asks for and has; None if that is unknown.
@@ -143,6 +144,7 @@ class Overview:
     namespace: str = ""
     is_installed: bool | None = None
     reverifies: bool = True
+    excluded_namespaces: tuple[str, ...] = ()
     resources: list[ResourceState] = field(default_factory=list)
     pods: list[PodState] = field(default_factory=list)
     replica_count: ReplicaCount | None = None
@@ -342,7 +344,9 @@ async def _read_drift(client: ClusterClient, installation: Installation, overvie
     with overview.part("configmap"):
         config_map = await _get(client, resources.CONFIG_MAPS.path(installation.namespace, installation.name))
         files = config_map.get("data") or {}
-        overview.reverifies = _is_reverification_enabled(str(files.get("config.yaml") or ""))
+        settings = str(files.get("config.yaml") or "")
+        overview.reverifies = _is_reverification_enabled(settings)
+        overview.excluded_namespaces = _excluded_namespaces(settings)
         with suppress(ValueError):
             expected = parse_rendered(str(files.get("webhooks.yaml") or ""))
     for kind, hooks in expected.items():
@@ -363,6 +367,13 @@ def _is_reverification_enabled(settings: str) -> bool:
         return yaml.safe_load(settings)["reverification"]["enabled"] is not False
     except (yaml.YAMLError, KeyError, TypeError):
         return True
+
+
+def _excluded_namespaces(settings: str) -> tuple[str, ...]:
+    try:
+        return tuple(map(str, yaml.safe_load(settings)["reverification"]["excludeNamespaces"]))
+    except (yaml.YAMLError, KeyError, TypeError):
+        return ()
 
 
 async def _check_installation(

@@ -40,6 +40,22 @@ def bad(images: ImageBuilder) -> Image:
     return images.image("shop/bad", "1")
 
 
+async def test_an_excluded_namespace_gets_no_all_clear(
+    api: ApiServer, tmp_path: Path, settings: Settings, bad: Image
+) -> None:
+    files = {"config.yaml": yaml.safe_dump({"reverification": {"excludeNamespaces": ["shop"]}})}
+    api.put("configmaps", {"metadata": {"name": "sigward", "namespace": NAMESPACE}, "data": files})
+    api.put("pods", running_pod("web-a", str(bad.reference)))
+    api.put(CTP, AUDIT)
+    excluding = settings.reverification.model_copy(update={"exclude_namespaces": ("shop",)})
+    async with operating(api, tmp_path, settings.model_copy(update={"reverification": excluding})):
+        everything = await listed()
+        assert (everything["exitCode"], [entry["what"] for entry in everything["leftOut"]]) == (0, ["Namespaces"])
+        ran = await sigward("status", "--failing", "shop")
+        assert (ran.code, "verify --running -n shop" in ran.out, "0 workloads" in ran.out) == (3, True, False)
+        assert (await sigward("status", "--failing", "pay")).code == 0
+
+
 async def test_audit_names_the_workloads_that_enforce_would_refuse(
     api: ApiServer, tmp_path: Path, settings: Settings, bad: Image, signed: Image
 ) -> None:

@@ -4,14 +4,17 @@ A workload fails if it would be denied with every policy in mode Enforce. The op
 publishes their numbers by namespace and a list of the failing images. This module only filters and prints them.
 """
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import astuple
 
 from controller.cli import exit_codes
 from controller.cli.commands.status.doubts import UNFINISHED
+from controller.cli.inputs import left_out
+from controller.cli.output.left_out import lines as left_out_lines
 from controller.operator.reverification.failing_workloads import count
-from controller.report.output_models import VERSION, ExitCode
+from controller.report.output_models import VERSION, ExitCode, LeftOut
 from controller.report.sanitize import clean
 from controller.report.status_models import FailingWorkloads, WorkloadCounts
 
@@ -36,16 +39,29 @@ def document(overview: "Overview", namespace: str = "") -> FailingWorkloads | No
     # says that the operator has processed the current version of a resource, such as a policy.
     is_complete = published.complete and all(resource.evaluated for resource in overview.resources)
 
+    omissions = [left_out.entry("Enforcement", notice) for notice in published.notices]
+    omissions += _excluded(overview.excluded_namespaces, namespace)
+
     # The failures in an incomplete list may come from an outdated policy, so they give UNDECIDED and not REFUSED.
     exit_code: ExitCode = exit_codes.PASS
     if is_complete and counts.failing:
         exit_code = exit_codes.REFUSED
-    elif not is_complete or counts.undecided:
+    elif not is_complete or counts.undecided or any(omission.incomplete for omission in omissions):
         exit_code = exit_codes.UNDECIDED
     # The operator counts all workloads, but its list of their images has a maximum size.
     counts_in_list = count(images)
     omitted = (counts.failing + counts.undecided) - (counts_in_list.failing + counts_in_list.undecided)
-    return FailingWorkloads(VERSION, exit_code, is_complete, counts, omitted, images)
+    return FailingWorkloads(VERSION, exit_code, is_complete, counts, omitted, images, omissions)
+
+
+def _excluded(excluded: Sequence[str], namespace: str) -> list[LeftOut]:
+    """Describe the excluded namespaces. If the user asks for one of them, nothing was examined."""
+    names = [name for name in excluded if namespace in {"", name}]
+    if not names:
+        return []
+    message = f"the operator does not evaluate these namespaces: {left_out.listed(names)}"
+    advice = f"run `sigward verify --running -n {namespace or 'NAMESPACE'}`"
+    return [left_out.entry("Namespaces", message, advice, incomplete=bool(namespace))]
 
 
 def _add_up(namespace_counts: list[WorkloadCounts]) -> WorkloadCounts:
@@ -69,6 +85,8 @@ def summary(workloads: FailingWorkloads) -> str:
 
 def table(workloads: FailingWorkloads) -> str:
     """Return a line per failing image, and the totals."""
+    if unexamined := [omission for omission in workloads.left_out if omission.incomplete]:
+        return "\n".join(left_out_lines(unexamined))
     if not workloads.images:
         return summary(workloads)
     rows: list[tuple[str, ...]] = [_HEADINGS]
