@@ -14,6 +14,7 @@ from controller.base.settings.operator import ReverificationSettings
 from controller.tools.demo.images import AMD64, Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
+from tests.support.builders.policies import exception
 from tests.support.drivers.cluster import QUICK, operating, put_installation, running_pod
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import local, policy
@@ -269,3 +270,27 @@ async def test_verify_running_reads_image_ids_like_the_operator(
     assert done.code == 0, done.out + done.err
     run(api, pinned(index), images.image("shop/web", content=b"old").pinned, "static", **MIRROR)
     assert (await sigward(*command)).code == 1
+
+
+async def test_the_status_shows_the_modes_by_namespace(
+    api: ApiServer, tmp_path: Path, settings: Settings, images: ImageBuilder
+) -> None:
+    unsigned = images.image("shop/web", "2")
+    run(api, pinned(unsigned), unsigned.pinned)
+    api.put(CTP, {**ENFORCE, "spec": {**ENFORCE["spec"], "namespaceModes": [{"namespaces": ["shop"], "mode": "Warn"}]}})
+    async with operating(api, tmp_path, settings):
+        await until(lambda: status_of(api).get("otherModes") == "Warn in shop")
+        await until(lambda: [result for _, _, result in reported(api)] == ["warn"])
+        assert "(Enforce; Warn in shop)" in (await sigward("status")).out
+
+
+@pytest.mark.parametrize("is_confirmed", [True, False])
+async def test_an_exception_for_a_digest_counts_only_if_the_node_reports_it(
+    api: ApiServer, registry: EmbeddedRegistry, images: ImageBuilder, *, is_confirmed: bool
+) -> None:
+    unsigned = images.image("shop/web", "2")
+    match = {"images": ["*/**"], "digests": [str(unsigned.digest)], "namespaces": ["shop"]}
+    api.put("trustexceptions", dict(exception(match=match).value))
+    run(api, unsigned.reference, unsigned.pinned if is_confirmed else f"sha256:{'0' * 64}")
+    ran = await sigward("verify", "--running", "-n", "shop", "--insecure-registry", registry.host)
+    assert ran.code == (0 if is_confirmed else 3), ran.out
