@@ -141,6 +141,7 @@ def test_every_object_has_a_status_condition(release: Operated, shop: Shop) -> N
     cluster = release.cluster
     document = policy_of(shop)
     document["spec"]["authorities"][0]["keys"][0]["notAfter"] = at(3600)
+    document["spec"]["namespaceModes"] = [{"namespaces": ["lab"], "mode": "Warn"}]
     shop.enforce(document)
     shop.admit("good", shop.signed("shop/counted"))
     until(lambda: ready(cluster, "ctp", "corp").get("status") == "True", "a status")
@@ -149,6 +150,7 @@ def test_every_object_has_a_status_condition(release: Operated, shop: Shop) -> N
     assert authority["keys"][0]["notAfter"]
     columns = ["corp", "Enforce", "True", "0"]
     until(lambda: cluster.kubectl("get", "ctp", "corp", "--no-headers").stdout.split()[:4] == columns, "the columns")
+    assert cluster.kubectl("get", "ctp", "corp").stdout.rstrip().endswith("Warn in lab")
     own = {**policy_of(shop), "kind": "TrustPolicy", "metadata": {"name": "own", "namespace": shop.namespace}}
     del own["spec"]["match"]["namespaceSelector"]
     missing = {"configMapKeyRef": {"namespace": shop.namespace, "name": "nothing", "key": "root"}}

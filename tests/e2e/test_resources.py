@@ -39,6 +39,14 @@ def named(document: Any, name: str) -> dict[str, Any]:
     return {**document, "metadata": {**metadata, "name": name}}
 
 
+def test_an_exception_keeps_a_null_in_place_of_its_digests(cluster: Cluster, namespace: str) -> None:
+    """If the API server dropped it, the webhook would see an exception for the whole repository."""
+    match = {"images": ["registry.example.com/shop/web"], "namespaces": ["shop"], "digests": None}
+    text = yaml.safe_dump(named(exception(match=match).value, namespace))
+    created = cluster.kubectl("create", "--dry-run=server", "-o", "yaml", "-f", "-", stdin=text)
+    assert yaml.safe_load(created.stdout)["spec"]["match"] == match
+
+
 def test_resources_are_listed_by_their_short_names(cluster: Cluster, namespace: str) -> None:
     cluster.apply(named(GOOD, namespace), named(exception().value, namespace))
     columns = cluster.kubectl("get", "ctp", namespace).stdout.split()
