@@ -42,7 +42,7 @@ async def test_only_the_listed_digest_is_admitted(tmp_path: Path, legacy: Image,
         refusal = await webhook.validate(review(pod(f"{legacy.reference}@{later.digest}")))
         assert "The platform team can grant an exception" in refusal.message
         elsewhere = workload("Pod", pod_spec(str(legacy.pinned)), namespace="pay")
-        assert not (await webhook.validate(review(elsewhere))).allowed
+        assert "policy corp, signed" in (await webhook.validate(review(elsewhere, namespace="pay"))).message
 
 
 @pytest.mark.parametrize("spec", [{}, {"unsafeKeepTag": {"reason": "preloaded"}}], ids=["pins", "keeps"])

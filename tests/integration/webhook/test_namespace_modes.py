@@ -29,7 +29,7 @@ def serving(folder: Path, image: Image, **spec: Any) -> Webhook:
 async def answers(webhook: Webhook, names: list[str], namespace: str) -> list[object]:
     results: list[object] = []
     for name in names:
-        request = review(workload("Pod", pod_spec(name), namespace=namespace))
+        request = review(workload("Pod", pod_spec(name), namespace=namespace), namespace=namespace)
         answer = await webhook.validate(request)
         results += [(await webhook.mutate(request)).patch, answer.allowed, answer.message, answer.warnings]
     return results
@@ -47,6 +47,8 @@ async def test_each_namespace_gets_the_answers_of_its_mode(
     modes = [{"namespaces": ["dev"], "mode": in_dev}]
     async with serving(tmp_path / "both", signed, mode=mode, namespaceModes=modes, **spec) as webhook:
         found = {namespace: await answers(webhook, names, namespace) for namespace in ("dev", "shop")}
+    is_admitted_in_dev = found["dev"][-3]  # the answer for the unsigned digest
+    assert is_admitted_in_dev is (in_dev != "Enforce")
     for namespace, its_mode in (("dev", in_dev), ("shop", mode)):
         async with serving(tmp_path / namespace, signed, mode=its_mode, **spec) as webhook:
             assert found[namespace] == await answers(webhook, names, namespace)

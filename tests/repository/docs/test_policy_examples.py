@@ -74,6 +74,7 @@ def base(path: str) -> dict[str, Any]:
             authority("second", signing_key("second")),
         ],
         "require": [{"name": "signed", rule: dict(RULES[rule])}],
+        "knownSigners": [{"signer": "somebody", "issuer": "https://issuer.example.com"}],
         "namespaceModes": [{"namespaces": ["lab"], "mode": "Audit"}],
     }
     if parts[0] == "authorities":
@@ -92,8 +93,6 @@ def base(path: str) -> dict[str, Any]:
         spec["match"][parts[1]] = {"matchExpressions": [dict(SELECTOR)]}
     if "matchConditions" in parts:
         spec["match"]["matchConditions"] = [{"name": "x", "expression": "true"}]
-    if "knownSigners" in parts:
-        spec["knownSigners"] = [{"signer": "somebody", "issuer": "https://issuer.example.com"}]
     if "claimPatterns" in parts:
         spec["authorities"][0]["keyless"]["identities"][0]["claimPatterns"] = [{"name": "buildTrigger", "glob": "x"}]
     if "validations" in parts:
