@@ -12,6 +12,7 @@ from tests.simulation.history import (
     Delete,
     Fail,
     History,
+    MoveTag,
     Path,
     Piece,
     Policy,
@@ -162,3 +163,17 @@ def test_a_hanging_registry_is_bridged_for_a_pod_that_names_an_image_twice() -> 
     report = answer(Apply(Policy("corp")), Push(SIGNATURE), Ask(), EXPIRY, Fail("hang"), Ask(("app", "app")))
 
     assert (report.verdict, report.stale, codes(report)) == (Verdict.ALLOW, True, set())
+
+
+def test_a_manifest_that_was_read_by_its_tag_is_known_by_its_digest_in_an_outage() -> None:
+    report = answer(
+        MoveTag("multi"),
+        Apply(Policy("corp", ("sbom",), platforms="IndexOrEach", keeps_tag=True)),
+        Push(Piece("amd64", "sbom")),
+        Push(Piece("arm64", "sbom")),
+        Ask(("tag",)),
+        Fail(503),
+        Ask(("multi",)),
+    )
+
+    assert (report.verdict, codes(report)) == (Verdict.ALLOW, set())

@@ -142,6 +142,11 @@ class DigestResolver:
         """Whether the registry's last answer about a digest was a block."""
         return bool(self._blocked) and self._blocked.find(source, Reference(repository, digest=digest)) is not None
 
+    def keep_manifest(self, source: Source, repository: Repository, resolved: Resolved) -> None:
+        """Keep a manifest that was read by its tag, for requests that name its digest during an outage."""
+        if not self._is_blocked(source, repository, resolved.digest):
+            self._manifests.put((source.scope, repository, resolved.digest), resolved, self._clock())
+
     def still_names(self, source: Source, reference: Reference, digest: Digest) -> bool:
         """Whether this process has seen neither that the tag has moved or is deleted, nor that the image is blocked."""
         if self._is_blocked(source, reference.repository, digest):

@@ -22,7 +22,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.decision.report import ContainerImage, Outcome, PolicyResult, Report, Verdict
+from controller.gate.decision.report import ContainerImage, Depth, Outcome, PolicyResult, Report, Verdict
 from controller.gate.decision.signature_conditions import next_change_by_age
 from controller.gate.decision.verdict import Decision
 from controller.gate.pipeline import inquiries
@@ -394,12 +394,14 @@ class _Evaluation:
             for location, evidence in view.evidence.items():
                 if evidence.pieces and max([piece.size for piece in evidence.pieces]) > kept_bytes:
                     evaluator.store.drop_long_payloads(self._caller.source.scope, location)
+        image, source, resolved = self._image, self._caller.source, self._known.resolved
+        if resolved.is_complete and not resolved.stale and any(map(_may_use_manifest, self._cases)):
+            self._suppliers.registry.digests.keep_manifest(source, image.reference.repository, resolved)
         if report.stale or report.undecided:
             return Evaluated(report)
 
-        image, source = self._image, self._caller.source
         tag_expires = self._suppliers.registry.digests.tag_expires(
-            source, image.reference, self._known.resolved.digest, in_pod=image.needs_present_digest
+            source, image.reference, resolved.digest, in_pod=image.needs_present_digest
         )
         cached_until = min([tag_expires, *map(self._expires, self._cases)])
         listings = {reading.listing for view in views for answer in view.answers.values() for reading in answer.readings}
@@ -427,6 +429,10 @@ class _Evaluation:
         if case.policy.sources.reads_configs:  # a missing configuration can still be pushed
             times.append(self._evaluator.clock() + ttl)
         return min(times, default=math.inf)
+
+
+def _may_use_manifest(case: _Case) -> bool:
+    return case.live.depth > Depth.DIGEST or case.live.sources.reads_image_digests
 
 
 def _reads_only_configs(policies: Sequence[CompiledPolicy]) -> bool:
