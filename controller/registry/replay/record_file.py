@@ -12,7 +12,8 @@ from typing import Annotated, Any, Final, Literal
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, PlainSerializer, ValidationError
 from pydantic.alias_generators import to_camel
 
-from controller.base.errors import Code, Invalid, Refused
+from controller.base.errors import Code, Invalid, Refused, Trait
+from controller.base.model import media_types
 from controller.base.parsing.field_errors import Problems, problems_of
 from controller.base.parsing.strict_json import read_json
 from controller.base.settings import Limits
@@ -71,7 +72,9 @@ class RefusedAnswer(_Model):
 
     def error(self) -> Refused:
         """Return the recorded error."""
-        return Refused(self.code, self.message, expected=self.expected, found=self.found)
+        error = Refused(self.code, self.message, expected=self.expected, found=self.found)
+        # The format of a record has no traits. It marks an answer that is no listing by this media type.
+        return error.having(Trait.NO_LISTING) if self.expected == media_types.OCI_INDEX else error
 
 
 # `ask` is the kind of the request, and `digest` names the blob in the layout that holds the answer.

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from controller.base.errors import Code, Invalid
+from controller.base.errors import Code, Invalid, Refused, Trait
 from controller.base.settings import Limits
 from controller.gate.decision.report import Report, Verdict
 from controller.registry.replay.record_file import read_record
@@ -16,6 +16,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.media_types import OCI_LAYER
 from controller.tools.demo.openpgp import ExtensionRegistry, Vendor
 from controller.tools.demo.registry import EmbeddedRegistry
+from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from controller.verify.formats import notation
 from tests.support.builders.recorded import Suite, case, record, replay
@@ -227,6 +228,17 @@ class TestReplaying:
         await faulty_registry.stop()
         assert outcome(await replay(tmp_path / "r", settings, image.reference, snapshot(CORP))) == outcome(report)
         assert report.verdict is Verdict.DENY
+
+    async def test_a_recorded_web_page_instead_of_the_referrers_hides_no_attestation(
+        self, faulty_registry: FaultyRegistry, tmp_path: Path
+    ) -> None:
+        image = ImageBuilder(faulty_registry).image("shop/web", "1")
+        faulty_registry.inject(faults.status(200, {"Content-Type": "text/html"}, b"<html>Welcome</html>"), Kind.REFERRERS)
+        (report,) = await record(tmp_path / "r", local(faulty_registry.host), [image.reference], CORP, now=NOW)
+        assert report.digest
+        with pytest.raises(Refused) as refusal:
+            await RecordedSource(tmp_path / "r", Limits()).referrers(image.reference.repository, report.digest)
+        assert refusal.value.reason.trait is Trait.NO_LISTING
 
     async def test_a_changed_blob_in_the_record_is_refused(
         self, registry: EmbeddedRegistry, images: ImageBuilder, signer: Signer, tmp_path: Path
