@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Clue, Code, Refused
 from controller.base.settings import Limits
 from controller.policy.cel import UNKNOWN, StepBudget, compile_expression
 from controller.policy.cel.variables import CONDITION
@@ -131,6 +131,11 @@ def test_an_evaluation_error_is_a_failure_and_reveals_no_value(text: str, words:
     assert error.reason.code is Code.EXPRESSION_FAILED
     assert words in error.reason.found
     assert "é" not in str(error)
+
+
+def test_a_variable_without_a_value_is_a_clue_for_the_advice() -> None:
+    assert failure("request.operation == 'CREATE'").reason.value_of(Clue.UNKNOWN_VARIABLE) == "request"
+    assert not failure("!predicate.text").reason.has(Clue.UNKNOWN_VARIABLE)
 
 
 def test_a_result_that_is_not_a_boolean_is_a_failure() -> None:

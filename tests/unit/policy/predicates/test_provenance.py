@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Clue, Code, Refused
 from controller.base.structs import replace
 from controller.policy.predicates.patterns import UriPattern
 from controller.policy.predicates.provenance.build_types import BUILD_TYPES
@@ -54,6 +54,7 @@ def found(predicate: Any) -> str:
     reason = FROM_SHOP.problem(predicate)
     assert reason is not None
     assert reason.code is Code.WRONG_SOURCE
+    assert reason.has(Clue.UNKNOWN_BUILD_TYPE) == reason.found.startswith("unknown build type")
     return reason.found
 
 
