@@ -242,7 +242,7 @@ def test_a_single_passing_statement_suffices() -> None:
     written = policy_document(spec(require=[{"name": "bill", "sbom": {"packages": {"deny": ["pkg:npm/b"]}}}]))
     assert verdict(written, good).verdict is Verdict.ALLOW
     assert verdict(written, bad).verdict is Verdict.DENY
-    assert verdict(written, bad, good).verdict is Verdict.ALLOW
+    assert verdict(written, bad, good).verdict is Verdict.WARN  # the failing SBOM is outvoted
 
 
 def test_newest_needs_a_proven_time_of_each() -> None:
