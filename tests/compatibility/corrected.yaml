@@ -231,6 +231,13 @@
   test: tests/interop/release/test_signature_forms.py::test_a_plain_signature_may_use_each_strong_hash
 - reason: Files were refused although a signed list of Debian or openssl had their hash.
   test: tests/unit/tools/test_checksum_lists.py::test_a_spelling_covers_only_its_content
+- reason: A search has one subject. The flags that are excluded are new.
+  differences: |
+    commands: find --license: excludes: released [], present ["--image", "--package-file"]
+    commands: find --package: excludes: released [], present ["--image", "--package-file"]
+    commands: find --signer: excludes: released [], present ["--image", "--package-file"]
+    commands: find --source: excludes: released [], present ["--image", "--package-file"]
+    commands: find --vulnerability: excludes: released [], present ["--image", "--package-file"]
 - reason: The operator needs more than 160 MiB for 3,000 Pods.
   differences: |
     values: operator.resources: default: released {"requests": {"cpu": "50m", "memory": "160Mi"}}, present {"requests": {"cpu": "50m", "memory": "256Mi"}}

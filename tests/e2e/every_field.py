@@ -25,14 +25,23 @@ from tests.support.signers import openpgp, pki
 from tests.support.signers.sigstore import PrivateSigstore
 
 KINDS: Final = ("ClusterTrustPolicy", "TrustPolicy", "TrustRoot", "TrustException")
-UNREACHABLE_ROOT: Final = "mirrored"
-"""The one object that does not become ready: no process of the tests refreshes trusted roots."""
-_CLUSTER_ONLY: Final = ("match.namespaceSelector", "signatureRepositories")
+NEVER_READY: Final = frozenset({"TrustRoot/mirrored", "ClusterTrustPolicy/cloud"})
+"""No process of the tests refreshes trusted roots, or has the address of a KMS."""
+_KMS: Final = "authorities[].keys[].kms"
+_CLUSTER_ONLY: Final = (
+    "match.namespaceSelector",
+    "signatureRepositories",
+    "unsafeKeepTag",
+    _KMS,
+    "authorities[].x509.signingProfiles",
+)
 _SOURCES: Final = ("pem", "secretKeyRef", "configMapKeyRef")
 _REVIEW: Final = "https://example.com/review/v1"
 _ANNOTATIONS: Final = {"environment": "production"}
 _DIGEST: Final = f"sha256:{'3f' * 32}"
 _OF: Final = {"of": ["release"]}
+_STORED_AS: Final = {"storedAs": ["Attestation", "SignedIndex", "SignedManifest"]}
+_NOT_NOBODY: Final = {"expression": "config.user != 'nobody'", "message": "no"}
 
 
 def honest(shop: Shop, path: str) -> Image:
@@ -52,7 +61,10 @@ def honest(shop: Shop, path: str) -> Image:
 def documents(shop: Shop, chart: Path, folder: Path) -> list[Document]:
     """Return the objects for the release of `chart`. Together they use all fields of all kinds, or this fails."""
     images, namespace = {"images": [f"{shop.registry.host}/shop/*"]}, shop.namespace
+    policy_fields = _defined(chart, "ClusterTrustPolicy")
     complete = _policy(shop)
+    if "require[].config" in policy_fields:  # without this field, the requirement would be empty
+        complete["require"].append({"name": "user", "config": {"validations": [_NOT_NOBODY]}})
     own = {key: value for key, value in complete.items() if key not in _CLUSTER_ONLY}
     own["match"] = {key: value for key, value in complete["match"].items() if f"match.{key}" not in _CLUSTER_ONLY}
     # The API server fills in the defaults of this policy: it has the parents of the fields that later releases added.
@@ -60,9 +72,11 @@ def documents(shop: Shop, chart: Path, folder: Path) -> list[Document]:
     sparse["require"] = [{"name": "signed", "signature": {}}, {"name": "bill", "sbom": {}}]
     vendor = {"match": {"images": [f"{shop.registry.host}/vendor/*"]}}
     unsigned = {**vendor, "require": [{"name": "none", "unsafeAllowUnsigned": {"reason": "the vendor does not sign"}}]}
+    keeps_tag = {**unsigned, "unsafeKeepTag": {"reason": "the vendor's operator compares the names"}}
+    cloud = {"cloud": _cloud_policy(shop)} if _KMS in policy_fields else {}
     specs = {
         "TrustRoot": _roots(namespace, folder),
-        "ClusterTrustPolicy": {"complete": complete, "sparse": sparse, "vendor": unsigned},
+        "ClusterTrustPolicy": {"complete": complete, "sparse": sparse, "vendor": keeps_tag, **cloud},
         "TrustPolicy": {"complete": own, "sparse": sparse, "vendor": unsigned},
         "TrustException": {"night": _exception(shop)},
     }
@@ -129,7 +143,7 @@ def _roots(namespace: str, folder: Path) -> dict[str, Any]:
     return {
         "private": _source("inline", "root", namespace),
         "referenced": _source("configMapKeyRef", "root", namespace),
-        UNREACHABLE_ROOT: {"tuf": {"url": "http://127.0.0.1:1", "root": TufRepository(folder / "tuf").first.decode()}},
+        "mirrored": {"tuf": {"url": "http://127.0.0.1:1", "root": TufRepository(folder / "tuf").first.decode()}},
     }
 
 
@@ -176,6 +190,20 @@ def _policy(shop: Shop) -> dict[str, Any]:
     }
 
 
+def _cloud_policy(shop: Shop) -> dict[str, Any]:
+    """A policy whose authorities need services. It matches no image of the tests."""
+    profile = "arn:aws:signer:eu-west-1:111122223333:/signing-profiles/release"
+    stores = {"signingAuthority": _source("pem", "ca", shop.namespace)}
+    return {
+        "match": {"images": [f"{shop.registry.host}/cloud/*"]},
+        "authorities": [
+            {"name": "kms", "keys": [{"kms": "hashivault://release/1"}]},
+            {"name": "aws", "x509": {"stores": stores, "signingProfiles": [profile], "revocation": "Skip"}},
+        ],
+        "require": [{"name": "signed", "signature": {"of": ["kms", "aws"]}}],
+    }
+
+
 def _authorities(namespace: str) -> list[dict[str, Any]]:
     period = {"notBefore": "2020-01-01T00:00:00Z", "notAfter": "2120-01-01T00:00:00Z"}
     issuer, subject = "https://issuer.example.com", "release@example.com"
@@ -208,6 +236,7 @@ def _requirements() -> list[dict[str, Any]]:
     review = {**_OF, "predicateType": _REVIEW, "select": "All"}
     licenses = {"deny": ["AGPL-*"], "allow": ["MIT"], "onUnrecognized": "Deny"}
     packages = {"formats": ["CycloneDX"], "packages": {"deny": ["pkg:npm/event-stream@3.3.6"]}, "licenses": licenses}
+    strict_bill = {"requireSupplier": True, "allowEmpty": True, "select": "All"}
     source = {"repository": provenances.SHOP, "refs": [provenances.MAIN]}
     built = {"builders": [provenances.BUILDER], "buildTypes": [provenances.workflow()["buildDefinition"]["buildType"]]}
     ignored = [{"id": "CVE-2026-12345", "until": at(36000), "reason": "the affected code is never called"}]
@@ -216,11 +245,12 @@ def _requirements() -> list[dict[str, Any]]:
         "signed": {"signature": {"threshold": 1, "of": signers, "perRole": {"engineering": 1}, "annotations": _ANNOTATIONS}},
         "review": {
             **strict,
-            "attestation": {**review, "validations": [{"expression": "predicate.approved", "message": "no"}]},
+            "attestation": {**review, **_STORED_AS, "validations": [{"expression": "predicate.approved", "message": "no"}]},
         },
-        "bill": {**strict, "sbom": {**_OF, **packages, "requireSupplier": True, "allowEmpty": True}},
-        "built": {**strict, "provenance": {**_OF, **built, "source": source, "level": 1}},
-        "scanned": {**strict, "vulnerabilities": {**_OF, **scan}},
+        "bill": {**strict, "sbom": {**_OF, **_STORED_AS, **packages, **strict_bill}},
+        "built": {**strict, "provenance": {**_OF, **_STORED_AS, **built, "source": source, "level": 1}},
+        "scanned": {**strict, "vulnerabilities": {**_OF, **_STORED_AS, **scan}, "platforms": "IndexOrEach"},
+        "aged": {**warns, "signature": {**_OF, "minAge": "3d", "signedName": "Repository"}},
         "recent-review": {**warns, "attestation": {**review, **age}},
         "recent-bill": {**warns, "sbom": {**_OF, **age}},
         "recent-scan": {**warns, "vulnerabilities": {**_OF, **age}},

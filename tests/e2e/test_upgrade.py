@@ -18,7 +18,8 @@ from typing import Any, Final
 
 import pytest
 
-from tests.compatibility.releases import FIRST, RELEASES, SECOND, STORING, Release
+from controller.tools.demo.images import Image
+from tests.compatibility.releases import FIRST, RELEASES, SECOND, STORING, THIRD, Release
 from tests.e2e import every_field
 from tests.e2e.background import Loop
 from tests.e2e.cluster import PROGRAMS, Cluster, Own, running_cluster
@@ -75,7 +76,10 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 @pytest.fixture
 def release(released: Release, cluster: Cluster, namespace: str, registry: FaultyRegistry, tmp_path: Path) -> Fresh:
     """A release of the earlier chart, without processes."""
-    made = Fresh(cluster, tmp_path, NAME, settings(registry.host, **SETTINGS), namespace=namespace, crds=True)
+    own = dict(SETTINGS)
+    if released in RELEASES[RELEASES.index(THIRD) :]:  # a replica would wait for the key in a KMS that does not exist
+        own["roots"] = {"refresh": "0s", "startWait": "0s"}
+    made = Fresh(cluster, tmp_path, NAME, settings(registry.host, **own), namespace=namespace, crds=True)
     made.code = checkout(released, tmp_path)
     made.chart = made.code / "charts" / "sigward"
     made.install()
@@ -105,7 +109,7 @@ def wait_until_ready(cluster: Cluster, operator: Replica) -> None:
     def waiting() -> set[str]:
         return {name for name, each in stored(cluster).items() if not is_ready(each)}
 
-    until(lambda: waiting() <= {f"TrustRoot/{every_field.UNREACHABLE_ROOT}"}, "the condition Ready", operator.log)
+    until(lambda: waiting() <= every_field.NEVER_READY, "the condition Ready", operator.log)
 
 
 def edit_and_wait(shop: Shop, operator: Replica, word: str) -> None:
@@ -196,12 +200,16 @@ def same_policies(processes: Processes) -> bool:
     return len({each.metric("sigward_policy_snapshot_hash") for each in (processes.replica, processes.operator)}) == 1
 
 
-def wait_for_a_round(cluster: Cluster, operator: Replica) -> None:
-    """Wait until the operator has written the result for the running Pod, and its evidence."""
+def wait_for_a_round(cluster: Cluster, operator: Replica, images: int = 1) -> None:
+    """Wait until the operator has written the results for this number of running images, and their evidence."""
+
+    def passing() -> int:
+        return int(stored(cluster)["ClusterTrustPolicy/sparse"]["status"].get("images", {}).get("passing", 0))
+
     rounds = 'sigward_reverification_rounds_total{outcome="done"}'
     until(lambda: operator.metric(rounds) >= 1, "a round", operator.log)
+    until(lambda: passing() >= images, "the results", operator.log)
     until(lambda: operator.metric("sigward_shared_evidence_pending") == 0, "the evidence", operator.log)
-    until(lambda: stored(cluster)["ClusterTrustPolicy/sparse"]["status"].get("images", {}).get("passing"), "a result")
 
 
 def store_and_remove_the_two_defaults(release: Fresh) -> None:
@@ -233,8 +241,11 @@ def renew_the_ca(release: Fresh, operator: Replica) -> None:
     assert base64.b64decode(old_bundle) in base64.b64decode(bundle), "the old CA stays trusted beside the new one"
 
 
-def go_forward(release: Fresh, shop: Shop, processes: Processes, traffic: Traffic) -> None:
-    """The operator changes first, so that the earlier replica reads the status that the present operator writes."""
+def go_forward(release: Fresh, shop: Shop, processes: Processes, traffic: Traffic, later: Image) -> None:
+    """The operator changes first, so that the earlier replica reads the status that the present operator writes.
+
+    The image `later` starts after the upgrade, so only the present operator stores its evidence.
+    """
     cluster = release.cluster
     before = (specs(cluster), release.bundles(), serving_certificate(release))
     release.chart, release.code = CHART, REPOSITORY
@@ -246,8 +257,9 @@ def go_forward(release: Fresh, shop: Shop, processes: Processes, traffic: Traffi
     processes.replace_replica()
     traffic.check()
     assert (specs(cluster), release.bundles(), serving_certificate(release)) == before
+    shop.admit("later", later)
     edit_and_wait(shop, processes.operator, "upgraded")
-    wait_for_a_round(cluster, processes.operator)
+    wait_for_a_round(cluster, processes.operator, images=2)
 
 
 @pytest.mark.parametrize("released", RELEASES, ids=str)
@@ -255,7 +267,7 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
     released: Release, release: Fresh, namespace: str, registry: FaultyRegistry, own: Own, loop: Loop
 ) -> None:
     cluster, shop, earlier = release.cluster, Shop(release.cluster, registry, namespace), release.code
-    good, running = every_field.honest(shop, "shop/signed"), every_field.honest(shop, "shop/running")
+    good, running, later = (every_field.honest(shop, f"shop/{name}") for name in ("signed", "running", "later"))
     bad, excepted = shop.unsigned(), shop.unsigned("shop/excepted")
     traffic = Traffic(*(Load(own, pod("load", namespace, image), workers=1, pause=0.1) for image in (good, bad, excepted)))
     with ExitStack() as stack:
@@ -268,7 +280,7 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
 
         with traffic.running(loop):
             traffic.check()
-            go_forward(release, shop, processes, traffic)
+            go_forward(release, shop, processes, traffic, later)
             if released == FIRST:
                 store_and_remove_the_two_defaults(release)
             else:
@@ -281,9 +293,10 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
             processes.replace_replica()
             traffic.check()
 
-        if released in STORING:  # this replica has not seen the image, and reads the evidence of the present operator
+        if released in STORING:  # this replica has not seen the images, and reads the evidence of the present operator
             registry.inject(faults.status(503))
             assert "unavailable" in shop.admit("in-an-outage", str(running.reference))
+            assert "unavailable" in shop.admit("later-in-an-outage", str(later.reference))
             registry.heal()
             shop.settles(good, admitted=True)
 
