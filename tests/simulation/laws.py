@@ -400,9 +400,14 @@ class _Judge:
         reachable = [view for at, view in present.items() if not any(_hits(fault, at) for fault in faults)]
         is_enough = _is_enough_without_the_rest(name, self._admission.image)
         if name == "approval" and policy.platforms == "IndexOrEach":  # a platform's own statement may fail it
-            is_enough = not any(
-                _hits(fault, at) for fault in faults for at in present if at.subject != self._admission.image
-            )
+            of_platforms = [at for at in present if at.subject != self._admission.image]
+            is_enough = not any(_hits(fault, at) for fault in faults for at in of_platforms)
+            # So may a statement of the index, unless one that passes was found there.
+            reachable = [
+                view
+                for at, view in present.items()
+                if at not in of_platforms and not any(_hits(fault, at) for fault in faults)
+            ]
         if is_enough and _reference(self._admission, policy, name, reachable).outcome is Outcome.PASS:
             yield "rule 10: sufficient evidence is not enough", "but the sources that answer meet it"
 
@@ -414,7 +419,7 @@ class _Judge:
             return
         # Exception: the reason is `Busy` if the time ends while further logins are tried, or a further round is interrupted.
         tries_logins = bool(admission.login) and any(fault.how == 429 for fault in self._faults)
-        is_partial = not any(fault.path == Path() for fault in self._states(0)[0].faults)
+        is_partial = not any(fault.path == Path() and fault.how != "late" for fault in self._states(0)[0].faults)
         may_be_busy = tries_logins or (self._trace.setup.has_short_rounds and is_partial)
         if may_be_busy and all(Code.BUSY in result.codes for result in denying):
             return
@@ -473,10 +478,17 @@ class _Judge:
         # Exception: the time of a request is a limit that all its policies share. A failing mirror delays every request.
         if any(fault.how == "late" or fault.path.host == "mirror" for fault in state.faults):
             return
+        hangs = any(fault.how == "hang" for fault in state.faults)
+        # Exception: with several logins, the requests for a repository wait for one search for a login that works.
+        if hangs and admission.login:
+            return
         together = self._on_a_new_gate(admission.policies, state)
         for policy, results in zip(admission.policies, together, strict=True):
             (alone,) = self._on_a_new_gate((policy,), state)
             for name, result in results.items():
+                # Exception: hanging requests fill the namespace's share. That may deny, but must never help.
+                if hangs and Code.BUSY in result.codes and result.effect >= alone[name].effect:
+                    continue
                 if (result.outcome, result.effect) != (alone[name].outcome, alone[name].effect):
                     how = "helps" if result.effect < alone[name].effect else "changes a result"
                     message = (
