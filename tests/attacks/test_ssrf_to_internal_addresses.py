@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from controller.base.errors import Code, Undecided
+from controller.base.errors import Code, Invalid, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference
 from controller.base.model.source import Descriptor
@@ -111,7 +111,7 @@ async def test_other_spellings_of_an_internal_address_are_not_contacted(host: st
                 Exception, match=r"Sigward does not call|the HTTP request to|did not answer|not a host name"
             ) as caught:
                 await client.resolve(Reference.parse(f"{host}:{inside.host.rpartition(':')[2]}/shop/web:1.4"))
-        assert caught.typename in {"Undecided", "Invalid"}
+        assert isinstance(caught.value, Undecided | Invalid)
         assert len(inside.requests) == 0
 
 

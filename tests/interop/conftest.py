@@ -72,3 +72,12 @@ def _has_debian() -> bool:
     except tools.ToolMissingError:
         return False
     return True
+
+
+@pytest.fixture(scope="module")
+def promtool() -> str:
+    try:
+        return str(tools.find("promtool"))
+    except tools.ToolMissingError:
+        missing("promtool, of Debian's package prometheus, is neither in .build/tools nor on PATH")
+        raise

@@ -22,7 +22,6 @@ from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
 from controller.tools.demo.signer import Signer
 from tests.interop.alert_replay import RULES, Replay
-from tests.interop.test_alerts import promtool as promtool  # noqa: PLC0414 - a fixture
 from tests.support.builders.evidence import statement
 from tests.support.builders.reviews import pod, review
 from tests.support.drivers.cluster import CTP, QUICK, VALIDATING, operating, put_installation, running_pod

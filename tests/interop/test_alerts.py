@@ -8,23 +8,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.interop import tools
-from tests.interop.conftest import missing
 from tests.support.drivers import chart
 
 pytestmark = pytest.mark.interop
 
 ALERTS = chart.CHART / "files" / "alerts.yaml"
 SCENES = Path(__file__).with_name("alerts.yaml")
-
-
-@pytest.fixture(scope="module")
-def promtool() -> str:
-    try:
-        return str(tools.find("promtool"))
-    except tools.ToolMissingError:
-        missing("promtool, of Debian's package prometheus, is neither in .build/tools nor on PATH")
-        raise
 
 
 def run_promtool(promtool: str, folder: Path, rules: str, scenes: str = "") -> "subprocess.CompletedProcess[str]":

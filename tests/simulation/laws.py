@@ -216,7 +216,9 @@ class _Judge:
     def _has_seen(self, served: Served) -> bool:
         """Whether the process had an answer before the request, or has asked for it on behalf of this request."""
         admission = self._admission
-        is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < admission.ended
+        # The tag is replaced by `/mutate`, which may end before `/validate` receives a late answer.
+        ended = min(admission.ended, admission.started + REQUEST_TIME) if served.location == THE_TAG else admission.ended
+        is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < ended
         return served.process == admission.process and (served.delivered < admission.started or is_for_this_request)
 
     def _is_out_of_reach(self, location: Location) -> bool:
@@ -234,6 +236,12 @@ class _Judge:
         if may_be_stale and self._is_out_of_reach(location):  # Exception: earlier answers count in an outage.
             ttl = MAX_STALE
         last_seen = 0.0 if even_if_replaced else max((entry.read for entry in served if self._has_seen(entry)), default=0.0)
+        # Exception: the fallback tag is read only after the referrers API has answered or failed.
+        of_api = replace(location, part="referrers")
+        if location.part == "fallback" and any(
+            fault.how in _SLOW and _hits(fault, of_api) for state in self._states(MAX_STALE) for fault in state.faults
+        ):
+            last_seen = 0.0
         views = self._actual(location)
         for entry in served:
             is_stored = entry.process.startswith("operator")
@@ -339,7 +347,8 @@ class _Judge:
             ]
             references = (_reference(self._admission, policy, name, views) for views in itertools.product(*choices))
             return any(
-                reference.effect <= result.effect
+                # Exception: the warning about an outvoted document is missing if that document cannot be read.
+                (reference.effect <= result.effect or (bool(self._faults) and result.outcome is Outcome.PASS))
                 and (reference.outcome is Outcome.PASS or result.outcome is not Outcome.PASS)
                 for reference in references
             )
@@ -419,8 +428,10 @@ class _Judge:
             return
         # Exception: the reason is `Busy` if the time ends while further logins are tried, or a further round is interrupted.
         tries_logins = bool(admission.login) and any(fault.how == 429 for fault in self._faults)
-        is_partial = not any(fault.path == Path() and fault.how != "late" for fault in self._states(0)[0].faults)
-        may_be_busy = tries_logins or (self._trace.setup.has_short_rounds and is_partial)
+        is_partial = not any(fault.path == Path() for fault in self._states(0)[0].faults)
+        # The same if slow answers leave too little time for the next step. A registry that answers has no outage.
+        is_slow = any(fault.how == "late" for fault in self._faults)
+        may_be_busy = tries_logins or is_slow or (self._trace.setup.has_short_rounds and is_partial)
         if may_be_busy and all(Code.BUSY in result.codes for result in denying):
             return
         for earlier in self._trace.admissions:

@@ -18,6 +18,7 @@ from tests.simulation.history import (
     Policy,
     Push,
     Revoke,
+    Setup,
     Step,
     Wait,
 )
@@ -177,3 +178,15 @@ def test_a_manifest_that_was_read_by_its_tag_is_known_by_its_digest_in_an_outage
     )
 
     assert (report.verdict, codes(report)) == (Verdict.ALLOW, set())
+
+
+def test_the_fallback_tag_of_a_signature_repository_counts_with_several_logins() -> None:
+    steps = (
+        Apply(Policy("corp", has_signature_repository=True)),
+        Push(Piece("app", place="fallback", repository="signatures")),
+        Fail(503, Path("referrers")),
+        Ask(),
+    )
+    (admission,) = cluster.run(History(steps, Setup("equal"))).admissions
+
+    assert admission.report.verdict is Verdict.ALLOW

@@ -131,12 +131,13 @@ class Fetcher:
         request_seconds = self._seconds if known.resolved.stale else caller.deadline - known.requested
         self._late_from = caller.deadline - request_seconds * _FAIR_TIME_SHARE if self._seconds < math.inf else math.inf
         self._has_asked = False
+        self._evidence_seconds = 0.0
         self._rounds_caller: Caller | None = None
         self._jobs: dict[Need, _Job] = {}
 
     async def fetch(self, needs: Iterable[Need]) -> None:
         """Start the new needs, and return when each has a result. If all are overdue, return when something has changed."""
-        needs = dict.fromkeys(needs)
+        needs, started = dict.fromkeys(needs), time.perf_counter()
         self._start([need for need in needs if need not in self._jobs])
         jobs = [job for job in dict.fromkeys(map(self._jobs.get, needs)) if job]
         known = self._known
@@ -154,18 +155,26 @@ class Fetcher:
                 else:
                     has_changed |= self._note_progress(job)
             has_new_results = has_changed and all(job.task.done() or job.is_overdue for job in jobs)
+        self._evidence_seconds += time.perf_counter() - started
+
+    @property
+    def _patience(self) -> float:
+        """The seconds until a need is overdue. They are halved while one is, so that the next steps do not start late."""
+        return self._seconds * _OVERDUE_TIME_SHARE / (2 if self._known.overdue else 1)
 
     def _seconds_to_wait(self) -> float | None:
         remaining = self._caller.deadline - self._loop.time()
         if remaining <= self._seconds * _SHORTEST_WAIT_SHARE or math.isinf(remaining):
             return None  # every task ends at the deadline
-        return min(self._seconds * _OVERDUE_TIME_SHARE, remaining / 2)
+        return min(self._patience, remaining / 2)
 
     def close(self) -> None:
         """Stop waiting. The lookups continue, so that the next request finds their answers."""
         for job in self._jobs.values():
             job.task.cancel()
         self._jobs.clear()
+        if self._has_asked:
+            self._suppliers.observe("evidence", self._evidence_seconds)
 
     # Starting.
 
@@ -229,7 +238,7 @@ class Fetcher:
         # A lookup in Sigward's own queue says nothing about the registry, and further lookups would only lengthen the queue.
         # So it is overdue only at half time, when the earlier evidence must be prepared.
         started = max([job.started, *(lookup.started for lookup in job.lookups.values())])
-        if self._loop.time() < started + self._seconds * _OVERDUE_TIME_SHARE * _TIMER_TOLERANCE and not known.is_half_time:
+        if self._loop.time() < started + self._patience * _TIMER_TOLERANCE and not known.is_half_time:
             return False
 
         self._finish(job)
@@ -266,7 +275,7 @@ class Fetcher:
         return _ASKED_LATE if job.is_late and error.reason.code is Code.DEADLINE else error.reason
 
     async def _read_first_round(self, needs: Sequence[EvidenceNeed | RenewalNeed], job: _Job) -> None:
-        started, caller = time.perf_counter(), self._caller
+        caller = self._caller
         locations = tuple([need.location for need in needs])
         if locations[0].is_signature_repository:
             # It gets only a part of the time, so that it cannot delay the policies that do not name it.
@@ -275,7 +284,6 @@ class Fetcher:
         errors = await lookups.first_round(caller, locations, job.lookups, accepts_shared=isinstance(needs[0], EvidenceNeed))
         self._take_answers(job, {lookup: self._reason_for(error, job) for lookup, error in errors.items()})
         self._finish(job)
-        self._suppliers.observe("evidence", time.perf_counter() - started)
 
     def _take_answers(self, job: _Job, errors: Mapping[FirstRound, Reason]) -> None:
         """Record for each source the answer of its own lookup. Without one, it gets a gap with the lookup's error."""

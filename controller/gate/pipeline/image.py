@@ -201,6 +201,7 @@ class _Evaluation:
         ]
         self._views: dict[Inquiry, View] = {}
         self._findings: dict[Inquiry, Findings] = {}
+        self._verification_seconds = 0.0
         self._has_widened = False  # whether the latest `_decide` has changed an inquiry
 
     async def run(self) -> Evaluated:
@@ -224,6 +225,7 @@ class _Evaluation:
                 report = self._explain_absence(report, need)
         finally:
             fetcher.close()
+        self._suppliers.observe("verification", self._verification_seconds)
         return self._finish(report)
 
     def _select_views(self) -> list[Need]:
@@ -264,7 +266,7 @@ class _Evaluation:
         if configs:
             rules = [each for policy in self._image.policies.evaluated for each in config_rules(policy.requirements)]
             known.config_results |= await evaluator.config_checks.check(rules, configs, known.resolved.digest, self._caller)
-        self._suppliers.observe("verification", time.perf_counter() - started)
+        self._verification_seconds += time.perf_counter() - started
 
     def _decide(self) -> list[Need]:
         """Give every policy a result, and widen its inquiry if that is not enough. Return what the policies wait for."""

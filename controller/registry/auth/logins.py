@@ -24,6 +24,7 @@ from controller.base.concurrency.lookup import current_lookup, current_requester
 from controller.base.concurrency.requesters import InternalDelay, Requesters
 from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.model.reference import Repository
+from controller.base.model.source import PartialListing
 from controller.base.settings import Limits
 from controller.registry.auth.credentials import Logins
 from controller.registry.http.calls import Login
@@ -189,6 +190,9 @@ class _Attempt(Struct, Generic[T]):
         # another way, such as by a timeout or a rate limit, might have seen content.
         if self.empty_answers and all(error.reason.code is Code.UNAUTHORIZED for error in self.failures.values()):
             return self.empty_answers[0]
+        for error in self.failures.values():
+            if isinstance(error, PartialListing) and error.listed:  # this login works, and its referrers may be enough
+                raise error
         raise self._most_helpful_error()
 
     async def _try_login(self, login: Login) -> bool:

@@ -25,6 +25,7 @@ from controller.gate.decision.findings import (
 )
 from controller.gate.decision.matching import MatchedPolicies, match_policies
 from controller.gate.decision.report import ContainerImage, Report
+from controller.gate.decision.signature_conditions import next_change_by_age
 from controller.gate.decision.verdict import Decision
 from controller.policy.api.files import Document
 from controller.policy.compile import compile_policies
@@ -174,7 +175,9 @@ def decide(
 ) -> Report:
     """The verdict if all policies see the same findings."""
     decision = Decision(image, reference, policies, unmatched)
-    return decision.report([decision.of_policy(policy, findings) for policy in policies.all], findings.digest)
+    report = decision.report([decision.of_policy(policy, findings) for policy in policies.all], findings.digest)
+    expires = min(findings.expires, next_change_by_age(policies.evaluated, findings))
+    return report if report.undecided else replace(report, cached_until=expires)
 
 
 def reason_codes(report: Report) -> set[Code]:
