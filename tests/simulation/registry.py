@@ -242,7 +242,7 @@ class Registry:
 def _login(authorization: str) -> str:
     """The user of a request. A token is the name of its user."""
     scheme, _, value = authorization.partition(" ")
-    return base64.b64decode(value).decode().partition(":")[0] if scheme == "Basic" else value
+    return base64.b64decode(value).decode().partition(":")[0] if scheme == "Basic" else value.removeprefix("anonymous")
 
 
 def login_of(setup: Setup, namespace: str) -> str:

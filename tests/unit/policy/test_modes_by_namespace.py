@@ -34,7 +34,7 @@ def effects(policy: CompiledPolicy) -> object:
 def test_a_policy_has_the_effects_of_the_mode_of_its_namespace(mode: str, other: str, on_unavailable: str) -> None:
     findings = ("Deny", "Warn", "Ignore")
     choices = product((None, "Audit"), findings, findings)
-    require = [
+    require: list[dict[str, object]] = [
         {"name": f"r{number}", "sbom": {}, "onMissing": on_missing, "onFailure": on_failure, "mode": own_mode}
         for number, (own_mode, on_missing, on_failure) in enumerate(choices)
     ]
