@@ -190,3 +190,11 @@ def test_the_fallback_tag_of_a_signature_repository_counts_with_several_logins()
     (admission,) = cluster.run(History(steps, Setup("equal"))).admissions
 
     assert admission.report.verdict is Verdict.ALLOW
+
+
+def test_a_second_attempt_joins_the_slow_lookup_that_has_seen_a_new_signature() -> None:
+    report = answer(
+        Apply(Policy("corp")), Ask(), Push(Piece("app", place="referrers")), Wait(40), Fail("late"), Ask(), Ask()
+    )
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, False)

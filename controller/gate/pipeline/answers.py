@@ -88,6 +88,11 @@ class Reading(Struct, frozen=True, gc=False):
     listing: Listing
     entries: Entries
 
+    @property
+    def is_latest(self) -> bool:
+        """Whether no lookup has found other entries since."""
+        return self.listing.entries is self.entries and not self.listing.disputed
+
     @classmethod
     def of(cls, listed: Listed, listing: Listing) -> "Reading":
         """Return the reading of `listed`, after `listing` was updated with it."""
@@ -114,11 +119,10 @@ class Answer(Struct, frozen=True, gc=False):
     def is_current(self) -> bool:
         """Whether this process has seen no change of the source since."""
         for reading in self.readings:
-            listing = reading.listing
-            if listing.entries is not reading.entries or listing.disputed:
+            if not reading.is_latest:
                 return False
             # An entry with several layers may both hold a piece and lack one. This answer has then seen that by itself.
-            if listing.deleted and self._removed_entries([reading]) - self.evidence.deleted_entries():
+            if reading.listing.deleted and self._removed_entries([reading]) - self.evidence.deleted_entries():
                 return False
         return True
 

@@ -18,7 +18,7 @@ from controller.base.errors import Code, Reason, Undecided
 from controller.base.model.attachments import Gap, UnreadEntry
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import Evidence
-from controller.base.model.locations import KIND_AT, REFERRERS, Listed, Location, OnListing
+from controller.base.model.locations import KIND_AT, REFERRERS, Listed, Location, OnListing, Place
 from controller.base.model.reference import Reference
 from controller.base.model.source import Source
 from controller.base.model.verified import EvidenceVerifier
@@ -121,8 +121,7 @@ class EvidenceLookups:
         changes = self.store.changes(scope, first)
         for location in locations:
             running = self.running.get((scope, location))
-            # A lookup that began before a change was seen may still bring the earlier state.
-            if running and running.key.changes == changes and (accepts_shared or not running.key.accepts_shared):
+            if running and running.is_up_to_date(location, changes) and (accepts_shared or not running.key.accepts_shared):
                 joined[location] = running
         if rest := tuple([location for location in locations if location not in joined]):
             key = _LookupKey(scope, rest, accepts_shared, changes)
@@ -339,6 +338,18 @@ class FirstRound:
     def is_finished(self) -> bool:
         """Whether all sources have answered or failed."""
         return len(self.answers) == len(self.key.locations)
+
+    def is_up_to_date(self, location: Location, changes: int) -> bool:
+        """Whether a new request may join it for a source. After a change was seen, it could still bring the earlier state.
+
+        It does not if it has read the latest listing itself. Documents and signature stores have further listings to come.
+        """
+        if changes == self.key.changes:
+            return True
+        if location.holds_documents or location.place is Place.SIGNATURE_STORES:
+            return False
+        readings = [reading for group, each in self._readings.items() if location in group for reading in each]
+        return bool(readings) and all(reading.is_latest and not reading.listing.deleted for reading in readings)
 
     async def __call__(self) -> Answers:
         """Ask the shared cache or the registry, and return the answers."""
