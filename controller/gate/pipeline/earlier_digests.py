@@ -55,6 +55,10 @@ async def resolve_or_fall_back(
         Undecided: The registry did not answer, and no earlier digest may be used.
     """
     digests, loop = suppliers.registry.digests, asyncio.get_running_loop()
+    if reference.digest or not (
+        suppliers.secrets or digests.find_earlier(caller.source, reference, will_be_pinned=will_be_pinned)
+    ):
+        return await digests.resolve(caller, reference, will_be_pinned=will_be_pinned)
     fallback: asyncio.Task[_Fallback[T] | None] | None = None
 
     def start_fallback(*, pings: bool = True) -> asyncio.Task[_Fallback[T] | None]:
@@ -66,12 +70,12 @@ async def resolve_or_fall_back(
             fallback.add_done_callback(retrieve_exception)
         return fallback
 
-    timer = None if reference.digest else loop.call_at((loop.time() + caller.deadline) / 2, start_fallback)
+    timer = loop.call_at((loop.time() + caller.deadline) / 2, start_fallback)
     try:
         return await digests.resolve(caller, reference, will_be_pinned=will_be_pinned)
     except Undecided as error:
         code = error.reason.code
-        earlier = await start_fallback(pings=code not in UNAVAILABLE) if timer and code in UNANSWERED else None
+        earlier = await start_fallback(pings=code not in UNAVAILABLE) if code in UNANSWERED else None
         if earlier is None or not earlier.is_valid():
             raise
         # The remaining code is `Busy`, which is an outage only if a ping fails, too.
@@ -81,8 +85,7 @@ async def resolve_or_fall_back(
         suppliers.count("tag", "stale")
         return earlier.digest
     finally:
-        if timer:
-            timer.cancel()
+        timer.cancel()
         if fallback:
             fallback.cancel()
 

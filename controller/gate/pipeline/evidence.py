@@ -107,39 +107,40 @@ class EvidenceLookups:
         )
         self.payload_bytes = Budget(limits.payload_bytes_in_flight, "payload bytes", registry_share, namespace_share)
 
-    async def first_round(
-        self, caller: Caller, locations: Locations, joined: dict[Location, "FirstRound"], *, accepts_shared: bool
-    ) -> dict["FirstRound", Undecided]:
-        """Ask the sources of a digest in one repository, or join the lookups that are asking them.
+    def first_rounds(self, caller: Caller, locations: Locations, *, accepts_shared: bool) -> dict[Location, "FirstRound"]:
+        """Return the lookup for each source of a digest in one repository: a running one, or a new one for all the rest.
 
-        `joined` receives the lookup of each source at once. The answers are in these lookups.
-
-        Returns:
-            The errors of the lookups that have not finished by the deadline.
+        The caller must pass them to `join` before it awaits anything, or another request may start an equal lookup.
         """
-        scope, first = caller.source.scope, locations[0]
-        changes = self.store.changes(scope, first)
+        scope = caller.source.scope
+        changes = self.store.changes(scope, locations[0])
+        lookups = {}
         for location in locations:
             running = self.running.get((scope, location))
             if running and running.is_up_to_date(location, changes) and (accepts_shared or not running.key.accepts_shared):
-                joined[location] = running
-        if rest := tuple([location for location in locations if location not in joined]):
+                lookups[location] = running
+        if rest := tuple([location for location in locations if location not in lookups]):
             key = _LookupKey(scope, rest, accepts_shared, changes)
             queued = self._first_rounds.find(key)
-            joined.update(dict.fromkeys(rest, queued if isinstance(queued, FirstRound) else FirstRound(self, caller, key)))
+            lookups.update(dict.fromkeys(rest, queued if isinstance(queued, FirstRound) else FirstRound(self, caller, key)))
+        return lookups
+
+    async def join(self, caller: Caller, lookups: Mapping[Location, "FirstRound"]) -> dict["FirstRound", Undecided]:
+        """Start or await lookups, which keep their answers. Return the errors of those that miss the caller's deadline."""
+        registry = next(iter(lookups)).repository.registry
         errors: dict[FirstRound, Undecided] = {}
 
         async def join(lookup: FirstRound) -> None:
             try:
                 if not lookup.is_finished:
                     await self._first_rounds.join(
-                        lookup.key, lookup, caller.deadline, registry=first.repository.registry, namespace=caller.namespace
+                        lookup.key, lookup, caller.deadline, registry=registry, namespace=caller.namespace
                     )
             except Undecided as error:
                 errors[lookup] = error
 
         # A new lookup is last, and must start before another request can start an equal one.
-        *others, last = dict.fromkeys(joined.values())
+        *others, last = dict.fromkeys(lookups.values())
         if not others:
             await join(last)
             return errors

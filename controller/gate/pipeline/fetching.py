@@ -96,11 +96,13 @@ class Suppliers(Struct, frozen=True):
 
 
 class _Job:
-    """A task that answers needs. For a first round, `lookups` has the lookup of each source."""
+    """A task that answers needs. For a first round, `locations` has the sources, and `lookups` the lookup of each."""
 
     task: asyncio.Task[None]
 
-    def __init__(self, needs: Sequence[Need], started: float, *, is_late: bool) -> None:
+    def __init__(self, needs: Sequence[Need], started: float, *, is_late: bool, locations: Locations = ()) -> None:
+        self.locations = locations
+        self.is_in_image_repository = bool(locations) and not locations[0].is_signature_repository
         self.needs = needs
         self.started = started
         self.is_late = is_late
@@ -111,6 +113,9 @@ class _Job:
     def is_overdue(self) -> bool:
         """Whether it has had provisional results."""
         return self.progress is not None
+
+
+_Work = Callable[[_Job], Coroutine[Any, Any, None]]
 
 
 class Fetcher:
@@ -138,14 +143,37 @@ class Fetcher:
     async def fetch(self, needs: Iterable[Need]) -> None:
         """Start the new needs, and return when each has a result. If all are overdue, return when something has changed."""
         needs, started = dict.fromkeys(needs), time.perf_counter()
-        self._start([need for need in needs if need not in self._jobs])
-        jobs = [job for job in dict.fromkeys(map(self._jobs.get, needs)) if job]
+        new_jobs = self._plan([need for need in needs if need not in self._jobs])
+        has_waited = len(new_jobs) == 1 and not self._jobs and new_jobs[0][0].is_in_image_repository
+        if has_waited and await self._read_without_task(new_jobs[0][0]):
+            new_jobs.clear()
+        for job, work in new_jobs:
+            job.task = asyncio.create_task(work(job))
+            self._jobs.update(dict.fromkeys(job.needs, job))
+        if self._jobs:
+            await self._wait([job for job in dict.fromkeys(map(self._jobs.get, needs)) if job], has_waited=has_waited)
+        self._evidence_seconds += time.perf_counter() - started
+
+    async def _read_without_task(self, job: _Job) -> bool:
+        """Wait for a first round until it is overdue, and return whether it has finished. Most images need nothing else."""
+        caller = self._caller._replace(deadline=min(self._loop.time() + self._patience, self._caller.deadline))
+        self._find_lookups(job)
+        errors = await self._suppliers.registry.evidence.join(caller, job.lookups)
+        if errors and self._loop.time() < self._caller.deadline:
+            return False
+        self._take_answers(job, errors)
+        return True
+
+    async def _wait(self, jobs: Sequence[_Job], *, has_waited: bool) -> None:
         known = self._known
-        has_new_results = len(jobs) == 0
+        has_new_results = not jobs
         while not has_new_results:
-            awaited = [job for job in jobs if not job.is_overdue] or jobs
-            await wait_for_all([job.task for job in awaited], self._seconds_to_wait())
-            was_half_time = known.is_half_time
+            if has_waited:
+                await asyncio.sleep(0)  # lets the task take over
+            else:
+                awaited = [job for job in jobs if not job.is_overdue] or jobs
+                await wait_for_all([job.task for job in awaited], self._seconds_to_wait())
+            has_waited, was_half_time = False, known.is_half_time
             known.is_half_time |= self._loop.time() >= self._started + self._seconds / 2
             has_changed = known.is_half_time and not was_half_time
             for job in jobs:
@@ -155,7 +183,6 @@ class Fetcher:
                 else:
                     has_changed |= self._note_progress(job)
             has_new_results = has_changed and all(job.task.done() or job.is_overdue for job in jobs)
-        self._evidence_seconds += time.perf_counter() - started
 
     @property
     def _patience(self) -> float:
@@ -178,44 +205,45 @@ class Fetcher:
 
     # Starting.
 
-    def _start(self, needs: Sequence[Need]) -> None:
+    def _plan(self, needs: Sequence[Need]) -> list[tuple[_Job, _Work]]:
+        """Answer needs from memory, and return the jobs for the rest. The sources of a digest share a job."""
+        work: list[tuple[Sequence[Need], _Work]] = []
         first_rounds: dict[Hashable, list[EvidenceNeed | RenewalNeed]] = {}
+        stored_rounds: dict[Hashable, list[EvidenceNeed]] = {}
         for need in needs:
             match need:
                 case EvidenceNeed(location, stored=True):
                     listing = "referrers" if location.place in REFERRERS else location
-                    first_rounds.setdefault((location.repository, location.digest, listing, "stored"), []).append(need)
+                    stored_rounds.setdefault((location.repository, location.digest, listing), []).append(need)
                 case EvidenceNeed(location) | RenewalNeed(location):
                     documents = location if location.holds_documents else None
                     first_rounds.setdefault((location.repository, location.digest, documents, type(need)), []).append(need)
                 case RoundNeed():
-                    self._run([need], partial(self._read_round, need))
+                    work.append(([need], partial(self._read_round, need)))
                 case PingNeed():
-                    self._run([need], partial(self._ping, need))
+                    work.append(([need], partial(self._ping, need)))
                 case _:
-                    self._run([need], partial(self._read_content, need))
-        for group in first_rounds.values():
-            self._start_first_round(group)
+                    work.append(([need], partial(self._read_content, need)))
+        work += [(stored, partial(self._read_stored, stored)) for stored in stored_rounds.values()]
 
-    def _run(self, needs: Sequence[Need], work: Callable[[_Job], Coroutine[Any, Any, None]]) -> None:
         now = self._loop.time()
-        job = _Job(needs, now, is_late=now > self._late_from)
-        job.task = asyncio.create_task(work(job))
-        self._jobs.update(dict.fromkeys(needs, job))
-
-    def _start_first_round(self, needs: list[EvidenceNeed | RenewalNeed]) -> None:
-        first = needs[0]
-        if isinstance(first, EvidenceNeed) and first.stored:
-            self._run(needs, partial(self._read_stored, needs))
-            return
-        if not self._has_asked:
-            now, self._has_asked = self._loop.time(), True
+        if first_rounds and not self._has_asked:
+            self._has_asked = True
             self._late_from = min(self._late_from, now + (self._caller.deadline - now) * _LATE_TIME_SHARE)
-        if isinstance(first, EvidenceNeed):
-            needs = [need for need in needs if not self._take_from_memory(need)]
-            self._suppliers.count("evidence", "miss" if needs else "hit")
-        if needs:
-            self._run(needs, partial(self._read_first_round, needs))
+        is_late = now > self._late_from
+        jobs = [(_Job(group, now, is_late=is_late), each) for group, each in work]
+        for group in first_rounds.values():
+            if missing := self._not_in_memory(group):
+                locations = tuple([need.location for need in missing])
+                jobs.append((_Job(missing, now, is_late=is_late, locations=locations), self._read_first_round))
+        return jobs
+
+    def _not_in_memory(self, needs: list[EvidenceNeed | RenewalNeed]) -> list[EvidenceNeed | RenewalNeed]:
+        if isinstance(needs[0], RenewalNeed):
+            return needs
+        missing = [need for need in needs if not self._take_from_memory(need)]
+        self._suppliers.count("evidence", "miss" if missing else "hit")
+        return missing
 
     def _take_from_memory(self, need: EvidenceNeed | RenewalNeed) -> bool:
         known, store = self._known, self._suppliers.registry.evidence.store
@@ -274,22 +302,27 @@ class Fetcher:
     def _reason_for(self, error: Undecided, job: _Job) -> Reason:
         return _ASKED_LATE if job.is_late and error.reason.code is Code.DEADLINE else error.reason
 
-    async def _read_first_round(self, needs: Sequence[EvidenceNeed | RenewalNeed], job: _Job) -> None:
+    def _find_lookups(self, job: _Job) -> None:
+        if not job.lookups:
+            lookups, accepts_shared = self._suppliers.registry.evidence, isinstance(job.needs[0], EvidenceNeed)
+            job.lookups = lookups.first_rounds(self._caller, job.locations, accepts_shared=accepts_shared)
+
+    async def _read_first_round(self, job: _Job) -> None:
         caller = self._caller
-        locations = tuple([need.location for need in needs])
-        if locations[0].is_signature_repository:
-            # It gets only a part of the time, so that it cannot delay the policies that do not name it.
+        if not job.is_in_image_repository:
+            # A signature repository gets only a part of the time, so that it cannot delay the policies that do not name it.
             caller = caller.with_time_share(self._known.settings.limits.further_share)
-        lookups = self._suppliers.registry.evidence
-        errors = await lookups.first_round(caller, locations, job.lookups, accepts_shared=isinstance(needs[0], EvidenceNeed))
-        self._take_answers(job, {lookup: self._reason_for(error, job) for lookup, error in errors.items()})
+        self._find_lookups(job)
+        errors = await self._suppliers.registry.evidence.join(caller, job.lookups)
+        self._take_answers(job, errors)
         self._finish(job)
 
-    def _take_answers(self, job: _Job, errors: Mapping[FirstRound, Reason]) -> None:
+    def _take_answers(self, job: _Job, errors: Mapping[FirstRound, Undecided]) -> None:
         """Record for each source the answer of its own lookup. Without one, it gets a gap with the lookup's error."""
         known = self._known
+        reasons = {lookup: self._reason_for(error, job) for lookup, error in errors.items()} if errors else {}
         answers = {
-            lookup: lookup.answers if lookup.is_finished else lookup.so_far(errors.get(lookup, _NO_ANSWER_YET))
+            lookup: lookup.answers if lookup.is_finished else lookup.so_far(reasons.get(lookup, _NO_ANSWER_YET))
             for lookup in set(job.lookups.values())
         }
         for need in job.needs:
