@@ -29,6 +29,12 @@ class AskedBy(StrEnum):
     OPERATOR = "the operator, which has stored the answer in a Secret"
 
 
+class Changes(Struct, gc=False):
+    """Counts the changes of a listing. A cached report keeps this instead of the listing, whose memory the store limits."""
+
+    count: int = 0
+
+
 class Listing:
     """The latest knowledge of this process about a listing, for one set of logins.
 
@@ -51,14 +57,17 @@ class Listing:
         self.deleted_at = 0.0
         self.seen_at = seen_at
         self.ticket = 0
-        self.changes = 0
+        self.changes = Changes()
+
+    def __del__(self) -> None:
+        self.changes.count += 1  # from here on, a change would go unnoticed
 
     def replace_entries(self, entries: Entries, seen_at: float) -> None:
         """Take a content that is newer than `entries`."""
         if entries != self.entries or self.disputed:
             self.entries, self.disputed = entries or _NO_ENTRIES, _NO_ENTRIES
             self.deleted = self.deleted.intersection(entries) or _NO_KEYS
-            self.changes += 1
+            self.changes.count += 1
         self.seen_at = seen_at
 
     def dispute(self, entries: Entries, seen_at: float) -> None:
@@ -67,14 +76,14 @@ class Listing:
             either = {**self.disputed, **self.entries, **entries}
             self.entries = {key: places for key, places in self.entries.items() if key in entries}
             self.disputed = {key: places for key, places in either.items() if key not in self.entries}
-            self.changes += 1
+            self.changes.count += 1
         self.seen_at = seen_at
 
     def set_deleted(self, deleted: frozenset[EntryKey], seen_at: float) -> None:
         """Replace `deleted`."""
         if deleted != self.deleted:
             self.deleted, self.deleted_at = deleted, seen_at
-            self.changes += 1
+            self.changes.count += 1
 
     def lacks(self, key: EntryKey) -> bool:
         """Whether this process has seen the entry removed."""

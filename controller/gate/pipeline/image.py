@@ -9,7 +9,6 @@ These steps are one loop, `_Evaluation.run`. docs/explanation/evidence.md explai
 
 import math
 import time
-import weakref
 from collections.abc import Callable, Hashable, Sequence
 from functools import partial
 
@@ -26,7 +25,7 @@ from controller.gate.decision.report import ContainerImage, Depth, Outcome, Poli
 from controller.gate.decision.signature_conditions import next_change_by_age
 from controller.gate.decision.verdict import Decision
 from controller.gate.pipeline import inquiries
-from controller.gate.pipeline.answers import AskedBy, Listing
+from controller.gate.pipeline.answers import AskedBy, Changes
 from controller.gate.pipeline.config_checks import ConfigChecks
 from controller.gate.pipeline.fetching import Fetcher, Suppliers
 from controller.gate.pipeline.lookups import Caller
@@ -74,25 +73,19 @@ class PendingImage(Struct, frozen=True):
 
 
 class Evaluated(Struct, frozen=True, gc=False):
-    """A report, and the listings on which it rests. `changes` is the sum of their `Listing.changes` at that time.
-
-    The references are weak, because only the store accounts for the memory of listings.
-    """
+    """A report, the changes of the listings on which it rests, and their sum at that time."""
 
     report: Report
-    listings: tuple[weakref.ref[Listing], ...] = ()
-    changes: int = 0
+    changes: tuple[Changes, ...] = ()
+    change_count: int = 0
 
     @property
     def is_current(self) -> bool:
         """Whether this process has seen no change of the evidence since (law 2)."""
-        changes = 0
-        for reference in self.listings:
-            listing = reference()
-            if listing is None:
-                return False
-            changes += listing.changes
-        return changes == self.changes
+        count = 0
+        for changes in self.changes:
+            count += changes.count
+        return count == self.change_count
 
 
 class Evaluator(Struct, frozen=True):
@@ -408,8 +401,8 @@ class _Evaluation:
         cached_until = min([tag_expires, *map(self._expires, self._cases)])
         listings = {reading.listing for view in views for answer in view.answers.values() for reading in answer.readings}
         listings.update(reading.listing for view in views for reading in view.older_readings)
-        changes = sum([listing.changes for listing in listings])
-        return Evaluated(replace(report, cached_until=cached_until), tuple(map(weakref.ref, listings)), changes)
+        changes = tuple([listing.changes for listing in listings])
+        return Evaluated(replace(report, cached_until=cached_until), changes, sum([each.count for each in changes]))
 
     def _expires(self, case: _Case) -> float:
         """Return until when the result of a policy may be reused (POSIX seconds); 0 if it must not."""

@@ -68,7 +68,7 @@ class EvidenceStore:
         total = 0
         for remembered in self.of_digest(scope, location).values():
             for reading in remembered.failed_readings + (remembered.answer.readings if remembered.answer else ()):
-                total += reading.listing.changes
+                total += reading.listing.changes.count
         return total
 
     def ticket(self) -> int:
