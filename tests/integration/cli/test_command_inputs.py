@@ -108,7 +108,7 @@ async def test_only_commands_assume_the_creation_time_of_an_exception(
         text = yaml.safe_dump_all([CORP, {**dated.value, "metadata": {"name": "outage"}}])
         flags = ("--policy", suite.write("policy.yaml", text), "-n", "shop", "--insecure-registry", registry.host)
         for ran in (await sigward("verify", image.reference, *flags), await sigward("test", suite.folder)):
-            assert (ran.code, "is invalid and has no effect" in ran.err) == (code, code == 1)
+            assert (ran.code, "is invalid and has no effect" in ran.err) == (code, days == 8)  # an expired one is valid
             assert "has no metadata.creationTimestamp: assuming" in ran.err
     async with Webhook(suite.folder / "serve", {"all": (suite.folder / "policy.yaml").read_text()}, settings) as webhook:
         assert not (await webhook.validate(review(pod(f"{image.reference}@{image.digest}")))).allowed
