@@ -473,6 +473,16 @@ class _Judge:
         since_then = self._states(admission.started - oldest)
         if any(fault.how == 401 for state in since_then for fault in state.faults):
             return False
+        # Exception: the operator stores the referrers only if both the API and the fallback tag have answered.
+        if earlier.process != admission.process and any(
+            _hits(fault, at)
+            for state in since_then
+            if state.since <= earlier.ended
+            for fault in state.faults
+            for at in locations
+            if at.part in {"referrers", "fallback"}
+        ):
+            return False
         # Exception: a replica reads a Secret at most every five seconds.
         if earlier.process != admission.process and admission.started - earlier.ended < 6:
             return False
