@@ -224,7 +224,10 @@ class _Judge:
     def _is_out_of_reach(self, location: Location) -> bool:
         """A request may need a token or a manifest before it, and a slow source may leave no time for it."""
         return any(
-            fault.path.part in {"token", "manifest"} or fault.how in _SLOW or _hits(fault, location)
+            fault.path.part in {"token", "manifest"}
+            or (fault.path.part == "content" and "/" in location.subject)  # a document's manifest names its signatures
+            or fault.how in _SLOW
+            or _hits(fault, location)
             for fault in self._outages
         )
 
@@ -260,6 +263,9 @@ class _Judge:
         """Whether a requirement needs a request that the fault hits."""
         image, path = self._admission.image, fault.path
         if path.part in {None, "token"} or image is None:
+            return True
+        # Exception: with several logins, the requests for a repository wait for one search for a login that works.
+        if self._admission.login and fault.how == "hang" and path.part in {"tag", "manifest"}:
             return True
         if path.part == "tag":
             return self._admission.name == "tag"

@@ -198,3 +198,11 @@ def test_a_second_attempt_joins_the_slow_lookup_that_has_seen_a_new_signature() 
     )
 
     assert (report.verdict, report.stale) == (Verdict.ALLOW, False)
+
+
+def test_the_pieces_of_a_partly_failed_lookup_bridge_an_outage_until_they_are_seen_removed() -> None:
+    signature = Piece("app", place="fallback")
+    steps = (Apply(Policy("corp")), Push(signature), Fail(503, Path("referrers")), Ask())
+
+    assert answer(*steps, Fail(503), Ask()).verdict is Verdict.ALLOW
+    assert answer(*steps, Delete(signature), Ask(), Fail(503), Ask()).verdict is Verdict.DENY

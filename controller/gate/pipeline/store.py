@@ -30,11 +30,13 @@ class Remembered(Struct, gc=False):
     Attributes:
         answer: The latest settled answer.
         older_entries: The answers for the entries that the first round has left unread, by `UnreadEntry.id`.
+        partial: The latest lookup since `answer` that has failed, but has fetched pieces. They count as earlier evidence.
         failed_readings: The listings of a later lookup that failed. A `Listing` lasts only while something refers to it.
     """
 
     answer: Answer | None = None
     older_entries: Mapping[str, Answer] | None = None
+    partial: Answer | None = None
     failed_readings: tuple[Reading, ...] = ()
 
 
@@ -125,9 +127,12 @@ class EvidenceStore:
                 known = {reading.name: reading for reading in (*remembered.failed_readings, *answer.readings)}
                 remembered.failed_readings = answer.readings if location.holds_documents else tuple(known.values())
                 if any(gap.reason.code is Code.UNAUTHORIZED for gap in answer.evidence.gaps):
-                    remembered.answer = remembered.older_entries = None
+                    remembered.answer = remembered.partial = remembered.older_entries = None
+                elif answer.evidence.pieces:
+                    shortened = answer.evidence.without_long_payloads(self._settings.payload_kept_bytes)
+                    remembered.partial = replace(answer, evidence=shortened)
             elif self._is_newer(answer, remembered.answer):
-                remembered.answer, remembered.failed_readings = answer, ()
+                remembered.answer, remembered.partial, remembered.failed_readings = answer, None, ()
                 if older := remembered.older_entries:
                     unread = [entry.id for gap in answer.evidence.gaps for entry in gap.unread]
                     remembered.older_entries = {entry_id: older[entry_id] for entry_id in unread if entry_id in older}
@@ -184,7 +189,7 @@ def _weight(sources: Iterable[Remembered]) -> int:
     total = 0
     for remembered in sources:
         readings = remembered.failed_readings
-        if answer := remembered.answer:
+        for answer in filter(None, (remembered.answer, remembered.partial)):
             evidence = answer.evidence
             readings += answer.readings
             for piece in evidence.pieces:

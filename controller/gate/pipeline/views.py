@@ -295,10 +295,10 @@ class View:
     def _earlier_answers(self, location: Location) -> list[Answer]:
         """Return the answers in memory and in the operator's Secrets that are at most `cache.maxStale` old."""
         known = self._known
-        answers = []
-        answer = known.remembered[location].answer
-        if answer and answer.is_younger_than(known.settings.cache.max_stale, known.now):
-            answers.append(answer)
+        remembered, max_stale = known.remembered[location], known.settings.cache.max_stale
+        answers = [
+            each for each in (remembered.answer, remembered.partial) if each and each.is_younger_than(max_stale, known.now)
+        ]
         stored_need = EvidenceNeed(location, stored=True)
         if known.has_secrets and self._has(stored_need, known.answers):
             stored = known.answers[stored_need]
