@@ -118,7 +118,9 @@ async def test_a_signature_in_an_incomplete_answer_counts(fleet: Fleet, *, is_si
 @pytest.mark.parametrize("failing", [Kind.REFERRERS, Kind.BLOB])
 async def test_a_failing_statement_in_an_incomplete_answer_counts(fleet: Fleet, failing: Kind) -> None:
     image = fleet.signed()
-    both = snapshot(REVIEW_POLICY, policy("trial", authorities=[authority("next", signing_key("other"))], mode="Audit"))
+    # This policy fails, so the replica asks the registry for the attestations that another replica has shared.
+    trial = {**REVIEW_POLICY["spec"], "authorities": [authority("release", signing_key("other"))], "mode": "Audit"}
+    both = snapshot(REVIEW_POLICY, policy("trial", **trial))
     fleet.review(image, good=True)
     assert await fleet.replica().admits(image.pinned, both)
     fleet.review(image, good=False)
