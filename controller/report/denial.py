@@ -43,7 +43,7 @@ _POINTER_LENGTH: Final = 80
 _NAME_LENGTH: Final = 63
 _PLACE_LENGTH: Final = 130
 _ISSUER: Final = re.compile(r"(?<=\(issuer )[^,()]+(?=[,)])")  # finds URL in the signer "SUBJECT (issuer URL)"
-_EXCEPTION_HINT: Final = ". The platform team can grant an exception"
+_EXCEPTION_HINT: Final = "; the platform team can grant an exception"
 _NEEDS_MANIFEST: Final = ". A policy reads the object: for the same result, give the command -f FILE instead of the image"
 
 

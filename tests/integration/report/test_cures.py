@@ -122,7 +122,7 @@ async def test_one_signed_platform_is_not_enough(scenario: Scenario) -> None:
     assert "--recursive" in ran.document["images"][0]["next"]
     scenario.require(attestation=attestations.APPROVED)
     scenario.attest(attestations.REVIEW, {"approved": True})
-    assert f"--predicate FILE {second.pinned}. " in (await scenario.ask()).text
+    assert f"--predicate FILE {second.pinned};" in (await scenario.ask()).text
 
 
 @pytest.mark.parametrize(

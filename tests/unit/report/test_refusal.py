@@ -39,7 +39,7 @@ def test_a_refusal_names_image_field_policy_expected_found_and_next_step() -> No
         "policy corp, signed: expected a signature by release (key SHA256:ab12cd34ef56…); "
         "found 1, by key SHA256:9c41aa00bb11…. "
         "Next: sign this digest with a key the policy trusts: cosign sign --key KEY IMAGE; "
-        "or, if this signer is correct, add its key to the policy. The platform team can grant an exception; "
+        "or, if this signer is correct, add its key to the policy; the platform team can grant an exception; "
         "details: sigward explain registry.example.com/shop/web:1.4"
     )
 

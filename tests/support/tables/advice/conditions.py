@@ -79,7 +79,7 @@ def _build_with_age_limit(scenario: Scenario, created: float) -> None:
     scenario.image = scenario.images.image("shop/web", "1", created=format_time(created))
 
 
-@TABLE.row(Code.WRONG_CONFIG, "again with a creation time that the rule requires. The platform team")
+@TABLE.row(Code.WRONG_CONFIG, "again with a creation time that the rule requires; the platform team")
 def old_image(scenario: Scenario) -> Iterator[None]:
     _build_with_age_limit(scenario, scenario.now - 11 * DAY)
     yield
