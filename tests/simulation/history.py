@@ -11,6 +11,8 @@ REFUSAL_TTL: Final = 15.0
 MAX_STALE: Final = 600.0
 LOOKUP_TIMEOUT: Final = 20.0
 """The settings of the same names, in seconds. They are shorter than the defaults, so that fewer probes run in an outage."""
+READ_TIMEOUT: Final = 10.0
+"""The default of `limits.readTimeout`."""
 REQUEST_TIME: Final = 9.5
 """The API server's default timeout, less `limits.deadlineMargin`."""
 

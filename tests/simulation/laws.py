@@ -25,6 +25,7 @@ from tests.simulation.history import (
     EVIDENCE_TTL,
     LOOKUP_TIMEOUT,
     MAX_STALE,
+    READ_TIMEOUT,
     REFUSAL_TTL,
     REQUEST_TIME,
     TAG_TTL,
@@ -216,16 +217,37 @@ class _Judge:
     def _has_seen(self, served: Served) -> bool:
         """Whether the process had an answer before the request, or has asked for it on behalf of this request."""
         admission = self._admission
+        if served.process != admission.process:
+            return False
+        # Exception: the fallback tag is read only after the referrers API has answered or has had an outage.
+        if faults := self._faults_of_the_api_beside(served):
+            if 401 in faults:
+                return False
+            if faults & _SLOW:
+                return served.delivered + READ_TIMEOUT < admission.started
         # The tag is replaced by `/mutate`, which may end before `/validate` receives a late answer.
         ended = min(admission.ended, admission.started + REQUEST_TIME) if served.location == THE_TAG else admission.ended
         is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < ended
-        return served.process == admission.process and (served.delivered < admission.started or is_for_this_request)
+        return served.delivered < admission.started or is_for_this_request
+
+    def _faults_of_the_api_beside(self, served: Served) -> set[str | int]:
+        """How the referrers API has failed at the time when the fallback tag was served."""
+        if served.location.part != "fallback":
+            return set()
+        of_api = Path("referrers", served.location.subject, served.location.repository)
+        beside = (sent for sent in self._trace.requests if abs(sent.at - served.read) < READ_TIMEOUT)
+        return {
+            sent.fault.how for sent in beside if sent.fault and sent.process == served.process and of_api.covers(sent.path)
+        }
 
     def _is_out_of_reach(self, location: Location) -> bool:
         """A request may need a token or a manifest before it, and a slow source may leave no time for it."""
+        image, _, document = location.subject.partition("/")
+        # The signatures of a document are found through its manifest, and that through the referrers of the image.
+        before = [Location(part, image, at) for part in ("referrers", "fallback") for at in ("app", "signatures")]
         return any(
             fault.path.part in {"token", "manifest"}
-            or (fault.path.part == "content" and "/" in location.subject)  # a document's manifest names its signatures
+            or (bool(document) and (fault.path.part == "content" or any(_hits(fault, each) for each in before)))
             or fault.how in _SLOW
             or _hits(fault, location)
             for fault in self._outages
@@ -239,12 +261,6 @@ class _Judge:
         if may_be_stale and self._is_out_of_reach(location):  # Exception: earlier answers count in an outage.
             ttl = MAX_STALE
         last_seen = 0.0 if even_if_replaced else max((entry.read for entry in served if self._has_seen(entry)), default=0.0)
-        # Exception: the fallback tag is read only after the referrers API has answered or failed.
-        of_api = replace(location, part="referrers")
-        if location.part == "fallback" and any(
-            fault.how in _SLOW and _hits(fault, of_api) for state in self._states(MAX_STALE) for fault in state.faults
-        ):
-            last_seen = 0.0
         views = self._actual(location)
         for entry in served:
             is_stored = entry.process.startswith("operator")

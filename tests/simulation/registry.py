@@ -11,6 +11,7 @@ from typing import Final
 
 from aiohttp import ClientTimeout
 from msgspec import Struct
+from msgspec.structs import replace
 from multidict import CIMultiDict, CIMultiDictProxy
 from yarl import URL
 
@@ -196,7 +197,7 @@ class Registry:
         yield response
 
     def _answer(self, path: Path, digest: str, login: str) -> tuple[_Response, View | None]:
-        """Return the answer of a healthy host, and the view that it shows. A mirror's 404 shows nothing."""
+        """Return the answer of a healthy host, and the view that it shows. A mirror may lack anything."""
         match path.part:
             case "ping":
                 return _Response(200, b"{}"), None
@@ -224,9 +225,20 @@ class Registry:
         view = self.views.get(Location(path.part, path.subject or "", path.repository), ())
         if is_blind(self._setup, login):
             view = ()
+        is_shown = bool(view) or path.host == "registry" or self._completes_a_listing(path, login)
         if not view and path.part != "referrers":
-            return _found(None), () if path.host == "registry" else None
-        return _found(content.cosign_tag_of(view) if path.part in {".sig", ".att"} else content.listing_of(view)), view
+            return _found(None), view if is_shown else None
+        listing = content.cosign_tag_of(view) if path.part in {".sig", ".att"} else content.listing_of(view)
+        return _found(listing), view if is_shown else None
+
+    def _completes_a_listing(self, path: Path, login: str) -> bool:
+        """Whether the mirror lists referrers in the other of their two places. No further host is asked then."""
+        assert path.repository
+        if path.part not in {"referrers", "fallback"} or is_blind(self._setup, login):
+            return False
+        other: Part = "fallback" if path.part == "referrers" else "referrers"
+        has_failed = any(fault.path.covers(replace(path, part=other)) for fault in self.faults)
+        return not has_failed and bool(self.views.get(Location(other, path.subject or "", path.repository)))
 
     def _content(self, digest: str, repository: Repository | None) -> Content | None:
         if digest in self._blobs:

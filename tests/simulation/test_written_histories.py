@@ -27,8 +27,8 @@ SIGNATURE = Piece("app")
 EXPIRY = Wait(EVIDENCE_TTL + 1)
 
 
-def answer(*steps: Step) -> Report:
-    trace = cluster.run(History(steps))
+def answer(*steps: Step, setup: Setup | None = None) -> Report:
+    trace = cluster.run(History(steps, setup or Setup()))
     assert list(laws.check(trace)) == []
     return trace.admissions[-1].report
 
@@ -206,3 +206,53 @@ def test_the_pieces_of_a_partly_failed_lookup_bridge_an_outage_until_they_are_se
 
     assert answer(*steps, Fail(503), Ask()).verdict is Verdict.ALLOW
     assert answer(*steps, Delete(signature), Ask(), Fail(503), Ask()).verdict is Verdict.DENY
+
+
+def test_a_rate_limit_on_the_fallback_tag_does_not_hide_a_deletion_with_several_logins() -> None:
+    signature = Piece("app", place="referrers")
+    steps = (Apply(Policy("corp")), Push(signature), Ask(), Delete(signature), EXPIRY, Fail(429, Path("fallback")), Ask())
+    report = answer(*steps, setup=Setup("equal"))
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.RATE_LIMITED})
+
+
+def test_the_fallback_tag_counts_as_soon_as_a_hanging_referrers_api_has_timed_out() -> None:
+    signature = Piece("app", place="fallback")
+    start, hang = (Apply(Policy("corp")), Push(signature)), Fail("hang", Path("referrers"))
+
+    assert answer(*start, hang, Ask(), Ask()).verdict is Verdict.ALLOW
+    assert answer(*start, Ask(), Delete(signature), EXPIRY, hang, Ask(), Wait(1), Ask()).verdict is Verdict.DENY
+
+
+def test_an_outage_of_the_referrers_is_bridged_for_a_document_whose_signature_is_out_of_reach() -> None:
+    signature = Piece("app/document")
+    report = answer(
+        Apply(Policy("corp", ("stored-sbom",))),
+        Push(signature),
+        Push(Piece("app", "document", "fallback")),
+        Ask(),
+        Delete(signature),
+        EXPIRY,
+        EXPIRY,
+        Fail(503, Path(subject="app")),
+        Ask(),
+    )
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+def test_an_outage_does_not_bring_back_what_a_mirror_has_stopped_listing() -> None:
+    approval = Piece("app", "approval", "fallback")
+    report = answer(
+        Apply(Policy("corp", ("approval",))),
+        Push(approval),
+        Push(Piece("app", place="referrers")),
+        Ask(),
+        Delete(approval),
+        EXPIRY,
+        Fail(503, Path(host="registry")),
+        Ask(),
+        setup=Setup(mirror="everything"),
+    )
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})

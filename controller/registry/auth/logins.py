@@ -190,8 +190,9 @@ class _Attempt(Struct, Generic[T]):
         # another way, such as by a timeout or a rate limit, might have seen content.
         if self.empty_answers and all(error.reason.code is Code.UNAUTHORIZED for error in self.failures.values()):
             return self.empty_answers[0]
-        for error in self.failures.values():
-            if isinstance(error, PartialListing) and error.listed:  # this login works, and its referrers may be enough
+        # The partial listing of a login that works may be enough, and even an empty one shows what was removed (law 2).
+        for login, error in self.failures.items():
+            if isinstance(error, PartialListing) and (error.listed or self.accepted_logins.is_accepted(self.access, login)):
                 raise error
         raise self._most_helpful_error()
 
