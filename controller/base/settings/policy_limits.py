@@ -53,6 +53,7 @@ class PolicyLimits(SettingsPart):
         ),
     )
     trust_roots: int = Field(default=100, description="TrustRoots in the cluster. Further ones are invalid.")
+    advisory_feeds: int = Field(default=8, description="AdvisoryFeeds in the cluster. Further ones are invalid.")
     exceptions: int = Field(default=256, description="TrustExceptions in the cluster. Further ones have no effect.")
     exception_lifetime: Seconds = Field(
         default=168 * 3600.0,

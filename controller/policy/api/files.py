@@ -33,10 +33,11 @@ else:
 POLICY_KINDS: Final = ("ClusterTrustPolicy", "TrustPolicy")
 TRUST_ROOT: Final = "TrustRoot"
 TRUST_EXCEPTION: Final = "TrustException"
+ADVISORY_FEED: Final = "AdvisoryFeed"
 SECRET: Final = "Secret"  # noqa: S105 - a kind
 CONFIG_MAP: Final = "ConfigMap"
 _CORE_KINDS: Final = ("Namespace", SECRET, CONFIG_MAP)
-_SIGWARD_KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION)
+_SIGWARD_KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION, ADVISORY_FEED)
 _NAMESPACED_KINDS: Final = ("TrustPolicy", SECRET, CONFIG_MAP)
 SUFFIXES: Final = (".yaml", ".yml", ".json")
 KUSTOMIZATION_FILES: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -47,7 +48,7 @@ _LIST_KINDS: Final = ("List", *_ITEM_KIND_BY_LIST_KIND)
 
 @dataclass(frozen=True)
 class Document:
-    """An object before validation: a policy, TrustRoot, TrustException, Namespace, Secret or ConfigMap.
+    """An object before validation: a policy, TrustRoot, TrustException, AdvisoryFeed, Namespace, Secret or ConfigMap.
 
     Only its kind and the existence of its name are checked. `origin` is its file and line (`policies/corp.yaml:12`), and
     empty for an object of the cluster.

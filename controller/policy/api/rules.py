@@ -57,7 +57,7 @@ def check(resource: TrustPolicyResource) -> list[Problem]:
         *_check_missing_requirements(spec),
     ]
     for index, authority in enumerate(spec.authorities):
-        problems += _check_authority(authority, index)
+        problems += check_authority(authority, f"spec.authorities[{index}]")
     for index, requirement in enumerate(spec.require or ()):
         problems += _check_requirement(spec, requirement, index)
     problems += _check_references(resource)
@@ -150,9 +150,9 @@ def _check_missing_requirements(spec: Spec) -> Iterator[Problem]:
         yield Problem("spec.authorities", "is missing", expected="at least one authority, `require` or `revoked`")
 
 
-def _check_authority(authority: Authority, index: int) -> Iterator[Problem]:
-    field = f"spec.authorities[{index}]"
-    yield from one_of(authority, field, AUTHORITY_KINDS)
+def check_authority(authority: Authority, field: str, kinds: Sequence[str] = AUTHORITY_KINDS) -> Iterator[Problem]:
+    """Check an authority, which must be of one of these `kinds`."""
+    yield from one_of(authority, field, kinds)
     for number, key in enumerate(authority.keys or ()):
         path = f"{field}.keys[{number}]"
         yield from one_of(key, path, (*_PEM_SOURCES, "kms"))
@@ -286,19 +286,24 @@ def _check_signature(spec: Spec, rule: Signature, field: str) -> Iterator[Proble
 
 def _check_references(resource: TrustPolicyResource) -> Iterator[Problem]:
     """Check references to Secrets and ConfigMaps: a TrustPolicy reads only its own namespace (CVE-2026-22039)."""
+    if resource.kind == "ClusterTrustPolicy":
+        yield from check_cluster_references(resource.spec)
+        return
     for ref, field in _walk_models(resource.spec, "spec"):
-        if not isinstance(ref, DataRef):
-            continue
-        if resource.kind == "ClusterTrustPolicy":
-            if ref.namespace is None:
-                yield Problem(f"{field}.namespace", "is missing", expected="the namespace of the object")
-        elif ref.namespace not in {None, resource.metadata.namespace}:
+        if isinstance(ref, DataRef) and ref.namespace not in {None, resource.metadata.namespace}:
             yield Problem(
                 f"{field}.namespace",
                 "a TrustPolicy can only refer to objects in its own namespace",
                 expected=resource.metadata.namespace or "",
                 found=ref.namespace or "",
             )
+
+
+def check_cluster_references(spec: BaseModel) -> Iterator[Problem]:
+    """Check that the references of a cluster-scoped resource name the namespaces of their objects."""
+    for ref, field in _walk_models(spec, "spec"):
+        if isinstance(ref, DataRef) and ref.namespace is None:
+            yield Problem(f"{field}.namespace", "is missing", expected="the namespace of the object")
 
 
 def _check_known_signers(spec: Spec) -> Iterator[Problem]:

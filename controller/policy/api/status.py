@@ -6,7 +6,7 @@ from typing import Annotated, Final
 from pydantic import Field, StringConstraints
 
 from controller.policy.api.base import Part
-from controller.policy.api.field_types import Name, Time
+from controller.policy.api.field_types import DigestText, Name, Time
 
 READY: Final = "Ready"
 """Type of the condition: the object is valid and in use."""
@@ -120,4 +120,19 @@ class ExceptionStatus(Status):
     images: Annotated[int, Field(ge=0, le=_MAX_INT32)] | None = Field(
         default=None,
         description="Number of running images that are admitted because of the exception, in the last re-verification.",
+    )
+
+
+class FeedStatus(Status):
+    """The status of a feed."""
+
+    source: Annotated[str, StringConstraints(max_length=64)] | None = Field(
+        default=None, description="Hash of the `image` and `authority` to which `builtAt`, `digest` and `entries` belong."
+    )
+    built_at: Time | None = Field(
+        default=None, description="Build time of the newest verified feed. A replica accepts no feed that was built earlier."
+    )
+    digest: DigestText | None = Field(default=None, description="Digest of this feed in the registry.")
+    entries: Annotated[int, Field(ge=0, le=_MAX_INT32)] | None = Field(
+        default=None, description="Number of entries in this feed."
     )

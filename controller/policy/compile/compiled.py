@@ -28,6 +28,7 @@ from controller.policy.api.files import Document
 from controller.policy.api.selectors import Selector
 from controller.policy.api.trust_root import Tuf
 from controller.policy.cel import CompiledExpression
+from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.effect import CEILING, Effect
 from controller.policy.compile.references import ObjectRef
 from controller.policy.compile.requirements import (
@@ -272,6 +273,12 @@ class CompiledPolicy(Struct, frozen=True, dict=True):  # `dict` makes room for t
         return tuple(authority.verifier for authority in authorities)
 
     @cached_property
+    def feeds(self) -> tuple[CompiledFeed, ...]:
+        """The feeds that the requirements name."""
+        rules = [requirement.rule for requirement in self.requirements]
+        return tuple(feed for rule in rules if isinstance(rule, CompiledAttestation) for feed in rule.feeds)
+
+    @cached_property
     def evidence_kinds(self) -> frozenset[EvidenceKind]:
         """The kinds of evidence that the requirements can use. Nothing else is fetched for this policy."""
         return frozenset(kind for requirement in self.requirements for kind in kinds_of(requirement.rule, self.authorities))
@@ -393,8 +400,10 @@ class Snapshot(Struct, frozen=True):
         invalid_exceptions: Names of invalid TrustExceptions, with the reason.
         tuf_repositories: The TUF repositories of TrustRoots to which policies refer.
         match_condition_counts: Number of policies with match conditions by namespace; "" for ClusterTrustPolicies.
-        kms_keys: The keys that ClusterTrustPolicies name in key management services.
+        kms_keys: The keys that ClusterTrustPolicies and feeds name in key management services.
         policy_documents: The raw documents of the policies.
+        feeds: All AdvisoryFeeds by name, including invalid feeds.
+        feed_signers: For every valid feed, the policy that its file must pass.
     """
 
     number: int
@@ -408,14 +417,21 @@ class Snapshot(Struct, frozen=True):
     match_condition_counts: Mapping[str, int] = field(default_factory=dict)
     kms_keys: frozenset[KmsKeyName] = frozenset()
     policy_documents: tuple[Document, ...] = ()
+    feeds: Mapping[str, CompiledFeed] = field(default_factory=dict)
+    feed_signers: Mapping[str, CompiledPolicy] = field(default_factory=dict)
+
+    @property
+    def named_feeds(self) -> frozenset[str]:
+        """The names of the feeds that policies name. They need not exist."""
+        return frozenset(feed.name for policy in self.policies for feed in policy.feeds)
 
     @property
     def named_registries(self) -> frozenset[str]:
-        """Registries that a ClusterTrustPolicy names without a wildcard.
+        """Registries that a ClusterTrustPolicy or an AdvisoryFeed names without a wildcard.
 
         Sigward connects to private IP addresses only for hosts that an administrator has named, such as these registries.
         """
-        cluster_policies = [policy for policy in self.policies if policy.is_cluster]
+        cluster_policies = [policy for policy in (*self.policies, *self.feed_signers.values()) if policy.is_cluster]
         hosts = {pattern.text.partition("/")[0] for policy in cluster_policies for pattern in policy.scope.images or ()}
         hosts |= {repository.registry for policy in cluster_policies for repository in policy.repositories}
         return frozenset(host for host in hosts if "*" not in host)

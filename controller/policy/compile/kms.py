@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from controller.base.errors import Invalid
 from controller.base.model.kms import KmsAnswer, KmsKeyName
-from controller.policy.api.files import Document
+from controller.policy.api.files import ADVISORY_FEED, Document
 
 KMS_KEY: Final = "KmsKey"
 """The `kind` of a document with the answer of a KMS. It exists only in memory, and is not a Kubernetes resource."""
@@ -25,20 +25,26 @@ class _Fetched(Struct, frozen=True):
 
 
 def kms_key_names(documents: Iterable[Document]) -> frozenset[KmsKeyName]:
-    """Return the valid names of KMS keys in ClusterTrustPolicies.
+    """Return the valid names of KMS keys in ClusterTrustPolicies and AdvisoryFeeds.
 
     TrustPolicies are skipped: keys are fetched with Sigward's own cloud identity, which a tenant must not be able to use.
     """
     names: set[KmsKeyName] = set()
     for document in documents:
-        if document.kind != "ClusterTrustPolicy":
-            continue
-        for authority in _mappings_in_list(document.value.get("spec"), "authorities"):
+        for authority in _cluster_authorities(document):
             for key in _mappings_in_list(authority, "keys"):
                 if isinstance(key.get("kms"), str):
                     with suppress(Invalid):  # the compilation reports it
                         names.add(KmsKeyName.parse(key["kms"]))
     return frozenset(names)
+
+
+def _cluster_authorities(document: Document) -> Iterator[Any]:
+    spec = document.value.get("spec")
+    if document.kind == "ClusterTrustPolicy":
+        yield from _mappings_in_list(spec, "authorities")
+    elif document.kind == ADVISORY_FEED and isinstance(spec, Mapping):
+        yield spec.get("authority")
 
 
 def _mappings_in_list(parent: Any, name: str) -> Iterator[Mapping[str, Any]]:

@@ -216,15 +216,20 @@ def _compile_authorities(authorities: Sequence[Authority], context: AuthorityCon
     """Compile the authorities. An invalid authority is left out, and adds a problem to `context.problems`."""
     compiled_authorities: list[CompiledAuthority] = []
     for index, authority in enumerate(authorities):
-        compiled = _compile_authority(authority, f"spec.authorities[{index}]", context)
+        compiled = compile_authority(authority, f"spec.authorities[{index}]", context)
         if compiled is not None:
-            trust_root = authority.keyless.trust_root if authority.keyless else authority.trust_root
-            compiled_authorities.append(replace(compiled, trust_root=trust_root or ""))
+            compiled_authorities.append(compiled)
     return tuple(compiled_authorities)
 
 
-def _compile_authority(authority: Authority, field: str, context: AuthorityContext) -> CompiledAuthority | None:
-    """Compile an authority by its kind. Return None if it is invalid; `context.problems` then has the reason."""
+def compile_authority(authority: Authority, field: str, context: AuthorityContext) -> CompiledAuthority | None:
+    """Compile an authority. Return None if it is invalid; `context.problems` then has the reason."""
+    compiled = _compile_by_kind(authority, field, context)
+    trust_root = authority.keyless.trust_root if authority.keyless else authority.trust_root
+    return compiled and replace(compiled, trust_root=trust_root or "")
+
+
+def _compile_by_kind(authority: Authority, field: str, context: AuthorityContext) -> CompiledAuthority | None:
     if authority.keyless:
         return keyless.compile_keyless(authority, authority.keyless, f"{field}.keyless", context)
     # For the other kinds, a trusted root is optional. It supplies transparency logs and timestamp authorities.

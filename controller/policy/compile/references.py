@@ -26,7 +26,7 @@ from controller.base.settings import Limits
 from controller.base.settings.policy_limits import STORE_BYTES
 from controller.base.structs import replace
 from controller.policy.api.authorities import DataRef
-from controller.policy.api.files import CONFIG_MAP, POLICY_KINDS, SECRET, TRUST_ROOT, Document
+from controller.policy.api.files import ADVISORY_FEED, CONFIG_MAP, POLICY_KINDS, SECRET, TRUST_ROOT, Document
 from controller.policy.compile.kms import kms_answers
 from controller.policy.compile.policy_size import is_oversized_trust_policy
 
@@ -78,7 +78,7 @@ def find_references(documents: Iterable[Document], limits: Limits, cache: Refere
     is too long to be compiled, its references do not count.
 
     Args:
-        documents: Policies and TrustRoots. All further documents are ignored.
+        documents: Policies, TrustRoots and AdvisoryFeeds. All further documents are ignored.
         limits: The limits above.
         cache: References from the last call, so that only changed documents are searched. It is updated.
     """
@@ -87,7 +87,7 @@ def find_references(documents: Iterable[Document], limits: Limits, cache: Refere
     cluster_references: dict[ObjectRef, dict[str, int]] = {}
     references_by_namespace: dict[str, dict[ObjectRef, dict[str, int]]] = {}
     for document in sorted(documents, key=lambda item: (item.kind, item.namespace, item.name)):
-        if document.kind not in (*POLICY_KINDS, TRUST_ROOT):
+        if document.kind not in (*POLICY_KINDS, TRUST_ROOT, ADVISORY_FEED):
             continue
         cache_key = (document.kind, document.namespace, document.content_hash_and_length)
         references = old_cache[cache_key] if cache_key in old_cache else references_of(document, limits)
@@ -236,9 +236,15 @@ class TextInput(Struct, frozen=True):
     policy_namespace: str
 
 
+class FeedInput(Struct, frozen=True):
+    """An AdvisoryFeed that a policy names."""
+
+    name: str
+
+
 TrustedRootName = str
 
-ExternalInput = TextInput | KmsKeyName | TrustedRootName
+ExternalInput = TextInput | FeedInput | KmsKeyName | TrustedRootName
 """A value outside a policy that its compilation reads."""
 
 InputVersion = Hashable

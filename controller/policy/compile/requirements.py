@@ -21,6 +21,7 @@ from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.structs import replace
 from controller.policy.api.field_types import Platforms, Select
+from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.effect import Effect
 from controller.policy.predicates.image_config import ConfigRules
 from controller.policy.predicates.validations import PathHashes, ValidationAuthority
@@ -95,6 +96,7 @@ class CompiledAttestation(Struct, frozen=True):
             decide for which platform of an index the document counts.
         stored_as: The accepted ways to store a document.
         has_content_rules: Whether an SBOM or a scan can show something that the requirement forbids, such as a package.
+        feeds: The feeds by which an SBOM or a scan is judged after its verification.
     """
 
     of: tuple[int, ...]
@@ -104,6 +106,7 @@ class CompiledAttestation(Struct, frozen=True):
     reads_image_digests: bool = False
     stored_as: frozenset[StoredAs] = frozenset({StoredAs.ATTESTATION})
     has_content_rules: bool = False
+    feeds: tuple[CompiledFeed, ...] = ()
 
     @property
     def may_outvote(self) -> bool:

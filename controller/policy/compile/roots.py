@@ -28,7 +28,8 @@ from controller.policy.api import authorities, trust_root
 from controller.policy.api.files import CONFIG_MAP, TRUST_ROOT, Document
 from controller.policy.api.trust_root import TrustRootResource, Tuf
 from controller.policy.compile.cache import Compilation, CompilationCache
-from controller.policy.compile.references import ExternalInput, InputVersion, ReferencedObjects, TrustedRootName
+from controller.policy.compile.compiled_feed import CompiledFeed
+from controller.policy.compile.references import ExternalInput, FeedInput, InputVersion, ReferencedObjects, TrustedRootName
 from controller.verify import roots as trusted_roots
 from controller.verify.roots import BUILT_IN, TrustedRoot
 
@@ -54,6 +55,7 @@ class Roots:
     Attributes:
         data: Looks up the Secrets and ConfigMaps. It also records all inputs of the policy being compiled, for the cache.
         tuf_repositories: The TUF repositories of the TrustRoots to which policies refer.
+        feeds: The AdvisoryFeeds that policies may name. They are set later, because their authorities need the roots.
     """
 
     __slots__ = (
@@ -62,6 +64,7 @@ class Roots:
         "_read_tuf_root",
         "_trust_roots",
         "data",
+        "feeds",
         "tuf_repositories",
     )
 
@@ -75,6 +78,7 @@ class Roots:
     ) -> None:
         self.data = data or ReferencedObjects()
         self.tuf_repositories: dict[str, Tuf] = {}
+        self.feeds: Mapping[str, CompiledFeed] = {}
         self._trust_roots = MappingProxyType(dict(trust_roots))
         self._read_built_in_root = read_built_in_root or (lambda name: _parse_shipped_root(name, limits))
         self._read_tuf_root = read_tuf_root or _not_fetched_reason
@@ -127,10 +131,18 @@ class Roots:
         self.data.record_input(name, _version_of(root))
         return root
 
+    def find_feed(self, name: str) -> CompiledFeed:
+        """Return the feed with this name, which is invalid if it does not exist. Record the read, as `find` does."""
+        feed = self.feeds.get(name) or CompiledFeed(name, invalid_reason=Reason(Code.NOT_FOUND, "it does not exist"))
+        self.data.record_input(FeedInput(name), feed.version)
+        return feed
+
     def read_version(self, source: ExternalInput) -> InputVersion:
         """Return the present version of an input. The cache compares it with the version that a cached policy used."""
         if isinstance(source, TrustedRootName):
             return _version_of(self.find(source))
+        if isinstance(source, FeedInput):
+            return self.find_feed(source.name).version
         return self.data.read_version(source)
 
     def _look_up(self, name: str) -> TrustedRoot | Reason:

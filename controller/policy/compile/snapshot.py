@@ -20,6 +20,7 @@ from controller.policy.api.files import CONFIG_MAP, POLICY_KINDS, SECRET, TRUST_
 from controller.policy.compile.cache import Compilation, CompilationCache
 from controller.policy.compile.compiled import CompiledPolicy, Namespace, NamespaceUsage, PolicyId, Scope, Snapshot
 from controller.policy.compile.exceptions import compile_exceptions
+from controller.policy.compile.feeds import FEED_FILE, compile_feeds
 from controller.policy.compile.invalid_policy import refusing_policy
 from controller.policy.compile.kms import KMS_KEY, kms_key_names
 from controller.policy.compile.policy import compile_or_refuse, measure_usage, policy_id
@@ -38,7 +39,7 @@ def compile_policies(
     read_tuf_root: ReadTufRoot | None = None,
     cache: CompilationCache | None = None,
 ) -> Snapshot:
-    """Compile all policies, TrustRoots and TrustExceptions, and keep the labels of Namespaces.
+    """Compile all policies, TrustRoots, TrustExceptions and AdvisoryFeeds, and keep the labels of Namespaces.
 
     A policy that cannot be compiled never admits an image unchecked. An invalid policy refuses the images that it matches.
     The policies above the limit on their number become a single policy that refuses every image of the namespace or cluster.
@@ -57,6 +58,7 @@ def compile_policies(
     cluster_policies = [document for document in sorted_documents if document.kind == "ClusterTrustPolicy"]
     compilation = (cache or CompilationCache()).start()
     roots = Roots.read(sorted_documents, limits, read_built_in_root, read_tuf_root, compilation)
+    roots.feeds, feed_signers = compile_feeds(sorted_documents, limits, roots, compilation)
     compiler = _Compiler(roots, limits, compilation)
     policies = compiler.compile_namespace(_CLUSTER_SCOPE, cluster_policies, max_policies=limits.policies)
     policies += compiler.compile_trust_policies(document for document in sorted_documents if document.kind == "TrustPolicy")
@@ -77,11 +79,13 @@ def compile_policies(
         exceptions=exceptions,
         invalid_exceptions=invalid_exceptions,
         tuf_repositories=MappingProxyType(roots.tuf_repositories),
-        kms_keys=kms_key_names(cluster_policies),
+        kms_keys=kms_key_names(sorted_documents),
         match_condition_counts=MappingProxyType(
             Counter(policy.scope.namespace for policy in policies if policy.scope.conditions)
         ),
         policy_documents=tuple(document for document in sorted_documents if document.kind in POLICY_KINDS),
+        feeds=MappingProxyType(roots.feeds),
+        feed_signers=MappingProxyType(feed_signers),
     )
 
 
@@ -202,8 +206,11 @@ def usage_problem(namespace: str, total_usage: NamespaceUsage, limits: Limits) -
 def _compute_fingerprint(documents: Sequence[Document], roots: Roots) -> str:
     """Hash the documents and the trusted roots. Call this after the compilation, which records the inputs that it uses."""
     # Of Secrets, ConfigMaps and KMS keys, only the texts that were read are part of the fingerprint.
-    parts = [_hash_document(document) for document in documents if document.kind not in {SECRET, CONFIG_MAP, KMS_KEY}]
+    parts = [
+        _hash_document(document) for document in documents if document.kind not in {SECRET, CONFIG_MAP, KMS_KEY, FEED_FILE}
+    ]
     parts += roots.data.used_hashes
+    parts += [f"feed {feed.name} {feed.loaded.digest}" for feed in roots.feeds.values() if feed.loaded]
     # Built-in roots and roots from TUF repositories can change while all documents stay the same.
     for name, root in roots.used_changeable_roots.items():
         version = root.fingerprint if isinstance(root, TrustedRoot) else "cannot be used"

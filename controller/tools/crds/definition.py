@@ -8,10 +8,11 @@ from msgspec import Struct
 from pydantic import BaseModel
 
 from controller.policy.api.exception import TrustExceptionSpec
+from controller.policy.api.feed import AdvisoryFeedSpec
 from controller.policy.api.field_types import GROUP, VERSION
-from controller.policy.api.files import TRUST_EXCEPTION, TRUST_ROOT
+from controller.policy.api.files import ADVISORY_FEED, TRUST_EXCEPTION, TRUST_ROOT
 from controller.policy.api.resources import Spec
-from controller.policy.api.status import READY, WARNING, ExceptionStatus, PolicyStatus, Status
+from controller.policy.api.status import READY, WARNING, ExceptionStatus, FeedStatus, PolicyStatus, Status
 from controller.policy.api.trust_root import TrustRootSpec
 from controller.tools.crds.structural import structural
 from controller.tools.crds.validations import ValidationRule
@@ -150,6 +151,8 @@ _WARNING: Final = PrinterColumn(
 )
 _EXPIRES: Final = PrinterColumn("Expires", "string", ".spec.expiresAt", "Time at which the exception ends.")
 _OWNER: Final = PrinterColumn("Owner", "string", ".spec.owner", "Person or team that is responsible for the exception.")
+_BUILT: Final = PrinterColumn("Built", "date", ".status.builtAt", "Age of the feed in use, from its build time.")
+_ENTRIES: Final = PrinterColumn("Entries", "integer", ".status.entries", "Number of entries in the feed in use.")
 _AGE: Final = PrinterColumn("Age", "date", ".metadata.creationTimestamp", "Time since the creation.")
 
 DEFINITIONS: Final = (
@@ -195,6 +198,16 @@ DEFINITIONS: Final = (
         spec=TrustExceptionSpec,
         status=ExceptionStatus,
         columns=(_EXPIRES, _OWNER, _READY, _WARNING, _AGE),
+    ),
+    Definition(
+        kind=ADVISORY_FEED,
+        plural="advisoryfeeds",
+        short_name="af",
+        is_cluster_scoped=True,
+        description="A signed feed of malicious packages and exploited vulnerabilities. Policies refer to it by its name.",
+        spec=AdvisoryFeedSpec,
+        status=FeedStatus,
+        columns=(_READY, _BUILT, _ENTRIES, _AGE),
     ),
 )
 """The resources for policies. `history.py` and `signing.py` define the remaining resources."""

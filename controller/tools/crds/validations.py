@@ -13,6 +13,7 @@ from typing import Final
 from msgspec import Struct
 from pydantic import BaseModel
 
+from controller.policy.api import feed
 from controller.policy.api.authorities import (
     X509,
     Authority,
@@ -25,6 +26,7 @@ from controller.policy.api.authorities import (
     ValuePattern,
 )
 from controller.policy.api.exception import ExceptionMatch, TrustExceptionSpec
+from controller.policy.api.feed import FeedAuthority
 from controller.policy.api.requirements import Requirement, Signature
 from controller.policy.api.resources import LabelExpression, Match, Spec
 from controller.policy.api.rules import ATTESTATION_KINDS, AUTHORITY_KINDS, REQUIREMENT_KINDS
@@ -172,37 +174,42 @@ _SPEC_RULES: Final = (
         field=".require",
     ),
 )
+_ROOT_ONLY_FOR_KEYS_AND_X509: Final = ValidationRule(
+    "!has(self.trustRoot) || has(self.keys) || has(self.x509)",
+    "exists only for keys and x509; keyless has its own trustRoot",
+    field=".trustRoot",
+    reason=_FORBIDDEN,
+)
+_LOG_AND_KEY_RULES: Final = (
+    ValidationRule(
+        "!has(self.transparencyLog) || self.transparencyLog != 'Required' || has(self.trustRoot) || "
+        "!(has(self.keys) || has(self.x509))",
+        "can never be met without trustRoot, the trusted root of the log",
+        field=".transparencyLog",
+    ),
+    ValidationRule(
+        "!has(self.keys) || self.keys.all(key, !has(key.name) || "
+        "self.keys.exists_one(other, has(other.name) && other.name == key.name))",
+        "the names of keys must be unique",
+        field=".keys",
+        reason=_DUPLICATE,
+    ),
+)
 
 _RULES_BY_MODEL: Final[Mapping[type[BaseModel], Sequence[ValidationRule]]] = {
     Spec: _SPEC_RULES,
     Authority: (
         _one_of(*AUTHORITY_KINDS),
-        ValidationRule(
-            "!has(self.trustRoot) || has(self.keys) || has(self.x509)",
-            "exists only for keys and x509; keyless has its own trustRoot",
-            field=".trustRoot",
-            reason=_FORBIDDEN,
-        ),
+        _ROOT_ONLY_FOR_KEYS_AND_X509,
         ValidationRule(
             "!has(self.transparencyLog) || !has(self.openpgp)",
             "does not exist for openpgp, because no log contains OpenPGP signatures",
             field=".transparencyLog",
             reason=_FORBIDDEN,
         ),
-        ValidationRule(
-            "!has(self.transparencyLog) || self.transparencyLog != 'Required' || has(self.trustRoot) || "
-            "!(has(self.keys) || has(self.x509))",
-            "can never be met without trustRoot, the trusted root of the log",
-            field=".transparencyLog",
-        ),
-        ValidationRule(
-            "!has(self.keys) || self.keys.all(key, !has(key.name) || "
-            "self.keys.exists_one(other, has(other.name) && other.name == key.name))",
-            "the names of keys must be unique",
-            field=".keys",
-            reason=_DUPLICATE,
-        ),
+        *_LOG_AND_KEY_RULES,
     ),
+    FeedAuthority: (_one_of(*feed.AUTHORITY_KINDS), _ROOT_ONLY_FOR_KEYS_AND_X509, *_LOG_AND_KEY_RULES),
     Key: (
         _one_of("pem", "secretKeyRef", "configMapKeyRef", "kms"),
         ValidationRule(

@@ -78,6 +78,7 @@ def test_names_short_names_and_scopes_of_the_resources() -> None:
         "trustpolicies.sigward.dev",
         "trustroots.sigward.dev",
         "trustexceptions.sigward.dev",
+        "advisoryfeeds.sigward.dev",
     ]
     specs = [definition.document()["spec"] for definition in DEFINITIONS]
     assert [(spec["scope"], spec["names"]["shortNames"]) for spec in specs] == [
@@ -85,6 +86,7 @@ def test_names_short_names_and_scopes_of_the_resources() -> None:
         ("Namespaced", ["tp"]),
         ("Cluster", ["tr"]),
         ("Cluster", ["tx"]),
+        ("Cluster", ["af"]),
     ]
     assert all(spec["names"]["categories"] == ["sigward"] for spec in specs)
     assert all("conversion" not in spec for spec in specs)
@@ -269,6 +271,7 @@ def test_written_definitions_pass_the_check(tmp_path: Path, capsys: pytest.Captu
     folder = tmp_path / "charts" / "crds"
     assert main(["crds", "--write", str(folder)]) == 0
     assert sorted(path.name for path in folder.iterdir()) == [
+        "advisoryfeeds.yaml",
         "clustertrustpolicies.yaml",
         "signerhistories.yaml",
         "trustexceptions.yaml",

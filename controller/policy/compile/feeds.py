@@ -1,0 +1,167 @@
+"""Compiles AdvisoryFeeds, and joins them with the files that were fetched for them.
+
+A compilation does no I/O. Its caller finds the feeds in `Snapshot.feeds`, fetches their files, verifies each signature under
+the policy of `signer_snapshot`, and compiles again with `feed_documents` among the documents.
+"""
+
+import hashlib
+import json
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from msgspec import Struct
+from pydantic import ValidationError
+
+from controller.base.errors import Code, Invalid, Reason
+from controller.base.model.image_pattern import ImagePattern
+from controller.base.model.reference import Reference
+from controller.base.parsing import field_errors
+from controller.base.parsing.field_errors import Problems
+from controller.base.settings import Limits
+from controller.base.structs import replace
+from controller.policy.api import feed
+from controller.policy.api.feed import AUTHORITY_FIELD, AdvisoryFeedResource, AdvisoryFeedSpec
+from controller.policy.api.field_types import Mode, OnUnavailable
+from controller.policy.api.files import ADVISORY_FEED, Document
+from controller.policy.api.resources import Spec
+from controller.policy.compile.cache import Compilation
+from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Scope, Snapshot
+from controller.policy.compile.compiled_feed import CompiledFeed, LoadedFeed
+from controller.policy.compile.context import AuthorityContext
+from controller.policy.compile.policy import compile_authority
+from controller.policy.compile.roots import Roots
+from controller.policy.compile.rules import compile_requirements
+
+FEED_FILE: Final = "FeedFile"
+"""The `kind` of a document with the result of fetching a feed. It exists only in memory."""
+
+
+class _Fetched(Struct, frozen=True):
+    """Wraps the result of fetching a feed. YAML and JSON cannot produce this type, so no resource can pose as a result."""
+
+    answer: LoadedFeed | Reason
+
+
+def feed_documents(answers: Mapping[str, LoadedFeed | Reason]) -> list[Document]:
+    """Return a document for every feed, by its name: with its last good file, or with the reason why it has none."""
+    return [
+        Document({"kind": FEED_FILE, "metadata": {"name": name}, "fetched": _Fetched(answer)})
+        for name, answer in answers.items()
+    ]
+
+
+def compile_feeds(
+    documents: Sequence[Document], limits: Limits, roots: Roots, compilation: Compilation
+) -> tuple[dict[str, CompiledFeed], dict[str, CompiledPolicy]]:
+    """Return all AdvisoryFeeds among `documents` by name, and for each valid one the policy that its file must pass."""
+    answers = _answers(documents)
+    resources = [document for document in documents if document.kind == ADVISORY_FEED]
+    feeds: dict[str, CompiledFeed] = {}
+    signers: dict[str, CompiledPolicy] = {}
+    for document in resources[: limits.advisory_feeds]:
+        key = (ADVISORY_FEED, document.name, document.namespace, document.content_hash_and_length)
+        compile_uncached = partial(_compile_or_explain, document, limits, roots)
+        compiled, signer = compilation.reuse_or_make(key, compile_uncached, roots.data, roots.read_version)
+        feeds[document.name] = _with_answer(compiled, answers.get(document.name))
+        if signer:
+            signers[document.name] = signer
+    for document in resources[limits.advisory_feeds :]:
+        expected = f"at most {limits.advisory_feeds} (limits.advisoryFeeds)"
+        reason = Reason(Code.LIMIT_EXCEEDED, "the cluster has too many AdvisoryFeeds", expected, str(len(resources)))
+        feeds[document.name] = CompiledFeed(document.name, invalid_reason=reason)
+    return feeds, signers
+
+
+def check_feed(document: Document, limits: Limits, roots: Roots | None = None) -> None:
+    """Validate an AdvisoryFeed. A missing trusted root, Secret or ConfigMap is allowed, because it may be created later.
+
+    Raises:
+        Invalid: The message names all invalid fields.
+    """
+    _compile(document, limits, roots or Roots({}, limits))
+
+
+def signer_snapshot(snapshot: Snapshot, name: str) -> Snapshot:
+    """Return a snapshot whose only policy requires the signature of a valid feed's authority. No exception applies to it."""
+    fingerprint = Snapshot.fingerprint_of((name, snapshot.feeds[name].source, snapshot.feeds[name].trust))
+    return Snapshot(snapshot.number, (snapshot.feed_signers[name],), fingerprint, namespaces={})
+
+
+def _answers(documents: Iterable[Document]) -> dict[str, LoadedFeed | Reason]:
+    fetched_by_name = (
+        (document.name, document.value.get("fetched")) for document in documents if document.kind == FEED_FILE
+    )
+    return {name: fetched.answer for name, fetched in fetched_by_name if isinstance(fetched, _Fetched)}
+
+
+def _with_answer(compiled: CompiledFeed, answer: LoadedFeed | Reason | None) -> CompiledFeed:
+    if compiled.invalid_reason or answer is None:
+        return compiled
+    if isinstance(answer, Reason):
+        return replace(compiled, fetch_failure=answer)
+    return replace(compiled, loaded=answer)
+
+
+def _compile_or_explain(document: Document, limits: Limits, roots: Roots) -> tuple[CompiledFeed, CompiledPolicy | None]:
+    try:
+        return _compile(document, limits, roots)
+    except Invalid as error:
+        reason = error.reason
+    except Exception as error:  # noqa: BLE001 - after an internal error, the requirements that name the feed are undecided
+        reason = Reason(Code.INTERNAL, "the feed could not be compiled", found=type(error).__name__)
+    return CompiledFeed(document.name, invalid_reason=reason), None
+
+
+def _compile(document: Document, limits: Limits, roots: Roots) -> tuple[CompiledFeed, CompiledPolicy]:
+    problems = Problems()
+    try:
+        resource = AdvisoryFeedResource.model_validate(document.value)
+    except ValidationError as error:
+        problems.extend(field_errors.problems_of(error, AdvisoryFeedResource))
+        problems.check()
+        raise  # not reached, because a validation error has at least one problem
+    spec = resource.spec
+    problems.extend(feed.check(resource))
+    with problems.at("spec.image"):
+        image = Reference.parse(spec.image)
+    problems.check()
+    signer = _signer_policy(
+        document.name, spec, image, AuthorityContext(Mode.ENFORCE, "", frozenset(), roots, problems, limits)
+    )
+    problems.check()
+    ignored: dict[str, float] = {}
+    for entry in spec.ignore:  # if an identifier is listed twice, the later time applies
+        ignored[entry.id.lower()] = max(entry.until.timestamp(), ignored.get(entry.id.lower(), -math.inf))
+    compiled = CompiledFeed(
+        document.name,
+        image=image,
+        source=_source_of(spec),
+        trust=signer.authorities[0].verifier.fingerprint,
+        max_age=spec.max_age,
+        denies_if_stale=spec.on_stale is OnUnavailable.DENY,
+        ignored=ignored,
+    )
+    return compiled, signer
+
+
+def _signer_policy(name: str, spec: AdvisoryFeedSpec, image: Reference, context: AuthorityContext) -> CompiledPolicy:
+    """Return an enforcing policy for the feed's repository. It is usable only if `context.problems` stays empty."""
+    authority = spec.authority.as_authority()
+    compiled = compile_authority(authority, AUTHORITY_FIELD, context)
+    authorities = (compiled,) if compiled else ()
+    policy_spec = Spec.model_construct(authorities=(authority,))
+    return CompiledPolicy(
+        PolicyId("ClusterTrustPolicy", "", name),
+        Mode.ENFORCE,
+        Scope(images=(ImagePattern(str(image.repository)),)),
+        authorities=authorities,
+        requirements=compile_requirements(policy_spec, authorities, context.problems, context.limits),
+    )
+
+
+def _source_of(spec: AdvisoryFeedSpec) -> str:
+    """Hash `image` and `authority`. The status stores the hash, so defaults are left out: a new field must not change it."""
+    written = spec.model_dump(mode="json", by_alias=True, include={"image", "authority"}, exclude_defaults=True)
+    return hashlib.sha256(json.dumps(written, sort_keys=True).encode()).hexdigest()
