@@ -49,6 +49,11 @@ setuptools `0.0.0`, Yarn `0.0.0-use.local`, semantic-release `0.0.0-development`
 """
 
 
+def is_unknown_version(version: str) -> bool:
+    """Whether a version is empty, or a placeholder of a generator or a build tool."""
+    return _UNKNOWN_VERSION.fullmatch(version.lower()) is not None
+
+
 class DenialMatch(Struct, frozen=True):
     """A package matches an entry of the policy. If the match is not certain, `doubt` says why the package is denied."""
 
@@ -159,7 +164,7 @@ class DeniedPackage(Struct, frozen=True):
         """
         if self.versions.has_all_versions or version == self.versions.text:
             return _CERTAIN_MATCH
-        if _UNKNOWN_VERSION.fullmatch(version.lower()):
+        if is_unknown_version(version):
             return _VERSION_NOT_STATED
         if not self.versions.alternatives:
             return _RANGE_NOT_READABLE

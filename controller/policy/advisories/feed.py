@@ -1,0 +1,250 @@
+"""Search a feed of advisories. The file stays compressed in memory, and a search unpacks only the blocks that it needs."""
+
+import hashlib
+import zlib
+from bisect import bisect_right
+from collections.abc import Iterable
+from itertools import accumulate, pairwise
+from typing import Final
+from urllib.parse import unquote
+
+import msgspec
+from msgspec import Struct
+
+from controller.base.errors import Code, Refused
+from controller.policy.advisories import ecosystems
+from controller.policy.advisories import file_format as layout
+from controller.policy.advisories.affected_versions import is_affected
+from controller.policy.advisories.entries import Entry, key_of
+from controller.policy.advisories.file_format import Counts, Header
+from controller.policy.predicates.sbom.package_lists import PackageList, line_of
+
+__all__ = ["Counts", "Feed", "Match"]
+
+_ENTRY_DECODER: Final = msgspec.json.Decoder(Entry)
+_MAX_REMEMBERED: Final = 4096
+"""Packages whose matches a feed keeps. Images share most of their packages."""
+_LOWER_CASE: Final = bytes(range(256)).lower()
+_SEPARATORS: Final = b"-_."
+_SLOTS_PER_PACKAGE: Final = 16
+
+
+class Match(Struct, frozen=True, gc=False):
+    """A record names a package.
+
+    Attributes:
+        package: The package URL without a version.
+        version: The version as the bill of materials states it; may be empty.
+        id: The identifier of the record.
+        aliases: Other identifiers of the same vulnerability.
+        is_certain: True if the version is affected. False if the version is unknown, or cannot be compared.
+    """
+
+    package: str
+    version: str
+    id: str
+    aliases: tuple[str, ...]
+    is_certain: bool
+
+    @property
+    def names(self) -> frozenset[str]:
+        """The identifier and the aliases, in upper case."""
+        return frozenset(name.upper() for name in (self.id, *self.aliases))
+
+    def __str__(self) -> str:
+        return f"{self.package}@{self.version}" if self.version else self.package
+
+
+class Feed:
+    """A feed's file. It never changes, and several threads may use it.
+
+    The constructor checks every entry, so that no search fails. That takes about a second for a large feed, in short steps
+    between which other threads run.
+
+    Attributes:
+        data: The file.
+        digest: The digest of the file, `sha256:…`.
+        built_at: The build time, in seconds since 1970.
+        counts: The size of the content.
+
+    Raises:
+        Refused: `Malformed`, `LimitExceeded`, or `NotSupportedYet` for an unknown version of the format.
+    """
+
+    def __init__(self, data: bytes) -> None:
+        header, start = _read_header(data)
+        self.data = data
+        self.digest = f"sha256:{hashlib.sha256(data).hexdigest()}"
+        self.built_at = float(header.built_at)
+        self.counts = header.counts
+        self._exploited = header.exploited
+        self._block_ranges = list(pairwise(accumulate(header.blocks, initial=start)))
+        self._first_keys: list[bytes] = []
+        self._filter = _NameFilter(header.counts.packages)
+        self._remembered: dict[bytes, tuple[Match, ...]] = {}
+        self._index_blocks()
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Feed) and other.digest == self.digest
+
+    def __hash__(self) -> int:
+        return hash(self.digest)
+
+    def __repr__(self) -> str:
+        return f"Feed({self.digest})"
+
+    def exploited(self, names: Iterable[str]) -> str:
+        """Return the catalogue's name of the vulnerability with any of these names; empty if it is not listed."""
+        return next(filter(None, (self._exploited.get(name.strip().upper()) for name in names)), "")
+
+    def lookup(self, kind: str, name: str, version: str = "") -> tuple[Match, ...]:
+        """Return the matches of a package. `kind` and `name` are those of its package URL. An empty version is unknown."""
+        return self._search(line_of(kind, name, version).encode())
+
+    def matches(self, packages: PackageList) -> list[Match]:
+        """Return the distinct matches of all packages, in the order of the list."""
+        text = packages.text()
+        if not text:
+            return []
+        names = _rough(text).replace(b"@", b"\n").split(b"\n")[::2]
+        positions = self._filter.candidates(names)
+        lines = text.split(b"\n") if positions else []
+        return list(dict.fromkeys(match for position in positions for match in self._search(lines[position])))
+
+    def _search(self, line: bytes) -> tuple[Match, ...]:
+        """Return the matches for a line of a `PackageList`."""
+        matches = self._remembered.get(line)
+        if matches is not None:
+            return matches
+        package, _, quoted_version = line.decode().partition("@")
+        kind, _, name = unquote(package).partition("/")
+        version = unquote(quoted_version).strip()
+        # A name in lower case matches every spelling, because some generators write all names in lower case.
+        spelling = ecosystems.spelling(kind, name)
+        by_id: dict[str, Match] = {}
+        for entry in self._entries(key_of(kind, name)):
+            if spelling in {"", entry.spelling}:
+                answer = is_affected(kind, name, version, entry.versions, entry.intervals)
+                if answer or (answer is None and entry.id not in by_id):
+                    by_id[entry.id] = Match(f"pkg:{kind}/{name}", version, entry.id, entry.aliases, is_certain=bool(answer))
+        if len(self._remembered) >= _MAX_REMEMBERED:
+            self._remembered.clear()
+        matches = self._remembered[line] = tuple(by_id.values())
+        return matches
+
+    def _entries(self, key: bytes) -> list[Entry]:
+        number = bisect_right(self._first_keys, key) - 1
+        if number < 0:
+            return []
+        _, *rests = (b"\n" + self._block(number)).split(b"\n" + key + b"\t")
+        return [_ENTRY_DECODER.decode(rest.partition(b"\n")[0]) for rest in rests]
+
+    def _block(self, number: int) -> bytes:
+        start, end = self._block_ranges[number]
+        decompressor = zlib.decompressobj()
+        try:
+            block = decompressor.decompress(memoryview(self.data)[start:end], layout.MAX_BLOCK_BYTES + 1)
+        except zlib.error:
+            raise _damaged(f"block {number} cannot be decompressed") from None
+        if len(block) > layout.MAX_BLOCK_BYTES:
+            raise _too_large(f"at most {layout.MAX_BLOCK_BYTES} bytes in a block")
+        if not decompressor.eof or decompressor.unused_data:
+            raise _damaged(f"block {number} has a wrong length")
+        return block
+
+    def _index_blocks(self) -> None:
+        """Check all blocks, note their first keys, and fill the filter."""
+        previous_key = b""
+        packages = entries = content_bytes = 0
+        for number in range(len(self._block_ranges)):
+            block = self._block(number)
+            content_bytes += len(block)
+            entries += block.count(b"\n") + 1
+            if content_bytes > layout.MAX_CONTENT_BYTES or entries > layout.MAX_ENTRIES:
+                raise _too_large(f"at most {layout.MAX_ENTRIES} entries in {layout.MAX_CONTENT_BYTES} bytes")
+            for position, line in enumerate(block.split(b"\n")):
+                key, _, entry = line.partition(b"\t")
+                try:
+                    _ENTRY_DECODER.decode(entry)
+                except ValueError as error:
+                    raise _damaged(f"block {number} has an invalid entry ({str(error)[:120]})") from None
+                if position and key == previous_key:
+                    continue
+                if key <= previous_key or len(key) > layout.MAX_KEY_BYTES:
+                    raise _damaged(f"block {number} has a key that is out of order or too long")
+                if not position:
+                    self._first_keys.append(key)
+                self._filter.add(_rough(key))
+                packages += 1
+                previous_key = key
+        if packages != self.counts.packages:
+            raise _damaged(f"{packages} packages, but {self.counts.packages} in the header")
+
+
+class _NameFilter:
+    """A Bloom filter. It passes every name that was added, and about one in 2,000 other names."""
+
+    def __init__(self, size: int) -> None:
+        self._slots = bytearray(max(size, 64) * _SLOTS_PER_PACKAGE + 1)
+
+    def add(self, name: bytes) -> None:
+        for slot, bit in self._places(hash(name)):
+            self._slots[slot] |= bit
+
+    def candidates(self, names: list[bytes]) -> list[int]:
+        """Return the positions of the names that pass."""
+        slots, size = self._slots, len(self._slots)
+        hashes = list(map(hash, names))
+        in_used_slots = [position for position, value in enumerate(hashes) if slots[value % size]]  # a quick first choice
+        return [
+            position for position in in_used_slots if all(slots[slot] & bit for slot, bit in self._places(hashes[position]))
+        ]
+
+    def _places(self, value: int) -> tuple[tuple[int, int], ...]:
+        """Return two slots, each with a bit."""
+        size = len(self._slots)
+        return (value % size, 1 << (value >> 56 & 7)), ((value >> 26) % size, 1 << (value >> 60 & 7))
+
+
+def _rough(text: bytes) -> bytes:
+    """Return keys or lines in a form in which all spellings of a name are equal, and some different names, too."""
+    return text.translate(_LOWER_CASE, _SEPARATORS)
+
+
+def _read_header(data: bytes) -> tuple[Header, int]:
+    """Check the frame of the file. Return the header, and the offset of the first block."""
+    if len(data) > layout.MAX_FILE_BYTES:
+        raise _too_large(f"at most {layout.MAX_FILE_BYTES} bytes")
+    if not data.startswith(layout.MAGIC):
+        raise Refused(Code.MALFORMED, "the file is not a feed of advisories", expected="a file from `sigward advisories`")
+    if len(data) < layout.PREAMBLE.size + layout.CHECKSUM_BYTES:
+        raise _damaged("a truncated file")
+    _, version, header_bytes = layout.PREAMBLE.unpack_from(data)
+    if version != layout.FORMAT_VERSION:
+        raise Refused(
+            Code.NOT_SUPPORTED_YET,
+            "the feed has an unknown format",
+            expected=f"version {layout.FORMAT_VERSION}",
+            found=f"version {version}",
+        )
+    content = memoryview(data)[: -layout.CHECKSUM_BYTES]
+    if hashlib.sha256(content).digest() != data[-layout.CHECKSUM_BYTES :]:
+        raise _damaged("a wrong checksum")
+    if header_bytes > layout.MAX_HEADER_BYTES:
+        raise _too_large(f"a header of at most {layout.MAX_HEADER_BYTES} bytes")
+    start = layout.PREAMBLE.size + header_bytes
+    try:
+        header = msgspec.json.decode(content[layout.PREAMBLE.size : start], type=Header)
+    except (ValueError, RecursionError) as error:
+        raise _damaged(f"an invalid header ({str(error)[:120]})") from None
+    if start + sum(header.blocks) != len(content):
+        raise _damaged("a length that differs from the header")
+    return header, start
+
+
+def _damaged(found: str) -> Refused:
+    return Refused(Code.MALFORMED, "the feed is damaged", found=found)
+
+
+def _too_large(expected: str) -> Refused:
+    return Refused(Code.LIMIT_EXCEEDED, "the feed is too large", expected=expected)

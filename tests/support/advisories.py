@@ -1,0 +1,56 @@
+"""Write OSV records and catalogues of exploited vulnerabilities, and build feeds from them."""
+
+import json
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from controller.policy.advisories import osv
+from controller.policy.advisories.builder import FeedBuilder
+from controller.policy.advisories.feed import Feed
+
+
+def osv_record(
+    identifier: str,
+    ecosystem: str,
+    name: str,
+    *,
+    versions: Sequence[str] = (),
+    events: Sequence[dict[str, str]] = (),
+    range_type: str = "ECOSYSTEM",
+    **members: Any,
+) -> dict[str, Any]:
+    """Return a record about one package. Without `versions` and `events`, it affects all versions."""
+    affected: dict[str, Any] = {"package": {"ecosystem": ecosystem, "name": name}}
+    if versions:
+        affected["versions"] = list(versions)
+    if events or not versions:
+        affected["ranges"] = [{"type": range_type, "events": list(events) or [{"introduced": "0"}]}]
+    return {
+        "schema_version": "1.7.0",
+        "id": identifier,
+        "modified": "2026-01-01T00:00:00Z",
+        "affected": [affected],
+        **members,
+    }
+
+
+def kev_catalogue(*names: str) -> dict[str, Any]:
+    return {
+        "catalogVersion": "2026.01.01",
+        "dateReleased": "2026-01-01T12:00:00.0000Z",
+        "count": len(names),
+        "vulnerabilities": [{"cveID": name, "dateAdded": "2026-01-01", "dueDate": "2026-01-22"} for name in names],
+    }
+
+
+def feed_bytes(*records: dict[str, Any], exploited: Sequence[str] = (), built_at: float | None = None) -> bytes:
+    builder = FeedBuilder(time.time() if built_at is None else built_at)
+    for record in records:
+        builder.add_record(osv.read_record(json.dumps(record).encode()))
+    builder.add_exploited(exploited)
+    return builder.build()
+
+
+def feed_of(*records: dict[str, Any], exploited: Sequence[str] = (), built_at: float | None = None) -> Feed:
+    return Feed(feed_bytes(*records, exploited=exploited, built_at=built_at))
