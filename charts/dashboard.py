@@ -85,6 +85,7 @@ _PANELS: Final = (
     ),
     Panel("Interrupted watches", (_rate("sigward_watch_disconnections_total", "resource"),), "ops"),
     Panel("Age of trusted roots", (("max by (root) (sigward_trusted_root_age_seconds)", "{{root}}"),), "s"),
+    Panel("Age of feeds", (("max by (feed) (sigward_advisory_feed_age_seconds)", "{{feed}}"),), "s"),
     Panel(
         "Keys and certificates expire in",
         (("min by (policy, authority) (sigward_key_expiry_timestamp_seconds) - time()", "{{policy}} {{authority}}"),),

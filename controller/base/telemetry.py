@@ -39,6 +39,7 @@ class Telemetry:
         self._add_policies(registry)
         self._add_events(registry)
         self._add_trusted_roots(registry)
+        self._add_feeds(registry)
 
     def _add_admission(self, registry: CollectorRegistry) -> None:
         self.admissions = Counter(
@@ -203,6 +204,27 @@ class Telemetry:
             "sigward_trusted_root_refresh_failing",
             "1 while the last refresh has failed. The last valid root stays in use.",
             ("root",),
+            registry=registry,
+        )
+
+    def _add_feeds(self, registry: CollectorRegistry) -> None:
+        self._feed_failures: dict[str, str] = {}  # the label `code` by feed
+        self.feed_age = Gauge(
+            "sigward_advisory_feed_age_seconds",
+            "Time since the feed in use was built. Infinite without a feed.",
+            ("feed",),
+            registry=registry,
+        )
+        self.feed_stale = Gauge(
+            "sigward_advisory_feed_stale",
+            "1 while the feed in use is older than its maxAge, or there is none.",
+            ("feed",),
+            registry=registry,
+        )
+        self.feed_failing = Gauge(
+            "sigward_advisory_feed_refresh_failing",
+            "1 while the last refresh has failed, with its reason code. The last good feed stays in use.",
+            ("feed", "code"),
             registry=registry,
         )
 
@@ -395,6 +417,25 @@ class Telemetry:
         for gauge in (self.root_age, self.root_failing):
             with contextlib.suppress(KeyError):
                 gauge.remove(root)
+
+    def set_feed(self, feed: str, age: Callable[[], float], is_stale: Callable[[], bool]) -> None:
+        """Export the age of `feed` in seconds, and whether it is stale. Both are called whenever the metrics are read."""
+        self.feed_age.labels(feed).set_function(age)
+        self.feed_stale.labels(feed).set_function(is_stale)
+
+    def set_feed_failure(self, feed: str, code: str) -> None:
+        """Export the reason code of the last refresh of `feed`; empty if it succeeded."""
+        if previous := self._feed_failures.pop(feed, ""):
+            self.feed_failing.remove(feed, previous)
+        if code:
+            self._feed_failures[feed] = code
+            self.feed_failing.labels(feed, code).set(1)
+
+    def remove_feed(self, feed: str) -> None:
+        """Remove the metrics of a feed that is not refreshed any more. They would cause false alerts."""
+        self.feed_age.remove(feed)
+        self.feed_stale.remove(feed)
+        self.set_feed_failure(feed, "")
 
     def render(self) -> bytes:
         """Return all metrics in the format of Prometheus."""

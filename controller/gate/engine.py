@@ -1,15 +1,16 @@
 """Compiles policies and evaluates images with them. The webhook and the operator both have an engine.
 
 The engine connects the long-lived parts: the registry client, the gate with its caches, and the background refresh of
-trusted roots and KMS keys. `compile` turns documents into a `Snapshot` of the policies, and `use` announces that this
-snapshot is in force. Roots and keys are compiled into a snapshot, so `recompile_if_roots_changed` must be called regularly.
+trusted roots, KMS keys and feeds of advisories. `compile` turns documents into a `Snapshot` of the policies, and `use`
+announces that this snapshot is in force. Roots, keys and feeds are compiled into a snapshot, so `recompile_if_roots_changed`
+must be called regularly.
 """
 
 import asyncio
 import itertools
 import logging
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
 
@@ -18,6 +19,7 @@ from controller.base.model.reference import DEFAULT_REGISTRY
 from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.telemetry import Telemetry
+from controller.gate.feeds.state import FeedState
 from controller.gate.pipeline.lookups import SharedCache
 from controller.gate.pipeline.outage import OutageGate
 from controller.gate.root_refresh.kms_keys import RefreshedKmsKeys
@@ -28,6 +30,8 @@ from controller.policy.api.trust_root import Tuf
 from controller.policy.compile import compile_policies
 from controller.policy.compile.cache import CompilationCache
 from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.compiled_feed import LoadedFeed
+from controller.policy.compile.feeds import feed_documents
 from controller.policy.compile.kms import kms_documents
 from controller.policy.compile.readiness import first_fault
 from controller.registry.auth.credentials import Anonymous, Credentials, DockerConfigFile
@@ -38,6 +42,9 @@ from controller.registry.ping import RegistryPings
 from controller.registry.silence import SilentHosts
 from controller.registry.transport import RegistryTransport
 from controller.verify.roots import TrustedRoot
+
+if TYPE_CHECKING:
+    from controller.gate.feeds.keeper import RefreshedFeeds
 
 _LOG: Final = logging.getLogger("sigward")
 
@@ -52,7 +59,7 @@ class CurrentPolicies(Protocol):
 
 
 class _RecompilationInput(Struct, frozen=True):
-    """The documents to compile again when a trusted root or KMS key changes.
+    """The documents to compile again when a trusted root, KMS key or feed changes.
 
     `roots_version` is the result of `Engine._roots_version` before the documents were last compiled.
     """
@@ -94,6 +101,7 @@ class Engine:
         self._shared = _create_shared_cache(settings, telemetry, clock) if is_replica else None
         self._settings = settings
         self._telemetry = telemetry
+        self._clock = clock
 
         # Compilation.
         self._snapshot_numbers = itertools.count(1)
@@ -101,6 +109,7 @@ class Engine:
         self._compilation_cache = CompilationCache()
         self._roots = RefreshedRoots(settings.roots, settings.limits, telemetry, clock, settings.proxy)
         self._kms_keys = RefreshedKmsKeys(settings, telemetry, clock)
+        self._feeds: RefreshedFeeds | None = None  # created for the first AdvisoryFeed
 
         # Registries. A host may have a private address only if the settings or a cluster policy name it.
         self._configured_hosts = all_hosts(settings.registries)
@@ -170,19 +179,29 @@ class Engine:
         snapshot = self._compile(documents)
         if not snapshot.policies and no_policy_error:
             raise Invalid(Code.INVALID_POLICY, no_policy_error)
-        # Keep the documents only if they name a root or key that is refreshed. Otherwise they never need to be compiled
-        # again.
-        names_refreshed_roots = bool(snapshot.built_in_roots or snapshot.tuf_repositories or snapshot.kms_keys)
-        self._recompilation_input = _RecompilationInput(documents if names_refreshed_roots else (), roots_version)
+        # Keep the documents only if they name a root, key or feed that is refreshed. Otherwise they never need to be
+        # compiled again.
+        names_refreshed = snapshot.built_in_roots or snapshot.tuf_repositories or snapshot.kms_keys or snapshot.feeds
+        self._recompilation_input = _RecompilationInput(documents if names_refreshed else (), roots_version)
         return snapshot
 
     def _roots_version(self) -> object:
-        """Return a value that changes with the refreshed roots and keys."""
-        return self._roots.changes(), self._kms_keys.answers()
+        """Return a value that changes with the refreshed roots, keys and feeds."""
+        return self._roots.changes(), self._kms_keys.answers(), self._feed_answers()
+
+    def _feed_answers(self) -> dict[str, LoadedFeed | Reason]:
+        """Return the feeds in use by name, or why a feed could not be fetched."""
+        answers: dict[str, LoadedFeed | Reason] = {}
+        for name, state in self.feed_states().items():
+            if state.feed is not None:
+                answers[name] = state.feed
+            elif state.failure is not None:
+                answers[name] = state.failure.reason
+        return answers
 
     def _compile(self, documents: Sequence[Document]) -> Snapshot:
         limits = self._settings.limits
-        documents = [*documents, *kms_documents(self._kms_keys.answers())]
+        documents = [*documents, *kms_documents(self._kms_keys.answers()), *feed_documents(self._feed_answers())]
         return compile_policies(
             documents, next(self._snapshot_numbers), limits, self._roots.find, self.mirrored, cache=self._compilation_cache
         )
@@ -192,11 +211,29 @@ class Engine:
         return self._roots.find_mirrored(name, source.url, source.root)
 
     def missing_roots(self) -> frozenset[str]:
-        """Return the names of the trusted roots and KMS keys of the policies in force that are not fetched yet."""
-        return self._roots.missing() | self._kms_keys.missing()
+        """Return the names of the trusted roots, KMS keys and feeds of the policies in force that are not fetched yet."""
+        return self._roots.missing() | self._kms_keys.missing() | self.missing_feeds()
+
+    def missing_feeds(self) -> frozenset[str]:
+        """Return `feed NAME` for each feed that is not fetched yet, unless its registry has only a bad feed."""
+        return frozenset(f"feed {name}" for name, state in self.feed_states().items() if state.is_awaited)
+
+    def feed_states(self) -> dict[str, FeedState]:
+        """Return the states of the valid AdvisoryFeeds by name. Any thread may call this."""
+        return self._feeds.states() if self._feeds else {}
+
+    async def refresh_feeds(self) -> None:
+        """Refresh all feeds now, and return when each has succeeded or failed."""
+        if self._feeds:
+            await self._feeds.refresh()
+
+    async def forget_feeds(self) -> None:
+        """Stop refreshing feeds until the next call of `use`, and remove their metrics."""
+        if self._feeds:
+            await self._feeds.close()
 
     async def recompile_if_roots_changed(self, policies: CurrentPolicies) -> None:
-        """Compile the policies in force again if a trusted root or a KMS key that they name has changed."""
+        """Compile the policies in force again if a trusted root, a KMS key or a feed has changed."""
         recompilation_input = self._recompilation_input
         documents = recompilation_input.documents
         roots_version = self._roots_version()
@@ -218,8 +255,8 @@ class Engine:
     def use(self, snapshot: Snapshot) -> None:
         """Announce that a snapshot is in force.
 
-        Its registries may then have private addresses, and its trusted roots and KMS keys are refreshed in the background.
-        Its errors are logged.
+        Its registries may then have private addresses, and its trusted roots, KMS keys and feeds are refreshed in the
+        background. Its errors are logged.
         """
         self._policy_registries = snapshot.named_registries
         self._policy_hosts = frozenset(map(api_host, snapshot.named_registries))
@@ -227,14 +264,24 @@ class Engine:
         tuf_roots = (RootSource(name, source.url, source.root) for name, source in snapshot.tuf_repositories.items())
         self._roots.set_refreshed(snapshot.built_in_roots, tuf_roots)
         self._kms_keys.set_refreshed(snapshot.kms_keys)
+        self._keep_feeds(snapshot)
         broken = len([policy for policy in snapshot.policies if first_fault(policy)])
         ready = len(snapshot.policies) - broken
-        self._telemetry.set_policies(snapshot.number, snapshot.fingerprint, ready, broken)
+        self._telemetry.set_policies(snapshot.number, snapshot.policy_fingerprint, ready, broken)
         fields = {"number": snapshot.number, "fingerprint": snapshot.fingerprint, "ready": ready, "broken": broken}
         _LOG.info("policies loaded", extra={"fields": fields})
 
+    def _keep_feeds(self, snapshot: Snapshot) -> None:
+        if snapshot.feeds and self._feeds is None:
+            from controller.gate.feeds.keeper import RefreshedFeeds  # noqa: PLC0415 - needed once there is an AdvisoryFeed
+
+            self._feeds = RefreshedFeeds(self._settings, self.source, self._telemetry, self._clock)
+        if self._feeds is not None:
+            self._feeds.set_refreshed(snapshot, self._recompilation_input.documents)
+
     async def close(self) -> None:
         """Cancel everything in progress and close all connections."""
+        await self.forget_feeds()
         await self._roots.close()
         await self._kms_keys.close()
         await self.gate.close()

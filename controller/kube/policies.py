@@ -1,8 +1,8 @@
 """The policies in force in a cluster, compiled from the objects that Kubernetes holds.
 
-The reflectors list and watch policies, trust roots and exceptions. After a burst of changes, the objects and the Secrets and
-ConfigMaps that they name are compiled once, and the new snapshot replaces the old one. So the policies in force depend only
-on the objects in the cluster, and are equal on every replica (ADR 0002).
+The reflectors list and watch policies, trust roots, exceptions and AdvisoryFeeds. After a burst of changes, the objects and
+the Secrets and ConfigMaps that they name are compiled once, and the new snapshot replaces the old one. So the policies in
+force depend only on the objects in the cluster, and are equal on every replica (ADR 0002).
 
 Namespaces are added to the snapshot without compiling: their labels select policies, but change none.
 
@@ -37,6 +37,7 @@ SIGWARD_RESOURCES: Final = (
     resources.TRUST_POLICIES,
     resources.TRUST_ROOTS,
     resources.TRUST_EXCEPTIONS,
+    resources.ADVISORY_FEEDS,
 )
 """The resources that Sigward defines."""
 
@@ -103,7 +104,9 @@ class PolicyWatch:
 
     def _policy_reflector(self, client: ClusterClient, resource: resources.ApiResource) -> Reflector[Document]:
         changed = partial(self._note_change, by_tenant=resource is resources.TRUST_POLICIES)
-        watched = WatchedObjects(resource, _read_document)
+        # An upgrade may start this replica before the definition of AdvisoryFeed or its permission exists. A policy that
+        # names a feed is undecided until then, and all other policies must work.
+        watched = WatchedObjects(resource, _read_document, is_optional=resource is resources.ADVISORY_FEEDS)
         return Reflector(client, watched, changed, self._limits, failed=self._telemetry.count_disconnection)
 
     def start(self) -> None:
@@ -219,4 +222,5 @@ class PolicyWatch:
 
 
 def _read_document(resource: resources.ApiResource, value: Mapping[str, Any]) -> Document:
-    return Document(resources.policy_fields(resource, value))
+    kept_fields = resources.feed_fields if resource is resources.ADVISORY_FEEDS else resources.policy_fields
+    return Document(kept_fields(resource, value))

@@ -24,7 +24,16 @@ from controller.kube import resources
 from controller.kube.client import ClusterClient
 from controller.kube.paging import read_page
 from controller.kube.resources import ApiResource
-from controller.kube.responses import GONE, NOT_FOUND, OK, json_length, read_shallow, status_error, unexpected_response
+from controller.kube.responses import (
+    FORBIDDEN,
+    GONE,
+    NOT_FOUND,
+    OK,
+    json_length,
+    read_shallow,
+    status_error,
+    unexpected_response,
+)
 
 V = TypeVar("V")
 V_co = TypeVar("V_co", covariant=True)
@@ -44,6 +53,10 @@ _LOG: Final = logging.getLogger("sigward.watch")
 
 class Gone(Exception):  # noqa: N818 - a request to list again, not an error
     """The API server does not remember the version from which a watch or list should continue (410). List again."""
+
+
+class _OutOfReach(Undecided):
+    """The API server does not know an optional resource, or forbids listing it."""
 
 
 class RetryPause:
@@ -132,13 +145,17 @@ class Read(Protocol[V_co]):
 
 
 class WatchedObjects(Struct, Generic[V], frozen=True):
-    """The objects to copy: all of a resource, or only `name`. With `metadata_only`, spec and status are not sent."""
+    """The objects to copy: all of a resource, or only `name`. With `metadata_only`, spec and status are not sent.
+
+    With `is_optional`, a resource that the API server does not know, or forbids, has no objects until it can be listed.
+    """
 
     resource: ApiResource
     read: Read[V]
     namespace: str = ""
     name: str = ""
     metadata_only: bool = False
+    is_optional: bool = False
 
     def __str__(self) -> str:
         return f"{self.resource.plural} {self.namespace}/{self.name}" if self.name else self.resource.plural
@@ -235,6 +252,8 @@ class Reflector(Generic[V]):
                     continue
             except Gone:
                 self._version = ""
+            except _OutOfReach as error:
+                self._note_out_of_reach(error.reason)
             except SigwardError as error:
                 self._note_failure(error.reason)
             except Exception as error:  # noqa: BLE001 - an internal error must not end the watch
@@ -290,6 +309,9 @@ class Reflector(Generic[V]):
         answer, size = await read_page(self._client, watched.path, query, size, limits, longest=longest, accept=accept)
         if answer.status == GONE:
             raise Gone
+        if watched.is_optional and not self._copy and answer.status in {NOT_FOUND, FORBIDDEN}:
+            reason = status_error(answer.what, answer.status, answer.message()).reason
+            raise _OutOfReach(reason.code, reason.message, found=reason.found)
         if answer.status == NOT_FOUND:  # for a collection: the API server does not know the resource
             plural = watched.resource.plural
             expected = f"the CustomResourceDefinition {plural}.{watched.resource.group}"
@@ -348,6 +370,15 @@ class Reflector(Generic[V]):
             level = logging.ERROR if reason.code is Code.LIMIT_EXCEEDED else logging.WARNING
             _LOG.log(level, "%s: not connected, %s: %s", self.watched, effect, reason)
         self.failure = reason
+
+    def _note_out_of_reach(self, reason: Reason) -> None:
+        """Confirm an empty copy. The next attempt lists again."""
+        if self.failure is None or self.failure.code is not reason.code:
+            _LOG.warning("%s: none are used until they can be listed: %s", self.watched, reason)
+        self._version, self.failure, self.confirmed = "", reason, time.monotonic()
+        if self.objects is None:
+            self.objects = MappingProxyType(self._copy)
+            self._changed()
 
     def _note_list_too_long(self, lengths: Counter[Key]) -> Undecided:
         """Note that the list is too long, and return the error. It names the namespaces with the most bytes."""

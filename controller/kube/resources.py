@@ -72,6 +72,7 @@ CLUSTER_TRUST_POLICIES: Final = _sigward_resource("clustertrustpolicies", "Clust
 TRUST_POLICIES: Final = _sigward_resource("trustpolicies", "TrustPolicy", namespaced=True)
 TRUST_ROOTS: Final = _sigward_resource("trustroots", "TrustRoot")
 TRUST_EXCEPTIONS: Final = _sigward_resource("trustexceptions", "TrustException")
+ADVISORY_FEEDS: Final = _sigward_resource("advisoryfeeds", "AdvisoryFeed")
 NAMESPACES: Final = ApiResource("", "v1", "namespaces", "Namespace", namespaced=False)
 SECRETS: Final = ApiResource("", "v1", "secrets", "Secret", namespaced=True)
 CONFIG_MAPS: Final = ApiResource("", "v1", "configmaps", "ConfigMap", namespaced=True)
@@ -98,6 +99,13 @@ def policy_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[st
     metadata = {key: part for key, part in value["metadata"].items() if key in _KEPT_METADATA}
     rest = {key: part for key, part in value.items() if key not in {"metadata", "status"}}
     return {**rest, "apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}
+
+
+def feed_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the `policy_fields` of an AdvisoryFeed, and the newest build in its status: nothing older is accepted."""
+    status = value.get("status") or {}
+    newest_build = {key: status[key] for key in ("source", "builtAt", "digest") if key in status}
+    return {**policy_fields(resource, value), "status": newest_build}
 
 
 def without_managed_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:

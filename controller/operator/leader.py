@@ -6,6 +6,7 @@ which wakes the status writer and starts a round of *re-verification*: all runni
 """
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
@@ -91,6 +92,7 @@ class Leader:
         self._clock = clock
         self._writer = Writer(client, telemetry, may_write=election.held)
         self._status_changed = asyncio.Event()  # wakes the status writer
+        self._recompiling = asyncio.Lock()
         limits = settings.limits
         self._policies = PolicyWatch(client, limits, telemetry, engine.compile, self._use_policies, self._namespaces_changed)
 
@@ -183,6 +185,7 @@ class Leader:
             telemetry=self._telemetry,
             results_changed=self._wake_publishers,
             warn=self._warn_of_workload,
+            refresh_feeds=self._refresh_feeds,
             history=self._history if settings.reverification.history else None,
             opinions=RunningOpinions(self._telemetry, self._warn_of_disagreement) if wants_second_opinion else None,
             clock=self._clock,
@@ -258,23 +261,44 @@ class Leader:
                         group.create_task(run_with_restarts("signer history", self._history.run), name="history")
         finally:
             await self._policies.close()
+            await self._engine.forget_feeds()
             await self._pull_secrets.close()
             self._telemetry.clear_leader_metrics()
 
     async def _reverify(self) -> None:
         """Verify running images. A round does not wait for registries that are known to be down (`gate.unawaited`)."""
+        # Without its feed, a policy with `onStale: Deny` would report all its workloads after each start of an operator.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(self._settings.roots.start_wait):
+                while self._engine.missing_feeds():  # noqa: ASYNC110 - this happens once, and a short delay does no harm
+                    await asyncio.sleep(_POLICY_CHECK)
+        await self._apply_new_roots()
         with not_awaiting(self._engine.gate.unawaited):
             await self._reverification.run()
 
     async def _check_roots(self) -> None:
-        """Compile the policies again after a change of a trusted root."""
+        """Follow the refreshes of trusted roots, KMS keys and feeds."""
+        feed_states = self._engine.feed_states()
         while True:
             await asyncio.sleep(_ROOT_CHECK)
+            await self._apply_new_roots()
+            if feed_states != self._engine.feed_states():  # a failed refresh changes a status, and no policy
+                feed_states = self._engine.feed_states()
+                self._status_changed.set()
+
+    async def _apply_new_roots(self) -> None:
+        """Compile the policies again if a trusted root, KMS key or feed has changed."""
+        async with self._recompiling:
             before = self._policies.current
             await self._engine.recompile_if_roots_changed(self._policies)
-            # A recompilation installs its result without calling `_use_policies`, so the tasks are woken here.
-            if self._policies.current is not before:
-                self._policies_changed()
+        # A recompilation installs its result without calling `_use_policies`, so the tasks are woken here.
+        if self._policies.current is not before:
+            self._policies_changed()
+
+    async def _refresh_feeds(self) -> None:
+        """Put the feeds in force that the registries have now."""
+        await self._engine.refresh_feeds()
+        await self._apply_new_roots()
 
     def _use_policies(self, snapshot: Snapshot) -> None:
         """Put newly compiled policies in force."""
@@ -324,6 +348,7 @@ class Leader:
             bypass=self._webhooks.bypass,  # why the API server does not send all Pods to the webhook, or None
             missing_requests=self._signing_requests.missing,
             unreachable=outage.cause if outage else "",
+            feeds=self._engine.feed_states(),
         )
 
     def _warn_of_secret(self, namespace: str, name: str, reason: str, text: str) -> None:

@@ -13,7 +13,7 @@ WorkloadState = Literal["CannotStart", "CannotRestart", "WouldBeRefused", "Undec
 
 
 class Resource(Shape, frozen=True):
-    """The status of a policy, trusted root or exception.
+    """The status of a policy, trusted root, exception or feed.
 
     - `other_modes`: a text such as "Warn in dev" for a policy with `namespaceModes`; otherwise empty.
     - `ready`, `reason`, `message`: the condition Ready.
@@ -22,7 +22,8 @@ class Resource(Shape, frozen=True):
     - `ends`: the next expiry of a key (RFC 3339); empty if no key expires.
     - `outage`: a text that names the unavailable registries of running images, and the consequences.
     - `mistakes`: the findings of lint, if the condition LintPassed is false.
-    - `warning`: the message of the condition Warning, for example that a policy matches no image.
+    - `warning`: the message of the condition Warning, for example that a policy matches no image. For a feed, why its
+      last refresh failed.
     """
 
     kind: str

@@ -21,15 +21,16 @@ from controller.base.settings import Limits, Unmatched
 from controller.base.structs import replace
 from controller.gate.admission.review import Operation, Review, ReviewAnswer
 from controller.policy.api.field_types import API_VERSION
-from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
+from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
 from controller.policy.compile.compiled import NamespaceUsage, Snapshot
 from controller.policy.compile.exceptions import compile_exception
+from controller.policy.compile.feeds import check_feed
 from controller.policy.compile.policy import compile_new_policy, measure_usage, policy_id
 from controller.policy.compile.roots import Roots, check_root
 from controller.policy.compile.snapshot import usage_problem
 from controller.report import unmatched_warning
 
-_KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION)
+_KINDS: Final = (*POLICY_KINDS, TRUST_ROOT, TRUST_EXCEPTION, ADVISORY_FEED)
 
 Lint = Callable[[Document, float, float], Awaitable[tuple[str, ...]]]
 """Returns further warnings about a valid resource. It receives the time (POSIX seconds) and the deadline (loop time)."""
@@ -38,7 +39,7 @@ _ONE_AT_A_TIME: Final = Share(limit=1, setting="")
 
 
 class PolicyReviews:
-    """Checks policies, trust roots and exceptions, in threads.
+    """Checks policies, trust roots, exceptions and feeds, in threads.
 
     A costly policy takes a thread for a good part of a second. So cluster-scoped and namespaced resources each have their
     own thread: administrators can revoke a key or write an exception even while tenants flood the webhook with policies.
@@ -170,6 +171,9 @@ class PolicyReviews:
                 compile_exception(document, self._limits, self._clock())
             case "TrustRoot":
                 check_root(document, self._limits)
+            case "AdvisoryFeed":
+                check_feed(document, self._limits)
+                self._check_feed_count(document)
             case _:
                 # No trusted roots are passed: a policy may name a TrustRoot that is created later.
                 compiled = compile_new_policy(document, self._limits, Roots({}, self._limits))
@@ -214,6 +218,13 @@ class PolicyReviews:
             message = f"namespace {namespace} names too many Secrets and ConfigMaps in its TrustPolicies"
             expected = f"at most {allowed} (limits.referencedObjectsPerNamespace)"
             raise Invalid(Code.LIMIT_EXCEEDED, message, field="spec.authorities", expected=expected, found=str(object_count))
+
+    def _check_feed_count(self, document: Document) -> None:
+        """Refuse a further feed beyond the limit. If it were stored, it could displace a feed that is in use."""
+        snapshot, allowed = self._snapshot(), self._limits.advisory_feeds
+        if snapshot is not None and document.name not in snapshot.feeds and len(snapshot.feeds) >= allowed:
+            expected = f"at most {allowed} (limits.advisoryFeeds)"
+            raise Invalid(Code.LIMIT_EXCEEDED, "no further AdvisoryFeed is allowed in the cluster", expected=expected)
 
     def _check_policy_count(self, document: Document) -> None:
         """Refuse a new policy if the number of policies has reached its limit.

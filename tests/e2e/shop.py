@@ -112,4 +112,5 @@ def namespace_shop(
 
 
 def _delete_policies(cluster: Cluster) -> None:
-    cluster.kubectl("delete", "clustertrustpolicies,trustpolicies,trustexceptions,trustroots", "--all", "--all-namespaces")
+    kinds = "clustertrustpolicies,trustpolicies,trustexceptions,trustroots,advisoryfeeds"
+    cluster.kubectl("delete", kinds, "--all", "--all-namespaces")

@@ -110,7 +110,8 @@ UNUSED: Final[frozenset[Use]] = frozenset(
         ("get", "sigward.dev/signingrequests"),  # no exception names one
         ("update", "/secrets"),  # no certificate is renewed yet
         *(
-            ("patch", f"sigward.dev/{kind}/status") for kind in ("trustpolicies", "trustroots", "trustexceptions")
+            ("patch", f"sigward.dev/{kind}/status")
+            for kind in ("trustpolicies", "trustroots", "trustexceptions", "advisoryfeeds")
         ),  # there is none
     }
 )

@@ -28,6 +28,7 @@ tests:
       - {series: 'sigward_notifications_total{instance="o", outcome="failed"}', values: '2x240'}
       - {series: 'sigward_trusted_root_age_seconds{instance="a", root="public-good"}', values: '90000x240'}
       - {series: 'sigward_trusted_root_refresh_failing{instance="a", root="public-good"}', values: '0x240'}
+      - {series: 'sigward_advisory_feed_stale{instance="a", feed="daily"}', values: '0x240'}
       - {series: 'sigward_admission_errors_total{code="Busy"}', values: '5x240'}
       - {series: 'sigward_images_total{verdict="Allow"}', values: '0+300x240'}
       - {series: 'sigward_images_undecided_total{code="Unreachable"}', values: '0+3x240'}
@@ -60,6 +61,8 @@ tests:
       - {eval_time: 100m, alertname: SigwardRootsStale}
       - {eval_time: 100m, alertname: SigwardVerifiersDisagree}
       - {eval_time: 100m, alertname: SigwardKmsKeyStale}
+      - {eval_time: 100m, alertname: SigwardFeedRefreshFailing}
+      - {eval_time: 100m, alertname: SigwardFeedStale}
       - {eval_time: 100m, alertname: SigwardOperatorAbsent}
       - {eval_time: 100m, alertname: SigwardWebhookWeakened}
 
@@ -286,6 +289,27 @@ tests:
       - {series: 'sigward_trusted_root_refresh_failing{instance="a", root="public-good"}', values: '1x90'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardKmsKeyStale", alertstate="firing"})', eval_time: 40m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: a feed is signed a few minutes after its push, and another stays older than an earlier one
+    interval: 30s
+    input_series:
+      - {series: 'sigward_advisory_feed_refresh_failing{instance="a", feed="own", code="NoEvidence"}', values: '1x8 stale'}
+      - {series: 'sigward_advisory_feed_stale{instance="a", feed="own"}', values: '1x4 0x80'}
+      - {series: 'sigward_advisory_feed_refresh_failing{instance="a", feed="daily", code="TooOld"}', values: '1x80'}
+      - {series: 'sigward_advisory_feed_stale{instance="a", feed="daily"}', values: '0x40 1x40'}
+      - {series: 'sigward_advisory_feed_stale{instance="b", feed="daily"}', values: '0x80'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SigwardFeedRefreshFailing}
+      - {eval_time: 6m, alertname: SigwardFeedStale}
+      - eval_time: 16m
+        alertname: SigwardFeedRefreshFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, feed: daily, code: TooOld}
+            exp_annotations:
+              summary: Feed daily is not refreshed (TooOld).
+              description: The last good feed stays in use. kubectl describe advisoryfeed daily and the logs show the cause.
+    promql_expr_test:
+      - {expr: 'count by (feed) (ALERTS{alertname="SigwardFeedStale", alertstate="firing"})', eval_time: 30m, exp_samples: [{labels: '{feed="daily"}', value: 1}]}
 
   - name: the operator may not write
     interval: 30s

@@ -29,6 +29,7 @@ from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import holding, named, put, until, webhook_in_cluster
 from tests.support.scenes.failing_workloads import put_workload
+from tests.support.scenes.feeds import advisory_feed, naming, push_feed
 from tests.support.scenes.notifications import Receiver
 from tests.support.scenes.trusted_root_refresh import Cluster, cluster, mirror  # noqa: F401 - fixtures
 from tests.support.servers import faults
@@ -240,6 +241,22 @@ async def the_key_service_is_down(site: Site) -> None:
     await until(lambda: not webhook.app.not_ready())
     await site.replay.is_quiet()
     services.failure = 503
+
+
+@cause_of("SigwardFeedRefreshFailing")
+async def an_unsigned_feed_is_pushed(site: Site) -> None:
+    push_feed(site.registry, naming("left-pad"))
+    put(site.api, advisory_feed(site.registry))
+    await site.working_replica(limits=LIMITS.model_copy(update={"feed_refresh": 0.1}))
+    push_feed(site.registry, naming("right-pad"), key=None)
+
+
+@cause_of("SigwardFeedStale")
+async def the_feed_is_older_than_its_max_age(site: Site) -> None:
+    push_feed(site.registry, naming("left-pad", hours_old=2))
+    put(site.api, advisory_feed(site.registry))
+    await site.working_replica()
+    put(site.api, advisory_feed(site.registry, maxAge="1h"))
 
 
 @cause_of("SigwardVerifiersDisagree")

@@ -182,6 +182,20 @@ groups:
         annotations:
           summary: Key {{ $labels.root }} cannot be fetched.
           description: The last key counts for settings.kms.maxStale, even if it is disabled. A new replica has none.
+      - alert: SigwardFeedRefreshFailing
+        expr: max by (feed, code) (sigward_advisory_feed_refresh_failing) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Feed {{ $labels.feed }} is not refreshed ({{ $labels.code }}).
+          description: The last good feed stays in use. kubectl describe advisoryfeed {{ $labels.feed }} and the logs show the cause.
+      - alert: SigwardFeedStale
+        expr: max by (feed) (sigward_advisory_feed_stale) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Feed {{ $labels.feed }} is older than its maxAge, or a Pod of Sigward has none.
+          description: New advisories are missed. With onStale Deny, the requirements that name the feed deny all images.
   - name: sigward.operator
     rules:
       - alert: SigwardVerifiersDisagree

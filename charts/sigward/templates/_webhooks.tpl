@@ -153,7 +153,7 @@ if a webhook for Pods does not cover it. Other API servers ignore the rule.
   rules:
     - apiGroups: [sigward.dev]
       apiVersions: ["*"]
-      resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+      resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
       operations: [CREATE, UPDATE]
       scope: "*"
   {{- with include "sigward.firstPoliciesCondition" . }}

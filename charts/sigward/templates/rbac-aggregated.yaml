@@ -9,7 +9,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, signerhistories]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, advisoryfeeds, signerhistories]
     verbs: [get, list, watch]
 ---
 # For administrators of a namespace. This is safe, because a TrustPolicy can only add requirements.

@@ -13,7 +13,7 @@ metadata:
     {{- $labels | nindent 4 }}
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustroots]
+    resources: [clustertrustpolicies, trustroots, advisoryfeeds]
     verbs: [get, list]
   # To find the namespace of Sigward, which has the settings.
   - apiGroups: [admissionregistration.k8s.io]

@@ -12,10 +12,10 @@ metadata:
     {{- $labels | nindent 4 }}
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status]
+    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status, advisoryfeeds/status]
     verbs: [patch]
   - apiGroups: [sigward.dev]
     resources: [signerhistories]

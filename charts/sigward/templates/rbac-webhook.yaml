@@ -10,7 +10,7 @@ metadata:
     {{- $labels | nindent 4 }}
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [""]
     resources: [namespaces]

@@ -60,6 +60,11 @@ class ClusterLimits(SettingsPart):
     )
     pull_secret_bytes: int = Field(default=16 * MIB, description="Total size of cached pull secrets.")
 
+    # Feeds of advisories
+    feed_refresh: Seconds = Field(
+        default=300.0, gt=0, description="Time between two refreshes of an AdvisoryFeed. A failed one is repeated sooner."
+    )
+
     # The operator
     lease_duration: Seconds = Field(
         default=15.0, ge=1, description="Time after which another operator may take a Lease that was not renewed."

@@ -35,7 +35,7 @@ from controller.operator.webhooks.check import POLICY_WEBHOOK, Failure, check_we
 from controller.operator.webhooks.drift import MINIMAL_WEBHOOKS, Difference, find_drift, parse_rendered
 from controller.operator.webhooks.first_install import OPEN_START_CONDITION, OpenStart
 from controller.operator.webhooks.repairs import with_repairs
-from controller.policy.api.status import READY, REGISTRY_UNAVAILABLE, WARNING
+from controller.policy.api.status import READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
 from controller.report.status_models import SigningService
 
 _POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
@@ -48,7 +48,7 @@ _DEFAULT_METRICS_PORT: Final = 9090
 
 
 class ResourceState(Struct, frozen=True):
-    """A policy, exception or trusted root with its condition `Ready`. `mode` is empty for kinds without a mode.
+    """A policy, exception, trusted root or feed with its condition `Ready`. `mode` is empty for kinds without a mode.
 
     `ready`, `reason` and `message` come from that condition. The reason is "NotSeenYet" if the operator has not checked
     the current version of the resource.
@@ -81,8 +81,8 @@ class ResourceState(Struct, frozen=True):
 
     @property
     def warning(self) -> str:
-        """The message of the condition Warning for this version of the resource; empty without a warning."""
-        return "" if self.reason == "NotSeenYet" else self._condition_message(WARNING)
+        """The condition Warning, or why a feed was not refreshed, for this version of the resource; otherwise empty."""
+        return "" if self.reason == "NotSeenYet" else self._condition_message(WARNING) or self._condition_message(REFRESHED)
 
     def _condition_message(self, kind: str) -> str:
         for condition in self.status.get("conditions") or ():
@@ -127,7 +127,7 @@ class Overview:
         is_installed: Whether the Deployment of the replicas exists; None if that could not be read.
         reverifies: False if the settings of the installation turn re-verification off.
         excluded_namespaces: The namespaces that these settings exclude from re-verification.
-        resources: Policies, exceptions and trusted roots.
+        resources: Policies, exceptions, trusted roots and feeds.
         pods: The Pods of the replicas and of the operator.
         replica_count: The replicas that the Deployment asks for and has; None if that is unknown.
         leader: The Pod that holds the operator's Lease.
@@ -201,7 +201,7 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
     overview = Overview()
     for resource in SIGWARD_RESOURCES:
         with overview.part(resource.plural):
-            items = await read_all(client, resource.path(), {}, limits)
+            items = await _list_own(client, resource, limits)
             overview.resources += [_resource_state(resource, item) for item in items]
 
     # If the user names a namespace but no Deployment is found there, continue with the chart's default names.
@@ -236,6 +236,16 @@ async def read_overview(client: ClusterClient, namespace: str, limits: Limits) -
         client, installation.namespace, installation.name, overview.part, limits
     )
     return overview
+
+
+async def _list_own(client: ClusterClient, resource: ApiResource, limits: Limits) -> list[dict[str, Any]]:
+    """List a resource of Sigward. An installation of an earlier version has no definition of feeds, and so no feeds."""
+    try:
+        return await read_all(client, resource.path(), {}, limits)
+    except SigwardError as error:
+        if resource is resources.ADVISORY_FEEDS and error.reason.code is Code.NOT_FOUND:
+            return []
+        raise
 
 
 async def unready_replicas(client: ClusterClient, namespace: str, limits: Limits) -> dict[str, NotReady]:

@@ -6,7 +6,7 @@ for the signer with that key is then unknown, neither pass nor fail.
 """
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from msgspec import Struct
@@ -39,7 +39,7 @@ _OBJECT_METADATA_TYPE: Final = METADATA_MEDIA_TYPE.format("")
 
 
 class ClusterPolicies(Struct, frozen=True):
-    """Policies with their trust roots, exceptions, Namespaces, Secrets and ConfigMaps.
+    """Policies with their trust roots, exceptions, feeds, Namespaces, Secrets and ConfigMaps.
 
     Attributes:
         documents: The objects.
@@ -68,6 +68,7 @@ async def read_policies(client: ClusterClient, namespaces: Collection[str], limi
             documents.append(await read_namespace(client, namespace))
         except Undecided as error:
             unreadable.append(left_out.unreadable_namespace(namespace, error.reason))
+    documents += await _feeds(client, documents, limits, unreadable)
     documents += await _referenced_objects(client, documents, limits)
     try:
         documents += await _list(client, resources.TRUST_EXCEPTIONS, _ALL_NAMESPACES, limits)
@@ -90,7 +91,7 @@ async def read_namespace(client: ClusterClient, name: str) -> Document:
 
 
 async def with_cluster_objects(client: ClusterClient, given: Sequence[Document], limits: Limits) -> ClusterPolicies:
-    """Add the cluster's trust roots, exceptions and keys to policies from files. An object in the files has priority."""
+    """Add the cluster's trust roots, exceptions, feeds and keys to policies from files. The files have priority."""
     documents = list(given)
     unreadable: list[LeftOut] = []
     in_files = {(document.kind, document.namespace, document.name) for document in given}
@@ -106,8 +107,34 @@ async def with_cluster_objects(client: ClusterClient, given: Sequence[Document],
         except Undecided as error:
             what: LeftOutKind = "Exceptions" if resource is resources.TRUST_EXCEPTIONS else "Policies"
             unreadable.append(left_out.unreadable(what, resource.plural, error.reason))
+    add_unless_in_files(await _feeds(client, documents, limits, unreadable))
     add_unless_in_files(await _referenced_objects(client, documents, limits))
     return ClusterPolicies(tuple(documents), tuple(unreadable))
+
+
+async def _feeds(
+    client: ClusterClient, documents: Sequence[Document], limits: Limits, unreadable: list[LeftOut]
+) -> list[Document]:
+    """Return the AdvisoryFeeds if a policy names any. Without them, the requirements that name them are undecided."""
+    if not any(map(_names_feed, documents)):
+        return []
+    try:
+        return await _list(client, resources.ADVISORY_FEEDS, _ALL_NAMESPACES, limits)
+    except Invalid:  # the cluster has no definition of the kind
+        return []
+    except Undecided as error:
+        unreadable.append(left_out.unreadable("Policies", resources.ADVISORY_FEEDS.plural, error.reason))
+        return []
+
+
+def _names_feed(document: Document) -> bool:
+    """Whether a requirement has the field `advisories`. The document is not validated yet."""
+    spec = document.value.get("spec")
+    requirements = spec.get("require") if isinstance(spec, Mapping) else None
+    if not isinstance(requirements, list):
+        return False
+    rules = (rule for requirement in requirements if isinstance(requirement, Mapping) for rule in requirement.values())
+    return any(isinstance(rule, Mapping) and rule.get("advisories") for rule in rules)
 
 
 async def read_settings(client: ClusterClient, limits: Limits) -> str:

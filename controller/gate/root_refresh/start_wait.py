@@ -1,4 +1,4 @@
-"""The wait of a new replica for the trusted roots of its first policies."""
+"""The wait of a new replica for the trusted roots, KMS keys and feeds of its first policies."""
 
 import logging
 import time

@@ -1,7 +1,7 @@
 """Verifies the images of running Pods and their templates again. A Pod that fails is reported, and never stopped.
 
-A full round verifies all Pods: after every change of policies, trust roots and exceptions, and at regular intervals. Between
-rounds, a watch reports new, changed and deleted Pods, and several of them are verified together after a few seconds.
+A full round verifies all Pods: after every change of policies, trust roots, exceptions and feeds, and at regular intervals.
+Between rounds, a watch reports new, changed and deleted Pods, and several of them are verified together after a few seconds.
 Images are verified as for an admission request, with the same cache and limits, in small groups with pauses between them.
 
 The *tally* holds the results of all Pods. A Pod is *undecided* if the result of an image is unknown, as after a timeout.
@@ -13,7 +13,7 @@ import contextlib
 import logging
 import time
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
@@ -44,7 +44,7 @@ from controller.operator.reverification.second_opinions import RunningOpinions
 
 if TYPE_CHECKING:
     from controller.operator.status.calculate import RunningCounts
-    from controller.policy.compile.compiled import PolicyId
+    from controller.policy.compile.compiled import PolicyId, Snapshot
 
 _RETRY: Final = 30.0
 """Seconds to wait after a failed round."""
@@ -63,6 +63,13 @@ class _PodChange(Enum):
     DELETED = auto()
 
 
+def _expiries(snapshot: "Snapshot") -> Iterator[float]:
+    """Yield the times (POSIX seconds) at which an exception or an entry of `ignore` ends, or a feed becomes stale."""
+    yield from (exception.until for exception in snapshot.exceptions)
+    for feed in snapshot.feeds.values():
+        yield from (feed.stale_from, *feed.ignored.values())
+
+
 class Reverification:
     """Keeps the results of running images up to date. It runs in the leader.
 
@@ -77,6 +84,7 @@ class Reverification:
         telemetry: Exports the results.
         results_changed: Called after the results changed.
         warn: Called with a workload that begins to fail, and the report of the image.
+        refresh_feeds: Refreshes the feeds of advisories, before a round that a user has requested.
         history: Records the signers of the running images in each namespace; None if that is turned off.
         opinions: Reports where sigstore-python disagrees with Sigward (the "second opinion"); None if that is turned off.
         clock: POSIX seconds.
@@ -99,6 +107,7 @@ class Reverification:
         telemetry: Telemetry,
         results_changed: Callable[[], None],
         warn: Callable[[Regarding, Report], None],
+        refresh_feeds: Callable[[], Awaitable[None]],
         history: HistoryWriter | None = None,
         opinions: RunningOpinions | None = None,
         clock: Callable[[], float] = time.time,
@@ -108,6 +117,7 @@ class Reverification:
         self._settings = settings
         self._telemetry = telemetry
         self._results_changed = results_changed
+        self._refresh_feeds = refresh_feeds
         self._history = history
         self._opinions = opinions
         self._clock = clock
@@ -201,13 +211,12 @@ class Reverification:
         return 0.0 if is_first_round else self._settings.reverification.delay
 
     def _seconds_to_round(self) -> float:
-        """Return the seconds until the next regular round, or until an exception expires; 0 if a round is due."""
+        """Return the seconds until the next regular round, or until an exception or a feed expires; 0 if a round is due."""
         interval = self._settings.reverification.interval or _FOREVER
         now, snapshot = self._clock(), self._policies.current
         seconds = self._round_finished + interval - time.monotonic()
-        exceptions = snapshot.exceptions if snapshot else ()
-        for exception in exceptions:
-            expiry = exception.until + _CLOCK_DIFFERENCE
+        for end in _expiries(snapshot) if snapshot else ():
+            expiry = end + _CLOCK_DIFFERENCE
             if expiry > self._round_started:  # the last round has not seen this expiry
                 seconds = min(seconds, expiry - now)
         return max(seconds, 0.0)
@@ -253,15 +262,17 @@ class Reverification:
 
     async def _verify_all(self) -> None:
         """Run a full round. The new results replace the old results at its end."""
+        self._served_by_round += self._awaiting_round
+        self._awaiting_round.clear()
+        if self._served_by_round:
+            await self._refresh_feeds()
         snapshot = self._policies.current
         if snapshot is None:
             await asyncio.sleep(_POLICY_WAIT)
             return
-        self._round_due = False
+        self._round_due = bool(self._awaiting_round)  # a request during the refresh needs the next round
         started = time.monotonic()
         tally = Tally(snapshot)
-        self._served_by_round += self._awaiting_round
-        self._awaiting_round.clear()
         for request in self._served_by_round:
             request.begin()
         self._round_started = self._clock()

@@ -1,4 +1,4 @@
-"""The `status` of policies, trust roots and exceptions, calculated from the policies in force. Nothing here does I/O.
+"""The `status` of Sigward's resources, calculated from the policies in force. Nothing here does I/O.
 
 A status is returned as JSON without the times of its conditions. `with_times` adds them. `writer.py` calls
 `status_of` for every object. A "round" is one re-verification of all running images; it supplies the counts in a status.
@@ -14,12 +14,14 @@ from msgspec import Struct
 from controller.base.errors import Reason
 from controller.base.model.validity import format_time
 from controller.base.model.verified import HasTrustedKeys, TrustedKey
+from controller.gate.feeds.state import FeedState, recorded_build
 from controller.kube.events import Regarding
 from controller.operator.webhooks.watcher import Bypass
 from controller.policy.api.field_types import describe_modes
-from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
-from controller.policy.api.status import EXPIRING, READY, REGISTRY_UNAVAILABLE, WARNING
+from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
+from controller.policy.api.status import EXPIRING, READY, REFRESHED, REGISTRY_UNAVAILABLE, WARNING
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot, TrustException
+from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.readiness import first_fault
 from controller.policy.compile.requirements import CompiledAuthority
@@ -100,6 +102,7 @@ class State:
         bypass: Why the API server does not send all Pods to the webhook; None if it does.
         missing_requests: The exceptions that name a missing SigningRequest.
         unreachable: The likely cause if the API server gets no answer from the webhook; otherwise empty.
+        feeds: The results of refreshing the valid AdvisoryFeeds, by name.
         compiled: `snapshot.policies` by ID, so that the status of each of up to ten thousand policies needs no search.
     """
 
@@ -112,6 +115,7 @@ class State:
     bypass: Bypass | None
     missing_requests: Collection[str]
     unreachable: str = ""
+    feeds: Mapping[str, FeedState] = field(default_factory=dict)
     compiled: Mapping[PolicyId, CompiledPolicy] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -127,16 +131,19 @@ def status_of(document: Document, state: State) -> dict[str, Any] | None:
         return _trust_root_status(document, state)
     if document.kind == TRUST_EXCEPTION:
         return _exception_status(document, state)
+    if document.kind == ADVISORY_FEED:
+        return _feed_status(document, state)
     return None
 
 
 def next_expiry(state: State) -> float:
-    """Return the next time (POSIX seconds) at which a status changes because a key or exception expires, or infinity."""
+    """Return the next time (POSIX seconds) at which a key, exception or feed expires, and a status changes; or infinity."""
     expiries = [exception.until for exception in state.snapshot.exceptions]
     for policy in state.snapshot.policies:
         for authority in policy.authorities:
             expiries += [key.until for key in keys_of(authority) if key.until is not None]
     warnings = [expiry - state.warn_before for expiry in expiries]
+    expiries += [feed.stale_from for feed in state.snapshot.feeds.values()]
     return min((moment for moment in warnings + expiries if moment > state.now), default=float("inf"))
 
 
@@ -275,6 +282,40 @@ def _trust_root_status(document: Document, state: State) -> dict[str, Any]:
         message = f"authorities that name it are undecided: {root}"
         return {"conditions": [_condition(READY, "False", str(root.code), message)]}
     return {"conditions": [_condition(READY, "True", "Loaded", f"fingerprint {root.fingerprint[:16]}")]}
+
+
+def _feed_status(document: Document, state: State) -> dict[str, Any] | None:
+    """Return the status of an AdvisoryFeed. It keeps the newest build even while this operator has no feed."""
+    feed, refreshed = state.snapshot.feeds.get(document.name), state.feeds.get(document.name, FeedState())
+    if feed is None or not (feed.invalid_reason or document.name in state.feeds):  # it has just been deleted
+        return None
+    status: dict[str, Any] = {"conditions": [_feed_ready_condition(feed, refreshed, state.now)]}
+    if failure := refreshed.failure:
+        effect = "the last good feed stays in use" if refreshed.feed else "no feed was accepted"
+        status["conditions"].append(_condition(REFRESHED, "False", failure.reason.code, f"{effect}: {failure.reason}"))
+    elif refreshed.newest and refreshed.feed:
+        status["conditions"].append(_condition(REFRESHED, "True", "Verified", ""))
+    if newest := recorded_build(document) if feed.invalid_reason else refreshed.newest:
+        status |= {"source": newest.source, "builtAt": format_time(newest.time), "digest": str(newest.digest)}
+    if refreshed.feed:
+        status["entries"] = refreshed.feed.content.counts.entries
+    return status
+
+
+def _feed_ready_condition(feed: CompiledFeed, refreshed: FeedState, now: float) -> dict[str, Any]:
+    if feed.invalid_reason:
+        message = f"the feed is invalid, and requirements that name it are undecided: {feed.invalid_reason}"
+        return _condition(READY, "False", feed.invalid_reason.code, message)
+    effect = f"requirements that name it {'deny' if feed.denies_if_stale else 'warn'}"
+    if refreshed.feed is None and refreshed.failure is None:
+        return _condition(READY, "Unknown", "Fetching", "the operator is fetching the feed")
+    if refreshed.feed is None:
+        return _condition(READY, "False", "NotFetched", f"the operator has no feed; in a replica without one, {effect}")
+    content = refreshed.feed.content
+    described = f"built at {format_time(content.built_at)}, entries: {content.counts.entries}"
+    if now >= content.built_at + feed.max_age:
+        return _condition(READY, "False", "Stale", f"{described}. It is older than maxAge, so {effect}. Build a new feed")
+    return _condition(READY, "True", "Loaded", described)
 
 
 def _exception_status(document: Document, state: State) -> dict[str, Any]:

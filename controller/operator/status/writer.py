@@ -1,4 +1,4 @@
-"""Writes the status of policies, trust roots and exceptions, only if it differs from the present status.
+"""Writes the status of policies, trust roots, exceptions and feeds, only if it differs from the present status.
 
 `calculate.py` calculates a status from the objects of `PolicyWatch`. The present status comes from a second watch, by kopf
 (`Observer`). A status is written only while both watches have the same generation of the object.
@@ -131,7 +131,7 @@ class StatusWriter:
         return min(wait, _RETRY) if failed else wait
 
     def _objects_with_status(self) -> dict[Key, tuple[ApiResource, Document]]:
-        """Return the policies, trust roots and exceptions, without the Secrets and ConfigMaps that they refer to."""
+        """Return Sigward's own objects, without the Secrets and ConfigMaps that they refer to."""
         objects = {}
         for document in self._policies.documents:
             if resource := _RESOURCES_BY_KIND.get(document.kind):
@@ -170,7 +170,7 @@ class StatusWriter:
         """Call `warn` for each condition that shows a problem, unless it had the same reason in `old_status`."""
         earlier_reasons = {earlier.get("type"): earlier.get("reason") for earlier in old_status.get("conditions") or ()}
         for condition in status["conditions"]:
-            # `Expiring` shows a problem by being True; `Ready` and `LintPassed` by being False.
+            # `Expiring` shows a problem by being True; `Ready`, `Refreshed` and `LintPassed` by being False.
             is_problem = condition["status"] == ("True" if condition["type"] == "Expiring" else "False")
             # The user has seen lint findings as warnings of `kubectl apply`. `NOT_CHECKED` means that the API server skips
             # the webhook, which the watch of the webhook configurations reports.

@@ -16,6 +16,8 @@ LINT_PASSED: Final = "LintPassed"
 """Type of the condition: `lint` finds no likely mistake in the object."""
 REGISTRY_UNAVAILABLE: Final = "RegistryUnavailable"
 """Type of the condition: a registry of running images does not answer. The condition is absent otherwise."""
+REFRESHED: Final = "Refreshed"
+"""Type of the condition: the last refresh of a feed has succeeded."""
 WARNING: Final = "Warning"
 """Type of the condition: the object is valid, but names or matches nothing. The condition is absent unless true."""
 

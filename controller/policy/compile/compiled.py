@@ -393,7 +393,7 @@ class Snapshot(Struct, frozen=True):
     Attributes:
         number: Higher than that of the last snapshot.
         policies: All policies, including invalid policies.
-        fingerprint: Equal on replicas with the same documents and trusted roots.
+        fingerprint: Equal on replicas with the same documents, trusted roots and feeds.
         namespaces: The known namespaces by name.
         built_in_roots: The built-in roots to which policies refer, or the reason why a root is unavailable.
         exceptions: All valid TrustExceptions, including expired exceptions.
@@ -404,6 +404,7 @@ class Snapshot(Struct, frozen=True):
         policy_documents: The raw documents of the policies.
         feeds: All AdvisoryFeeds by name, including invalid feeds.
         feed_signers: For every valid feed, the policy that its file must pass.
+        policy_fingerprint: The fingerprint without the files of feeds, which replicas fetch at different times.
     """
 
     number: int
@@ -419,6 +420,7 @@ class Snapshot(Struct, frozen=True):
     policy_documents: tuple[Document, ...] = ()
     feeds: Mapping[str, CompiledFeed] = field(default_factory=dict)
     feed_signers: Mapping[str, CompiledPolicy] = field(default_factory=dict)
+    policy_fingerprint: str = ""
 
     @property
     def named_feeds(self) -> frozenset[str]:

@@ -68,7 +68,9 @@ def compile_policies(
         for document in sorted_documents
         if document.kind == "Namespace"
     }
-    fingerprint = _compute_fingerprint(sorted_documents, roots)
+    policy_fingerprint = _compute_fingerprint(sorted_documents, roots)
+    files = [f"feed {feed.name} {feed.loaded.digest}" for feed in roots.feeds.values() if feed.loaded]
+    fingerprint = Snapshot.fingerprint_of((policy_fingerprint, *files)) if files else policy_fingerprint
     exceptions, invalid_exceptions = compile_exceptions(sorted_documents, limits)
     return Snapshot(
         number,
@@ -86,6 +88,7 @@ def compile_policies(
         policy_documents=tuple(document for document in sorted_documents if document.kind in POLICY_KINDS),
         feeds=MappingProxyType(roots.feeds),
         feed_signers=MappingProxyType(feed_signers),
+        policy_fingerprint=policy_fingerprint,
     )
 
 
@@ -210,7 +213,6 @@ def _compute_fingerprint(documents: Sequence[Document], roots: Roots) -> str:
         _hash_document(document) for document in documents if document.kind not in {SECRET, CONFIG_MAP, KMS_KEY, FEED_FILE}
     ]
     parts += roots.data.used_hashes
-    parts += [f"feed {feed.name} {feed.loaded.digest}" for feed in roots.feeds.values() if feed.loaded]
     # Built-in roots and roots from TUF repositories can change while all documents stay the same.
     for name, root in roots.used_changeable_roots.items():
         version = root.fingerprint if isinstance(root, TrustedRoot) else "cannot be used"

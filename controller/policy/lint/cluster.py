@@ -117,7 +117,7 @@ class ClusterLint:
             yield from conflicts.check_exception(document, compiled, self._compiled_policies.values(), now)
         elif document.kind == TRUST_ROOT:
             yield from self._check_trust_root(document)
-        else:
+        elif document.kind in POLICY_KINDS:
             yield from self._check_policy(document, now)
 
     def _check_trust_root(self, document: Document) -> Iterator[LintFinding]:

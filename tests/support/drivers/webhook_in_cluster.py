@@ -32,6 +32,7 @@ _PLURALS: Final = {
     "TrustPolicy": "trustpolicies",
     "TrustRoot": "trustroots",
     "TrustException": "trustexceptions",
+    "AdvisoryFeed": "advisoryfeeds",
     "Namespace": "namespaces",
     "Secret": "secrets",
     "ConfigMap": "configmaps",

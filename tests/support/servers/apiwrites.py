@@ -16,7 +16,14 @@ _KINDS: Final = {
     "coordination.k8s.io/v1": ("leases!",),
     "apiextensions.k8s.io/v1": ("customresourcedefinitions",),
     "admissionregistration.k8s.io/v1": ("validatingwebhookconfigurations", "mutatingwebhookconfigurations"),
-    "sigward.dev/v1alpha1": ("clustertrustpolicies", "trustpolicies!", "trustroots", "trustexceptions", "signerhistories!"),
+    "sigward.dev/v1alpha1": (
+        "clustertrustpolicies",
+        "trustpolicies!",
+        "trustroots",
+        "trustexceptions",
+        "advisoryfeeds",
+        "signerhistories!",
+    ),
     "wgpolicyk8s.io/v1alpha2": ("policyreports!",),
     "openreports.io/v1alpha1": ("reports!",),
 }

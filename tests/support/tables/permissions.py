@@ -30,7 +30,7 @@ class RoleRule(Struct, frozen=True):
         return {"apiGroups": [self.group], "resources": list(self.resources), "verbs": list(self.verbs), **names}
 
 
-_OWN: Final = ("clustertrustpolicies", "trustpolicies", "trustroots", "trustexceptions")
+_OWN: Final = ("clustertrustpolicies", "trustpolicies", "trustroots", "trustexceptions", "advisoryfeeds")
 
 EVENTS: Final = (
     RoleRule("events.k8s.io", ("events",), ("create", "patch")),

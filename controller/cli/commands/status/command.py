@@ -33,7 +33,7 @@ _EXAMPLES: Final = """\
 The output has:
   - each policy with its mode, and how many running images pass and fail
   - how many workloads Enforce would refuse, and how many cannot start
-  - trusted roots and exceptions
+  - trusted roots, exceptions, and feeds of advisories with their build times
   - the replicas, and why any is missing or not ready; the leading operator; when the webhook's certificate expires
   - whether the API server reaches the webhook and trusts it, by a dry run
   - differences from the chart that let the webhook check less, each with a kubectl command that restores the chart's

@@ -20,6 +20,7 @@ _KINDS: Final = {
     "TrustPolicy": "Policies of namespaces",
     "TrustRoot": "Trusted roots",
     "TrustException": "Exceptions",
+    "AdvisoryFeed": "Feeds of advisories",
 }
 
 

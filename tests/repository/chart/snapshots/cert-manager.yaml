@@ -247,7 +247,7 @@ spec:
         helm.sh/chart: sigward-VERSION
       annotations:
         checksum/settings: c07bec823b9ada06424a0cb936adc6ae30b9d05437ea78d7106870a2464e768a
-        checksum/webhooks: 9f9825f502699d22a4aa55c49e1d1fde85be2bc8251d651ba4313d9912bedf37
+        checksum/webhooks: 4444becd1786c25f5cfb8ff8203567d3f7c2b71595e57e18706a4cb693ce3e5b
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: sigward-operator
@@ -371,10 +371,10 @@ metadata:
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status]
+    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status, advisoryfeeds/status]
     verbs: [patch]
   - apiGroups: [sigward.dev]
     resources: [signerhistories]
@@ -628,7 +628,7 @@ data:
         rules:
           - apiGroups: [sigward.dev]
             apiVersions: ["*"]
-            resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+            resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
             operations: [CREATE, UPDATE]
             scope: "*"
     MutatingWebhookConfiguration:
@@ -764,7 +764,7 @@ webhooks:
     rules:
       - apiGroups: [sigward.dev]
         apiVersions: ["*"]
-        resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+        resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
         operations: [CREATE, UPDATE]
         scope: "*"
 ---

@@ -453,7 +453,7 @@ spec:
         helm.sh/chart: sigward-VERSION
       annotations:
         checksum/settings: 6ed9d0f5d9071592ad0a3f7d9c8fb18bed70c0a849c9433b4cdfffc5d48d3e07
-        checksum/webhooks: 9f9825f502699d22a4aa55c49e1d1fde85be2bc8251d651ba4313d9912bedf37
+        checksum/webhooks: 4444becd1786c25f5cfb8ff8203567d3f7c2b71595e57e18706a4cb693ce3e5b
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: sigward-operator
@@ -579,7 +579,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, signerhistories]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, advisoryfeeds, signerhistories]
     verbs: [get, list, watch]
 ---
 # For administrators of a namespace. This is safe, because a TrustPolicy can only add requirements.
@@ -616,7 +616,7 @@ metadata:
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustroots]
+    resources: [clustertrustpolicies, trustroots, advisoryfeeds]
     verbs: [get, list]
   # To find the namespace of Sigward, which has the settings.
   - apiGroups: [admissionregistration.k8s.io]
@@ -657,10 +657,10 @@ metadata:
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status]
+    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status, advisoryfeeds/status]
     verbs: [patch]
   - apiGroups: [sigward.dev]
     resources: [signerhistories]
@@ -873,10 +873,10 @@ rules:
     verbs: [list, watch]
     resourceNames: [sigward-operator]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status]
+    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status, advisoryfeeds/status]
     verbs: [patch]
   - apiGroups: [wgpolicyk8s.io]
     resources: [policyreports]
@@ -926,7 +926,7 @@ metadata:
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [""]
     resources: [namespaces]
@@ -1213,7 +1213,7 @@ data:
         rules:
           - apiGroups: [sigward.dev]
             apiVersions: ["*"]
-            resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+            resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
             operations: [CREATE, UPDATE]
             scope: "*"
     MutatingWebhookConfiguration:
@@ -1439,7 +1439,7 @@ webhooks:
     rules:
       - apiGroups: [sigward.dev]
         apiVersions: ["*"]
-        resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+        resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
         operations: [CREATE, UPDATE]
         scope: "*"
 ---

@@ -633,7 +633,7 @@ spec:
         team.example/tier: critical
       annotations:
         checksum/settings: aca0c558276b3349f3c76b3fecc42a61eb01b44c06d48be20c61954fa7ddacdf
-        checksum/webhooks: 5078a62764943e35e958676f17b856ccc9d770dfcec0baa2cc40a7a30a3c3df2
+        checksum/webhooks: a173f901c1e391f28723020fe7007cdb80cc1e0029ee740362c9a07ebe510a56
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
         team.example/note: gate
     spec:
@@ -775,7 +775,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, signerhistories]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, advisoryfeeds, signerhistories]
     verbs: [get, list, watch]
 ---
 # For administrators of a namespace. This is safe, because a TrustPolicy can only add requirements.
@@ -814,7 +814,7 @@ metadata:
     team.example/owner: platform
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustroots]
+    resources: [clustertrustpolicies, trustroots, advisoryfeeds]
     verbs: [get, list]
   # To find the namespace of Sigward, which has the settings.
   - apiGroups: [admissionregistration.k8s.io]
@@ -857,10 +857,10 @@ metadata:
     team.example/owner: platform
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status]
+    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status, advisoryfeeds/status]
     verbs: [patch]
   - apiGroups: [sigward.dev]
     resources: [signerhistories]
@@ -1122,10 +1122,10 @@ rules:
     verbs: [list, watch]
     resourceNames: [gate-operator]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status]
+    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status, advisoryfeeds/status]
     verbs: [patch]
   - apiGroups: [wgpolicyk8s.io]
     resources: [policyreports]
@@ -1177,7 +1177,7 @@ metadata:
     team.example/owner: platform
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [""]
     resources: [namespaces]
@@ -1503,7 +1503,7 @@ data:
         rules:
           - apiGroups: [sigward.dev]
             apiVersions: ["*"]
-            resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+            resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
             operations: [CREATE, UPDATE]
             scope: "*"
     MutatingWebhookConfiguration:
@@ -1755,7 +1755,7 @@ webhooks:
     rules:
       - apiGroups: [sigward.dev]
         apiVersions: ["*"]
-        resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+        resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
         operations: [CREATE, UPDATE]
         scope: "*"
 ---

@@ -188,7 +188,7 @@ spec:
         helm.sh/chart: sigward-VERSION
       annotations:
         checksum/settings: 8d9bbf75672fe3c6fffffaac671d789a5edf956a8ea5c25a28bd071f7872aa52
-        checksum/webhooks: 2450490af9e483a783e8836593597ea2c41db4379d5ba95441ab58ab908ac413
+        checksum/webhooks: 146a4a1d393be8daedf98e12d60fc85c5eb0ae0f6de553c45f9f1213159987e6
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: sigward-operator
@@ -299,10 +299,10 @@ metadata:
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status]
+    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status, advisoryfeeds/status]
     verbs: [patch]
   - apiGroups: [sigward.dev]
     resources: [signerhistories]
@@ -467,7 +467,7 @@ metadata:
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [""]
     resources: [namespaces]
@@ -648,7 +648,7 @@ data:
         rules:
           - apiGroups: [sigward.dev]
             apiVersions: ["*"]
-            resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+            resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
             operations: [CREATE, UPDATE]
             scope: "*"
     MutatingWebhookConfiguration:
@@ -871,7 +871,7 @@ webhooks:
     rules:
       - apiGroups: [sigward.dev]
         apiVersions: ["*"]
-        resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+        resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
         operations: [CREATE, UPDATE]
         scope: "*"
 ---

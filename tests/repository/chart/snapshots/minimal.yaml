@@ -328,7 +328,7 @@ spec:
         helm.sh/chart: sigward-VERSION
       annotations:
         checksum/settings: f14424cbfad1c64f5406ebfb7e018b5851d9d8c86fd13dc33a6495cbfddc01a3
-        checksum/webhooks: 447df119897257781af3dc5096500a50358c59f02178a17702dfd42fee6aed94
+        checksum/webhooks: 11d1f9f4fbbb156493033db513f664342c701a2a5759950bde678aae81a31734
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       serviceAccountName: sigward-operator
@@ -437,10 +437,10 @@ metadata:
     helm.sh/chart: sigward-VERSION
 rules:
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions]
+    resources: [clustertrustpolicies, trustpolicies, trustroots, trustexceptions, advisoryfeeds]
     verbs: [list, watch]
   - apiGroups: [sigward.dev]
-    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status]
+    resources: [clustertrustpolicies/status, trustpolicies/status, trustroots/status, trustexceptions/status, advisoryfeeds/status]
     verbs: [patch]
   - apiGroups: [sigward.dev]
     resources: [signerhistories]
@@ -653,7 +653,7 @@ data:
         rules:
           - apiGroups: [sigward.dev]
             apiVersions: ["*"]
-            resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+            resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
             operations: [CREATE, UPDATE]
             scope: "*"
 
@@ -712,7 +712,7 @@ webhooks:
     rules:
       - apiGroups: [sigward.dev]
         apiVersions: ["*"]
-        resources: [clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
+        resources: [advisoryfeeds, clustertrustpolicies, trustexceptions, trustpolicies, trustroots]
         operations: [CREATE, UPDATE]
         scope: "*"
 

@@ -1,0 +1,174 @@
+"""Fetch a feed of advisories from its registry.
+
+    1. Resolve the image, and check that it is an artifact of the feed's type with one file.
+    2. Verify a signature of the feed's authority for the digest of that manifest.
+    3. Download the file that the manifest names.
+    4. Check the whole file, and its build time.
+
+`fetch_feed` does all steps for a command. `keeper.py` uses them singly, because it skips 3 and 4 for a known digest.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Final
+
+from msgspec import Struct
+
+from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.model.reference import Digest, Reference, Repository
+from controller.base.model.source import Descriptor, Manifest, Source
+from controller.base.model.validity import format_time
+from controller.base.settings import Settings
+from controller.gate.admission.subject import Subject, Workload
+from controller.gate.decision.report import Report
+from controller.gate.pipeline.gate import Gate
+from controller.policy.advisories.feed import Feed
+from controller.policy.advisories.file_format import ARTIFACT_TYPE, MAX_FILE_BYTES
+from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.compiled_feed import LoadedFeed
+from controller.policy.compile.feeds import signer_snapshot
+from controller.registry.certificate_status import StatusSource
+
+_CLOCK_DIFFERENCE: Final = 300.0
+"""Seconds by which the clock of the machine that built a feed may be ahead."""
+
+
+class Artifact(Struct, frozen=True):
+    """A feed in a registry. `digest` is that of its manifest, and `file` is the only layer."""
+
+    repository: Repository
+    digest: Digest
+    file: Descriptor
+
+    def __str__(self) -> str:
+        return f"{self.repository}@{self.digest}"
+
+
+async def fetch_feed(
+    snapshot: Snapshot,
+    name: str,
+    source: Source,
+    settings: Settings,
+    clock: Callable[[], float] = time.time,
+    statuses: StatusSource | None = None,
+) -> LoadedFeed | Reason:
+    """Return the feed of the AdvisoryFeed `name`, or why it cannot be used.
+
+    Args:
+        snapshot: Has the compiled AdvisoryFeed.
+        name: A key of `snapshot.feeds`.
+        source: Reads the registry.
+        settings: Registries and limits.
+        clock: Returns POSIX seconds.
+        statuses: Returns the status of certificates; by default from the servers that the settings allow.
+    """
+    feed = snapshot.feeds[name]
+    if feed.image is None or feed.invalid_reason:
+        return feed.invalid_reason or Reason(Code.INVALID_POLICY, "the AdvisoryFeed has no image")
+    try:
+        artifact = await resolve_artifact(feed.image, source)
+        await verify_signature(artifact, signer_snapshot(snapshot, name), source, settings, clock, statuses)
+        content = await open_file(await download_file(artifact, source), clock())
+    except (Refused, Undecided) as error:
+        return error.reason
+    return LoadedFeed(digest=str(artifact.digest), content=content)
+
+
+async def resolve_artifact(image: Reference, source: Source) -> Artifact:
+    """Step 1.
+
+    Raises:
+        Refused: The image does not exist, is no feed, or is too large.
+        Undecided: The registry did not answer.
+    """
+    manifest = await source.resolve(image)
+    if (found := _artifact_type(manifest)) != ARTIFACT_TYPE:
+        raise Refused(
+            Code.WRONG_FORMAT, f"{image} is no feed", expected=f"the artifact type {ARTIFACT_TYPE}", found=found[:120]
+        )
+    if len(manifest.layers) != 1:
+        raise Refused(Code.WRONG_FORMAT, f"{image} is no feed", expected="one file", found=f"{len(manifest.layers)} files")
+    (file,) = manifest.layers
+    if file.size > MAX_FILE_BYTES:
+        expected = f"at most {MAX_FILE_BYTES} bytes"
+        raise Refused(Code.LIMIT_EXCEEDED, f"the file in {image} is too large", expected=expected, found=str(file.size))
+    return Artifact(image.repository, manifest.digest, file)
+
+
+def _artifact_type(manifest: Manifest) -> str:
+    """Return the type. Without `artifactType`, as from `oras push --image-spec v1.0`, it is that of the configuration.
+
+    https://github.com/opencontainers/image-spec/blob/v1.1.0/manifest.md#guidelines-for-artifact-usage
+    """
+    if manifest.config is None:
+        return "an index"
+    return manifest.artifact_type or manifest.config.media_type
+
+
+async def verify_signature(
+    artifact: Artifact,
+    signer: Snapshot,
+    source: Source,
+    settings: Settings,
+    clock: Callable[[], float],
+    statuses: StatusSource | None = None,
+) -> None:
+    """Step 2. `signer` is the result of `signer_snapshot`: it has no other policy, and no exception.
+
+    The gate is new, so it has no earlier evidence. The verdict is ignored: only a passed requirement counts.
+
+    Raises:
+        Refused: The artifact has no valid signature of the authority.
+        Undecided: The registry did not answer, or a key or trusted root of the authority is unavailable.
+    """
+    gate = Gate(settings, clock, statuses=statuses)
+    deadline = asyncio.get_running_loop().time() + settings.limits.lookup_timeout
+    try:
+        (report,) = await gate.evaluate([Subject(str(artifact), "", Workload())], signer, source, deadline)
+    finally:
+        await gate.close()
+    if report.passed:
+        return
+    if reason := report.undecided_reason:
+        message = f"the signature of {artifact} could not be verified"
+        raise Undecided(reason.code, message, found=reason.found or reason.message)
+    reason = _first_reason(report)
+    message = f"{artifact} is not signed by the feed's authority"
+    raise Refused(reason.code, message, expected=reason.expected, found=reason.found or reason.message)
+
+
+def _first_reason(report: Report) -> Reason:
+    reasons = [report.reason]
+    for policy in report.policies:
+        reasons += [policy.reason, *(requirement.reason for requirement in policy.requirements)]
+    return next(filter(None, reasons), Reason(Code.NO_EVIDENCE, "no signature"))
+
+
+async def download_file(artifact: Artifact, source: Source) -> bytes:
+    """Step 3. The source checks the digest, and reads no more than the size in the signed manifest.
+
+    Raises:
+        Refused: The file is missing, or has another digest.
+        Undecided: The registry did not answer.
+    """
+    return await source.blob(artifact.repository, artifact.file, limit=MAX_FILE_BYTES)
+
+
+async def open_file(data: bytes, now: float) -> Feed:
+    """Step 4, in a thread.
+
+    Raises:
+        Refused: The file is damaged, or is dated after `now` (POSIX seconds). `until` says when its date has come.
+    """
+    content = await asyncio.to_thread(Feed, data)
+    acceptable_from = content.built_at - _CLOCK_DIFFERENCE
+    if now < acceptable_from:
+        raise Refused(
+            Code.TOO_NEW,
+            "the feed is dated in the future",
+            expected="a build time in the past",
+            found=format_time(content.built_at),
+            until=acceptable_from,
+        )
+    return content
