@@ -119,7 +119,7 @@ bench: dev ## Measure the performance budgets
 	$(BIN)/python -m bench
 
 # `make compare` runs both commits with the image's version of Python. POLICY_CONTROLLER= leaves policy-controller out.
-BASELINE          ?= 74e3b535
+BASELINE          ?= 0d3570a6
 COMPARE_PYTHON    ?= .build/compare/python/bin/python
 POLICY_CONTROLLER ?= .build/tools/policy-controller
 

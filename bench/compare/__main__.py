@@ -15,7 +15,7 @@ from pathlib import Path
 from bench.compare import policy_controller
 from bench.compare.client import ComparisonError, Endpoint
 from bench.compare.measurements import GROUPS, Comparison
-from bench.compare.sides import PATIENCE, Webhook, from_command, sigward, write_configuration
+from bench.compare.sides import PATIENCE, Webhook, from_command, sigward
 from bench.compare.testbed import Testbed, running_testbed
 
 
@@ -49,7 +49,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--python", metavar="PROGRAM", default=sys.executable, help="runs Sigward and the baseline (default: this one)")
     add("--rows", nargs="+", choices=GROUPS, default=GROUPS, help="groups of rows (default: all)")
     add("--rounds", type=_positive, default=3, help="rounds of each row (default: %(default)s)")
-    add("--images", type=_positive, default=200, help="new signed images in a burst (default: %(default)s)")
+    add("--images", type=_positive, default=200, help="new signed images in the larger burst (default: %(default)s)")
     add("--warm-ms", type=_positive, default=2000, help="duration of a warm round (default: %(default)s)")
     add("--plain-http", action="store_true", help="run the registry without TLS")
     add("--folder", type=Path, help="keep the key, configuration and logs here")
@@ -71,18 +71,16 @@ def _peer(bed: Testbed, options: argparse.Namespace) -> AbstractAsyncContextMana
 
 
 async def _compare(options: argparse.Namespace, folder: Path) -> None:
-    async with running_testbed(folder, plain_http=options.plain_http) as bed:
-        write_configuration(bed)
-        async with _peer(bed, options) as peer:
-            webhooks = [sigward(bed, "Sigward", options.python, Path(__file__).parents[2])]
-            if options.baseline:
-                webhooks.append(sigward(bed, "baseline", options.python, options.baseline))
-            if peer:
-                webhooks.append(peer)
-            seconds = options.warm_ms / 1000
-            comparison = Comparison(bed, webhooks, rounds=options.rounds, images=options.images, seconds=seconds)
-            # The tables are printed last, because a wrong verdict at the end invalidates all rows.
-            print(*await comparison.measure(options.rows), sep="\n\n")
+    async with running_testbed(folder, plain_http=options.plain_http) as bed, _peer(bed, options) as peer:
+        webhooks = [sigward(bed, "Sigward", options.python, Path(__file__).parents[2])]
+        if options.baseline:
+            webhooks.append(sigward(bed, "baseline", options.python, options.baseline))
+        if peer:
+            webhooks.append(peer)
+        seconds = options.warm_ms / 1000
+        comparison = Comparison(bed, webhooks, rounds=options.rounds, images=options.images, seconds=seconds)
+        # The tables are printed last, because a wrong verdict at the end invalidates all rows.
+        print(*await comparison.measure(options.rows), sep="\n\n")
 
 
 def main() -> None:

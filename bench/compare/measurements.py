@@ -11,13 +11,14 @@ from bench.compare.load import CONNECTIONS, admit_known, admit_new, burst_with_b
 from bench.compare.sides import Running, Webhook, memory, running, verify
 from bench.compare.table import Row, Table
 from bench.compare.testbed import Testbed
-from bench.compare.workloads import Workload
+from bench.compare.workloads import KEYLESS, SBOMS, Workload
 from controller.tools.demo.images import Image
 
-GROUPS = ("cold", "burst", "warm", "cpu", "sbom", "index", "memory", "start", "verify")
+GROUPS = ("cold", "burst", "warm", "cpu", "sbom", "index", "memory", "keyless", "start", "verify")
 _SECONDS_TO_SETTLE = 2
 """The pause before memory is read. Sigward returns free memory to the system a second after a burst."""
-_SBOMS = (Workload.SBOM_IN_TAGS, Workload.SBOM_IN_BUNDLES)
+_NO_WORSE = 1.05
+"""The goal for processor time and memory that need not fall. It allows for the noise of the measurement."""
 _ONE_BY_ONE = 15
 _DISTANCE = 20
 _FAR = 200
@@ -29,7 +30,7 @@ _Value = TypeVar("_Value")
 class Comparison:
     """Measures Sigward, which is the first of `webhooks`, and fills a table for each of the others.
 
-    A burst has `images` with a signature, or half as many with an SBOM. A warm round takes `seconds`.
+    The larger burst has `images`, and all others half as many. A warm round takes `seconds`.
     """
 
     def __init__(self, bed: Testbed, webhooks: Sequence[Webhook], *, rounds: int, images: int, seconds: float) -> None:
@@ -37,14 +38,17 @@ class Comparison:
         self._webhooks = webhooks
         self._rounds = rounds
         self._images = images
+        self._half = max(images // 2, 1)
         self._seconds = seconds
         self._tables = {other.name: Table(webhooks[0].name, other.name) for other in webhooks[1:]}
         self._indexes = Table("four platforms", "one platform")
 
     async def measure(self, groups: Collection[str]) -> list[Table]:
         """Measure the rows of these groups."""
-        if set(groups) - {"start", "verify"}:
+        if set(groups) - {"keyless", "start", "verify"}:
             await self._serving(groups)
+        if "keyless" in groups:
+            await self._keyless()
         if "start" in groups:
             started = [webhook for webhook in self._webhooks if webhook.command]
             self._add("start to first admitted Pod, s", await self._in_turns(started, self._start, self._signed(1)), float)
@@ -53,12 +57,12 @@ class Comparison:
         return [table for table in (*self._tables.values(), self._indexes) if table.rows]
 
     async def _serving(self, groups: Collection[str]) -> None:
-        workloads = list(Workload) if {"sbom", "index"} & set(groups) else [Workload.SIGNATURE]
+        workloads = [Workload.SIGNATURE, *SBOMS] if {"sbom", "index"} & set(groups) else [Workload.SIGNATURE]
         (first,) = self._signed(1)()
         async with AsyncExitStack() as stack:
             sides = [await stack.enter_async_context(running(self._bed, each, first, workloads)) for each in self._webhooks]
             if "memory" in groups:
-                self._add("resident memory after the start, MiB", [{side.name: side for side in sides}], _idle_memory)
+                self._add_memory("resident memory after the start, MiB", sides, _idle_memory)
             measures = {
                 "cold": self._cold,
                 "burst": self._burst,
@@ -72,7 +76,7 @@ class Comparison:
                     await measure(sides)
             if "memory" in groups:
                 await asyncio.sleep(_SECONDS_TO_SETTLE)
-                self._add("resident memory after the rows above, MiB", [{side.name: side for side in sides}], _memory)
+                self._add_memory("resident memory after the rows above, MiB", sides, _memory)
 
     async def _cold(self, sides: Sequence[Running]) -> None:
         for distance in (0, _DISTANCE):
@@ -80,54 +84,81 @@ class Comparison:
             rounds = await self._in_turns(sides, measure, self._signed(min(_ONE_BY_ONE, self._images)))
             self._add(f"signature: new image, registry {distance} ms away, ms", rounds, lambda load: load.latency)
             if distance:
-                self._add("signature: registry requests for a new image", rounds, lambda load: load.requests)
+                self._add(
+                    "signature: registry requests for a new image", rounds, lambda load: load.requests, baseline_goal=1
+                )
 
     async def _burst(self, sides: Sequence[Running]) -> None:
-        measure = partial(admit_new, self._bed.registry, connections=self._images, distance=_DISTANCE)
-        rounds = await self._in_turns(sides, measure, self._signed(self._images))
-        what = f"signature: burst of {self._images} new images, ms"
-        self._add(what, rounds, lambda load: load.elapsed, baseline_goal=0.6, peer_goal=1)
+        await self._burst_of(self._half, Workload.SIGNATURE, sides, baseline_goal=0.85)
+        await self._burst_of(self._images, Workload.SIGNATURE, sides, peer_goal=1)
+
+    async def _burst_of(self, count: int, workload: Workload, sides: Sequence[Running], **goals: float) -> None:
+        measure = partial(admit_new, self._bed.registry, connections=count, distance=_DISTANCE)
+        rounds = await self._in_turns(sides, measure, partial(self._bed.trusted, workload, count))
+        self._add(f"{workload.value}: burst of {count} new images, ms", rounds, lambda load: load.elapsed, **goals)
 
     async def _warm(self, sides: Sequence[Running]) -> None:
         measure = partial(admit_known, self._bed.registry, seconds=self._seconds)
         rounds = await self._in_turns(sides, measure, self._signed(1))
         self._add(f"known image, {CONNECTIONS} connections, admissions/s", rounds, lambda load: load.rate)
         self._add("known image: registry requests", rounds, lambda load: load.requests)
-        self._add("known image: processor time, ms", rounds, lambda load: load.cpu)
+        self._add("known image: processor time, ms", rounds, lambda load: load.cpu, baseline_goal=_NO_WORSE)
 
     async def _cpu(self, sides: Sequence[Running]) -> None:
         rounds = await self._in_turns(sides, partial(admit_new, self._bed.registry), self._signed(self._images))
-        self._add("signature: processor time for a new image, ms", rounds, lambda load: load.cpu, baseline_goal=0.65)
+        self._add("signature: processor time for a new image, ms", rounds, lambda load: load.cpu, baseline_goal=_NO_WORSE)
         self._add("signature: the same of load generator and registry, ms", rounds, lambda load: load.tool_cpu)
 
     async def _sbom(self, sides: Sequence[Running]) -> None:
-        count, registry = max(self._images // 2, 1), self._bed.registry
-        for workload in _SBOMS:
+        count, registry = self._half, self._bed.registry
+        for workload in SBOMS:
             able, name = [side for side in sides if workload in side.webhook.workloads], workload.value
             measure = partial(admit_new, registry, connections=1, distance=_DISTANCE)
             rounds = await self._in_turns(able, measure, partial(self._bed.trusted, workload, min(_ONE_BY_ONE, count)))
             self._add(f"{name}: new image, ms", rounds, lambda load: load.latency)
-            self._add(f"{name}: processor time for a new image, ms", rounds, lambda load: load.cpu, baseline_goal=0.5)
+            self._add(f"{name}: processor time for a new image, ms", rounds, lambda load: load.cpu, baseline_goal=_NO_WORSE)
+            self._add(f"{name}: registry requests for a new image", rounds, lambda load: load.requests, baseline_goal=1)
 
             def with_bystanders(workload: Workload = workload) -> list[Image]:
                 return [*self._bed.trusted(workload, count), *self._bed.trusted(Workload.SIGNATURE, count + 1)]
 
             burst = partial(burst_with_bystanders, registry, count=count, distance=_DISTANCE)
-            # Only the baseline has a goal here, and the peer would double the time of the command.
+            # The peer would double the time of the command.
             bursts = await self._in_turns([side for side in able if side.webhook.is_sigward], burst, with_bystanders)
-            self._add(f"{name}: burst of {count} new images, ms", bursts, lambda each: each.elapsed, baseline_goal=0.45)
+            self._add(f"{name}: burst of {count} new images, ms", bursts, lambda each: each.elapsed)
             self._add(f"{name}: p99 of a known image in this burst, ms", bursts, lambda each: each.known_image)
             self._add(f"{name}: p99 of a new signature in this burst, ms", bursts, lambda each: each.new_signature)
 
     async def _index(self, sides: Sequence[Running]) -> None:
-        """Count Sigward's round trips for an index with an SBOM on each platform."""
-        for workload in _SBOMS:
-            trips = []
-            for platforms in (4, 1):
-                index = self._bed.publisher.index(workload, platforms)
-                load = await admit_new(self._bed.registry, sides[0], [index], connections=1, distance=_FAR)
-                trips.append(load.round_trips)
-            self._indexes.rows.append(Row(f"{workload.value}: round trips for a new index", [(trips[0], trips[1])], 1))
+        """Count the round trips for an index with an SBOM on each platform."""
+        ours = sides[0].name
+        for workload in SBOMS:
+            what = f"{workload.value}: round trips for a new index"
+            of_four = await self._round_trips(sides, self._bed.publisher.index(workload, 4))
+            of_one = await self._round_trips(sides, self._bed.publisher.index(workload, 1))
+            self._add(what, [of_four], float, baseline_goal=1)
+            self._indexes.rows.append(Row(what, [(of_four[ours], of_one[ours])], 1))
+
+    async def _round_trips(self, sides: Sequence[Running], image: Image) -> dict[str, int]:
+        """Return the round trips for a new image by the name of the side, without the peer."""
+        admit = partial(admit_new, self._bed.registry, images=[image], connections=1, distance=_FAR)
+        return {side.name: (await admit(side)).round_trips for side in sides if side.webhook.is_sigward}
+
+    async def _keyless(self) -> None:
+        """Measure new processes, so that the other rows do not include a trusted root and the code for certificates."""
+        for workload in KEYLESS:
+            name, push = workload.value, partial(self._bed.trusted, workload, self._images)
+            first = self._bed.publisher.trusted(workload)
+            async with AsyncExitStack() as stack:
+                able = [webhook for webhook in self._webhooks if workload in webhook.workloads]
+                sides = [await stack.enter_async_context(running(self._bed, each, first, [workload])) for each in able]
+                rounds = await self._in_turns(sides, partial(admit_new, self._bed.registry), push)
+                self._add(f"{name}: processor time for a new image, ms", rounds, lambda load: load.cpu, baseline_goal=0.75)
+                await self._burst_of(self._half, workload, sides, baseline_goal=0.75)
+                trips = await self._round_trips(sides, self._bed.publisher.trusted(workload))
+                self._add(f"{name}: round trips for a new image", [trips], float, baseline_goal=1)
+                await asyncio.sleep(_SECONDS_TO_SETTLE)
+                self._add_memory(f"{name}: resident memory after these rows, MiB", sides, _memory)
 
     async def _start(self, webhook: Webhook, images: Sequence[Image]) -> float:
         async with running(self._bed, webhook, images[0], [Workload.SIGNATURE]) as started:
@@ -157,6 +188,9 @@ class Comparison:
             images, first = push(), number % len(sides)
             rounds.append({side.name: await measure(side, images) for side in (*sides[first:], *sides[:first])})
         return rounds[1:]
+
+    def _add_memory(self, what: str, sides: Sequence[Running], read: Callable[[Running], float]) -> None:
+        self._add(what, [{side.name: side for side in sides}], read, baseline_goal=_NO_WORSE)
 
     def _add(
         self,

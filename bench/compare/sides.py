@@ -107,14 +107,14 @@ def _status_fields(status: Path) -> list[str]:
     return status.read_text(encoding="utf-8", errors="replace").rpartition(")")[2].split()
 
 
-def write_configuration(bed: Testbed) -> None:
-    """Write Sigward's settings and policies."""
+def _write_configuration(bed: Testbed, workloads: Collection[Workload]) -> None:
+    """Write Sigward's settings, and its policies for these workloads."""
     reach = {"insecure": True} if bed.plain_http else {}
     settings = {"registries": {bed.host: {"privateAddress": True, **reach}}, "roots": {"refresh": "0s"}}
     (bed.folder / "settings.json").write_text(json.dumps(settings), encoding="utf-8")
     (bed.folder / "policies").mkdir(exist_ok=True)
-    for number, document in enumerate(policies(bed.host, bed.key)):
-        (bed.folder / "policies" / f"{number}.json").write_text(json.dumps(document), encoding="utf-8")
+    documents = "\n---\n".join(map(json.dumps, policies(bed.host, bed.key, workloads)))
+    (bed.folder / "policies" / "policies.yaml").write_text(documents, encoding="utf-8")
 
 
 def sigward(bed: Testbed, name: str, python: str, source: Path) -> Webhook:
@@ -156,6 +156,8 @@ async def running(bed: Testbed, webhook: Webhook, image: Image, workloads: Colle
     """Start a webhook, and wait until it admits `image`. It must deny untrusted images then, and when the block ends."""
     endpoint, log = webhook.endpoint, bed.folder / f"{webhook.endpoint.name}.log"
     first = Pod(image, pinned=True)
+    if webhook.is_sigward:
+        _write_configuration(bed, workloads)
     begun = time.perf_counter()
     with (
         _process(webhook.command, {**bed.environment, **webhook.environment}, log)

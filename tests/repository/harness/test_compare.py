@@ -22,12 +22,16 @@ def compare(*arguments: str) -> "subprocess.CompletedProcess[str]":
 
 
 def test_sigward_is_compared_with_itself() -> None:
-    done = compare("--baseline", ".", "--rows", "cold", "burst", "warm", "cpu", "sbom", "memory")
+    done = compare("--baseline", ".", "--rows", "cold", "burst", "warm", "cpu", "sbom", "memory", "keyless")
 
     assert done.returncode == 0, done.stderr
     rows = {what: cells for what, *cells in (line[2:].split(" | ") for line in done.stdout.splitlines()[2:])}
     with_goals = [cells for cells in rows.values() if cells[4]]
-    assert [cells[4] for cells in with_goals] == ["<= 0.6", "<= 0.65", "<= 0.5", "<= 0.45", "<= 0.5", "<= 0.45"]
+    assert rows["signature: burst of 1 new images, ms"][4] == "<= 0.85"
+    for workload, round_trips in (("keyless in a tag", "2"), ("keyless in a bundle", "4")):
+        assert rows[f"{workload}: processor time for a new image, ms"][4] == "<= 0.75"
+        assert rows[f"{workload}: burst of 1 new images, ms"][4] == "<= 0.75"
+        assert rows[f"{workload}: round trips for a new image"][:2] == [round_trips, round_trips]
     assert all(value != "-" for cells in with_goals for value in cells[:2])
     assert rows["signature: registry requests for a new image"][:2] == ["2", "2"]
     assert rows["known image: registry requests"][:2] == ["0", "0"]

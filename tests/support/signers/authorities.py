@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from controller.base.parsing import der
-from controller.tools.demo.signing_keys import SigningKey
+from controller.tools.demo.signing_keys import KeyType, SigningKey
 from controller.verify.certificates import FULCIO_CLAIMS
 from tests.support.signers.keys import signing_key
 
@@ -190,11 +190,16 @@ class CertificateAuthority:
     """Fulcio: a root, an intermediate, and short-lived certificates for identities."""
 
     def __init__(
-        self, name: str = "ca", *, log: CertificateLog | None = None, intermediate: SigstoreCertificateSpec | None = None
+        self,
+        name: str = "ca",
+        *,
+        log: CertificateLog | None = None,
+        intermediate: SigstoreCertificateSpec | None = None,
+        kind: KeyType = KeyType.P256,
     ) -> None:
-        self.root = certify(SigstoreCertificateSpec(f"{name} root"), signing_key(f"sigstore {name} root"), None)
+        self.root = certify(SigstoreCertificateSpec(f"{name} root"), signing_key(f"sigstore {name} root", kind), None)
         wanted = intermediate or SigstoreCertificateSpec(f"{name} intermediate", path_length=0, usages=(CODE_SIGNING,))
-        self.intermediate = certify(wanted, signing_key(f"sigstore {name} intermediate"), self.root)
+        self.intermediate = certify(wanted, signing_key(f"sigstore {name} intermediate", kind), self.root)
         self.log = log or CertificateLog()
 
     def certify(

@@ -75,12 +75,13 @@ def log_document(url: str, key: SigningKey, details: str, key_id: bytes) -> dict
 class PrivateSigstore:
     """A Sigstore instance. Its logs keep their entries."""
 
-    def __init__(self, name: str = "sigstore") -> None:
+    def __init__(self, name: str = "sigstore", kind: KeyType = KeyType.P256) -> None:
+        """`name` selects the keys. `kind` is the type of the keys of the certificate and timestamp authorities."""
         self.ct = CertificateLog(f"{name} ct")
-        self.ca = CertificateAuthority(f"{name} ca", log=self.ct)
+        self.ca = CertificateAuthority(f"{name} ca", log=self.ct, kind=kind)
         self.rekor1 = RekorV1(f"rekor.{name}.example.com")
         self.rekor2 = RekorV2(f"log2025-1.rekor.{name}.example.com")
-        self.tsa = TimestampAuthority(f"{name} tsa")
+        self.tsa = TimestampAuthority(f"{name} tsa", kind=kind)
 
     def document(self) -> dict[str, Any]:
         """The trusted root as JSON, which tests may change."""

@@ -8,7 +8,7 @@ from typing import Final
 from cryptography.hazmat.primitives import serialization
 
 from controller.base.parsing import der
-from controller.tools.demo.signing_keys import SigningKey
+from controller.tools.demo.signing_keys import KeyType, SigningKey
 from tests.support.signers.authorities import T0, TIME_STAMPING, CertifiedKey, SigstoreCertificateSpec, certify, exact_moment
 from tests.support.signers.keys import signing_key
 
@@ -64,11 +64,13 @@ class TimestampSpec:
 class TimestampAuthority:
     """A timestamp authority with a root and a signing certificate."""
 
-    def __init__(self, name: str = "tsa", *, called: str = "", **changes: object) -> None:
+    def __init__(self, name: str = "tsa", *, called: str = "", kind: KeyType = KeyType.P256, **changes: object) -> None:
         """`name` selects the keys, `called` is the name in the certificates, `changes` go to the signer's spec."""
-        self.root = certify(SigstoreCertificateSpec(f"{called or name} root"), signing_key(f"sigstore {name} root"), None)
+        self.root = certify(
+            SigstoreCertificateSpec(f"{called or name} root"), signing_key(f"sigstore {name} root", kind), None
+        )
         wanted = {"name": called or name, "authority": False, "usages": (TIME_STAMPING,), "usages_critical": True, **changes}
-        self.signer = certify(SigstoreCertificateSpec(**wanted), signing_key(f"sigstore {name}"), self.root)  # type: ignore[arg-type] # as named
+        self.signer = certify(SigstoreCertificateSpec(**wanted), signing_key(f"sigstore {name}", kind), self.root)  # type: ignore[arg-type] # as named
 
     def token(self, message: bytes, time: float = T0 + 1, stamp_spec: TimestampSpec | None = None) -> bytes:
         """A TimeStampToken over `message`."""
