@@ -8,6 +8,7 @@ depth and size.
 import datetime as dt
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Final
 
 from msgspec import Struct
@@ -38,7 +39,7 @@ _MAX_INTEGER_OCTETS: Final = 64
 _LONG_TAG: Final = 0x1F
 """If these bits of a tag are all set, the tag number follows in further octets."""
 _MAX_LENGTH_OCTETS: Final = 4
-_TIME_FORM: Final = re.compile(rb"(?P<seconds>[0-9]{14})(?:\.(?P<fraction>[0-9]{1,9}))?Z", re.ASCII)
+_TIME_FORM: Final = re.compile(rb"(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:\.(?P<fraction>[0-9]{1,9}))?Z", re.ASCII)
 
 
 def implicit(number: int) -> int:
@@ -89,25 +90,7 @@ class Element(Struct, frozen=True):
         Raises:
             Refused: `Malformed`.
         """
-        arcs: list[int] = []
-        arc = 0
-        is_between_arcs = True
-        for octet in self.content[:_MAX_OID_OCTETS]:
-            digit = octet & 0x7F
-            is_last_octet = not octet & _ARC_CONTINUES
-            if is_between_arcs and digit == 0 and not is_last_octet:  # a leading zero
-                raise _malformed(self.what, "an OBJECT IDENTIFIER that is not in its shortest form")
-            arc = arc * 128 + digit
-            if is_last_octet:
-                arcs.append(arc)
-                arc = 0
-            is_between_arcs = is_last_octet
-        if not arcs or not is_between_arcs or len(self.content) > _MAX_OID_OCTETS:
-            raise _malformed(self.what, "an OBJECT IDENTIFIER that is cut short or too long")
-        # The first two arcs are stored as a single number, 40 * first + second, and the first is at most 2.
-        first = min(arcs[0] // 40, 2)
-        second = arcs[0] - 40 * first
-        return ".".join(map(str, (first, second, *arcs[1:])))
+        return _decode_oid(self.content, self.what)
 
     def time(self) -> float:
         """Return a GeneralizedTime in POSIX seconds. It must have the form of RFC 3161 section 2.4.2: UTC, fraction allowed.
@@ -120,11 +103,35 @@ class Element(Struct, frozen=True):
         if not match or (fraction and fraction.endswith(b"0")):  # DER forbids a trailing zero in the fraction
             raise _malformed(self.what, "a time in another form than YYYYMMDDhhmmss[.s]Z")
         try:
-            moment = dt.datetime.strptime(match["seconds"].decode(), "%Y%m%d%H%M%S").replace(tzinfo=dt.UTC)
+            year, month, day, hour, minute, second = map(int, match.group(1, 2, 3, 4, 5, 6))
+            moment = dt.datetime(year, month, day, hour, minute, second, tzinfo=dt.UTC)
         except ValueError:
             raise _malformed(self.what, "a time that does not exist") from None
         fraction_seconds: float = int(fraction) / 10 ** len(fraction) if fraction else 0.0
         return moment.timestamp() + fraction_seconds
+
+
+@lru_cache(maxsize=128)  # every timestamp names the same dozen identifiers
+def _decode_oid(content: bytes, what: str) -> str:
+    arcs: list[int] = []
+    arc = 0
+    is_between_arcs = True
+    for octet in content[:_MAX_OID_OCTETS]:
+        digit = octet & 0x7F
+        is_last_octet = not octet & _ARC_CONTINUES
+        if is_between_arcs and digit == 0 and not is_last_octet:  # a leading zero
+            raise _malformed(what, "an OBJECT IDENTIFIER that is not in its shortest form")
+        arc = arc * 128 + digit
+        if is_last_octet:
+            arcs.append(arc)
+            arc = 0
+        is_between_arcs = is_last_octet
+    if not arcs or not is_between_arcs or len(content) > _MAX_OID_OCTETS:
+        raise _malformed(what, "an OBJECT IDENTIFIER that is cut short or too long")
+    # The first two arcs are stored as a single number, 40 * first + second, and the first is at most 2.
+    first = min(arcs[0] // 40, 2)
+    second = arcs[0] - 40 * first
+    return ".".join(map(str, (first, second, *arcs[1:])))
 
 
 def _has_redundant_first_octet(integer: bytes) -> bool:
@@ -173,7 +180,7 @@ class Reader:
         if end > len(data):
             raise _malformed(self.what, "an element longer than its parent")
         self._position = end
-        return Element(tag=data[start], content=data[content_start:end], raw=data[start:end], what=self.what)
+        return Element(data[start], data[content_start:end], data[start:end], self.what)
 
     def take(self, *tags: int) -> Element:
         """Return the next element, which must have one of `tags`.
@@ -211,7 +218,7 @@ class Reader:
         Raises:
             Refused: `Malformed`.
         """
-        if self.has_more:
+        if self._position < len(self._data):
             raise _malformed(self.what, f"{len(self._data) - self._position} bytes after the end")
 
 

@@ -10,17 +10,17 @@ signature or attestation causes, and raises at a limit. So an attacker cannot ca
 
 import base64
 import binascii
+import functools
 import hashlib
 import re
 import warnings
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cryptography.x509.oid import ExtendedKeyUsageOID, ExtensionOID
 from msgspec import Struct
 
@@ -62,8 +62,14 @@ FULCIO_CLAIMS: Final[Mapping[str, str]] = {
 }
 """The last number of a claim's object identifier, by the name in Fulcio's documentation (fulcio, docs/oid-info.md)."""
 
-_PLAIN_TEXT_NUMBERS: Final = frozenset({"1", "2", "3", "4", "5", "6"})  # Fulcio's later extensions are DER
-_OIDC_ISSUER_NUMBERS: Final = ("8", "1")  # Fulcio's current and deprecated extension for the OIDC issuer
+
+def _fulcio_oid(number: str) -> x509.ObjectIdentifier:
+    return x509.ObjectIdentifier(f"{FULCIO}.{number}")
+
+
+_CLAIM_OIDS: Final = {name: _fulcio_oid(number) for name, number in FULCIO_CLAIMS.items()}
+_PLAIN_TEXT_OIDS: Final = frozenset(map(_fulcio_oid, ("1", "2", "3", "4", "5", "6")))  # Fulcio's later extensions are DER
+_OIDC_ISSUER_OIDS: Final = (_fulcio_oid("8"), _fulcio_oid("1"))  # Fulcio's current and deprecated extension
 _KNOWN_CRITICAL: Final = frozenset(
     {
         ExtensionOID.BASIC_CONSTRAINTS,
@@ -95,6 +101,10 @@ _PARSE_ERRORS: Final = (
 _PARSE_COST: Final = 2
 """The work of reading a certificate, in the unit of `spend_work`."""
 
+_RECENT_CERTIFICATES: Final = 32
+_RECENT_BYTES: Final = 4096
+"""The number and the largest size of the certificates that `parse` keeps for `is_recurring`."""
+
 _T = TypeVar("_T", bound=x509.ExtensionType)
 
 
@@ -112,6 +122,7 @@ class Certificate:
     Attributes:
         der: The encoded certificate.
         parsed: The certificate as an object of the library.
+        extensions: The library's extensions by object identifier.
         key: The public key.
         window: The validity period.
         names: The subject alternative names.
@@ -132,6 +143,7 @@ class Certificate:
 
     der: bytes
     parsed: x509.Certificate
+    extensions: Mapping[x509.ObjectIdentifier, x509.Extension[Any]]
     key: PublicKey
     window: Window
     names: tuple[AlternativeName, ...]
@@ -161,10 +173,8 @@ class Certificate:
 
     def extension(self, kind: type[_T]) -> x509.Extension[_T] | None:
         """Return the extension of this type, or None."""
-        try:
-            return self.parsed.extensions.get_extension_for_class(kind)
-        except x509.ExtensionNotFound:
-            return None
+        extension = self.extensions.get(kind.oid)
+        return extension if extension is not None and isinstance(extension.value, kind) else None
 
     @property
     def may_sign_lists(self) -> bool:
@@ -191,7 +201,7 @@ class Certificate:
         return hash(self.der)
 
 
-def parse(raw: bytes, what: str, *, limit: int, is_anchor: bool = False) -> Certificate:
+def parse(raw: bytes, what: str, *, limit: int, is_anchor: bool = False, is_recurring: bool = False) -> Certificate:
     """Read exactly one certificate.
 
     Args:
@@ -201,6 +211,8 @@ def parse(raw: bytes, what: str, *, limit: int, is_anchor: bool = False) -> Cert
         is_anchor: Whether a policy or a trusted root lists it as a trust anchor. Its signature, serial number and version
             are then not checked (RFC 5280 section 6.1.1 (d)). Old roots are signed with SHA-1, and often have the serial
             number 0.
+        is_recurring: Whether many signatures come with the same certificate, as with that of a CA. Recent ones are parsed
+            once. Limits apply and work is counted every time, and a parsed certificate holds no decision about trust.
 
     Raises:
         Refused: `NoCertificate` for a bare public key, which has no identity (GHSA-fx35-mq7g-6g98); `CertificateInvalid`,
@@ -208,8 +220,15 @@ def parse(raw: bytes, what: str, *, limit: int, is_anchor: bool = False) -> Cert
     """
     if len(raw) > limit:
         raise Refused(Code.LIMIT_EXCEEDED, f"{what} is too long", expected=f"at most {limit} bytes", found=str(len(raw)))
-    encoded = _decode_pem(raw, what)
     spend_work(_PARSE_COST)
+    if is_recurring and len(raw) <= _RECENT_BYTES:
+        return _parse_recurring(raw, what, is_anchor=is_anchor)
+    return _parse(raw, what, is_anchor=is_anchor)
+
+
+def _parse(raw: bytes, what: str, *, is_anchor: bool) -> Certificate:
+    """Parse a certificate. The result depends only on the arguments."""
+    encoded = _decode_pem(raw, what)
     try:
         with warnings.catch_warnings():
             # The library warns about some malformed certificates, such as those with the serial number 0. Keep that quiet.
@@ -222,6 +241,9 @@ def parse(raw: bytes, what: str, *, limit: int, is_anchor: bool = False) -> Cert
         if _is_public_key(encoded):
             raise Refused(Code.NO_CERTIFICATE, f"{what} is a bare public key") from None
         raise _invalid(what, "cannot be read", str(error)) from None
+
+
+_parse_recurring: Final = functools.lru_cache(maxsize=_RECENT_CERTIFICATES)(_parse)
 
 
 def _decode_pem(raw: bytes, what: str) -> bytes:
@@ -262,19 +284,20 @@ def _build_certificate(parsed: x509.Certificate, encoded: bytes, what: str) -> C
     extended_usage = extensions.find(x509.ExtendedKeyUsage)
     identifier = extensions.find(x509.SubjectKeyIdentifier)
     try:
-        key = keys.parse(parsed.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo))
+        key = keys.from_library(parsed.public_key())
     except Invalid as error:
         raise _invalid(what, "has an unsupported key", error.reason.message) from None
     alternative_names = extensions.find(x509.SubjectAlternativeName) or ()
-    critical_oids = [extension.oid for extension in parsed.extensions if extension.critical]
-    oidc_issuers = [extensions.read_claim(number) for number in _OIDC_ISSUER_NUMBERS]
-    claims = {name: extensions.read_claim(number) for name, number in FULCIO_CLAIMS.items()}
+    critical_oids = [extension.oid for extension in extensions.by_oid.values() if extension.critical]
+    oidc_issuers = [extensions.read_claim(oid) for oid in _OIDC_ISSUER_OIDS]
+    claims = {name: extensions.read_claim(oid) for name, oid in _CLAIM_OIDS.items()}
     usages = None
     if extended_usage is not None:
         usages = frozenset(purpose.dotted_string for purpose in extended_usage)
     return Certificate(
         der=encoded,
         parsed=parsed,
+        extensions=extensions.by_oid,
         key=key,
         window=Window(parsed.not_valid_before_utc.timestamp(), parsed.not_valid_after_utc.timestamp()),
         names=tuple(map(extensions.read_name, alternative_names)),
@@ -306,12 +329,12 @@ class _Extensions:
     """The extensions of a certificate, by object identifier."""
 
     def __init__(self, extensions: x509.Extensions, what: str) -> None:
-        self._by_oid = {extension.oid.dotted_string: extension.value for extension in extensions}
+        self.by_oid = {extension.oid: extension for extension in extensions}
         self._what = what
 
     def find(self, kind: type[_T]) -> _T | None:
-        extension = self._by_oid.get(kind.oid.dotted_string)
-        return extension if isinstance(extension, kind) else None
+        extension = self.by_oid.get(kind.oid)
+        return extension.value if extension is not None and isinstance(extension.value, kind) else None
 
     def read_name(self, name: x509.GeneralName) -> AlternativeName:
         match name:
@@ -326,12 +349,12 @@ class _Extensions:
             case _:
                 return AlternativeName(kind=type(name).__name__, value="")  # the value of such a name is not read
 
-    def read_claim(self, number: str) -> str | None:
-        """Return the value of the Fulcio extension with this number."""
-        extension = self._by_oid.get(f"{FULCIO}.{number}")
-        if not isinstance(extension, x509.UnrecognizedExtension):
+    def read_claim(self, oid: x509.ObjectIdentifier) -> str | None:
+        """Return the value of a Fulcio extension."""
+        extension = self.by_oid.get(oid)
+        if extension is None or not isinstance(extension.value, x509.UnrecognizedExtension):
             return None
-        return self._decode(extension.value, is_der=number not in _PLAIN_TEXT_NUMBERS)
+        return self._decode(extension.value.value, is_der=oid not in _PLAIN_TEXT_OIDS)
 
     def _decode(self, raw: bytes, *, is_der: bool) -> str:
         if is_der:

@@ -4,6 +4,15 @@ A key has the same identity however it is encoded. KMS and Vault keys are used b
 request waits for a key service.
 """
 
-from controller.verify.keys.public import FIELD_MAX_BYTES, Message, NamedKey, PublicKey, Scheme, fingerprint, parse
+from controller.verify.keys.public import (
+    FIELD_MAX_BYTES,
+    Message,
+    NamedKey,
+    PublicKey,
+    Scheme,
+    fingerprint,
+    from_library,
+    parse,
+)
 
-__all__ = ["FIELD_MAX_BYTES", "Message", "NamedKey", "PublicKey", "Scheme", "fingerprint", "parse"]
+__all__ = ["FIELD_MAX_BYTES", "Message", "NamedKey", "PublicKey", "Scheme", "fingerprint", "from_library", "parse"]

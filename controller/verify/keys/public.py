@@ -30,6 +30,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, mldsa, padding, rsa, utils
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from cryptography.hazmat.primitives.asymmetric.types import PublicKeyTypes
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_der_public_key
 from msgspec import Struct
 from nacl import bindings
@@ -49,27 +50,18 @@ _MAX_RSA_BITS: Final = 16384
 _RSA_EXPONENTS: Final = range(65537, 2**32)  # FIPS 186-5 section 5.4 demands more than 2^16; a large one is slow
 _USUAL_EXPONENT: Final = 65537
 _RSA_BITS_AT_UNIT_COST: Final = 4096  # a verification with such a key costs 1 unit of work
-_MLDSA: Final = (mldsa.MLDSA44PublicKey, mldsa.MLDSA65PublicKey, mldsa.MLDSA87PublicKey)
 _HASH: Final[Mapping[str, hashes.HashAlgorithm]] = {
     "sha256": hashes.SHA256(),
     "sha384": hashes.SHA384(),
     "sha512": hashes.SHA512(),
 }
 _PREHASHED: Final = {name: utils.Prehashed(algorithm) for name, algorithm in _HASH.items()}
+_ECDSA: Final = {name: ec.ECDSA(prehashed) for name, prehashed in _PREHASHED.items()}
 _CURVE_COSTS: Final = {"P-256": 1, "P-384": 8, "P-521": 8}  # measured, in the unit of `spend_work`
 _CURVE_HASHES: Final = {"P-256": ("sha256",), "P-384": ("sha384", "sha256"), "P-521": ("sha512", "sha256")}
 _MLDSA_COST: Final = 3
 _RSA_HASHES: Final = ("sha256", "sha512", "sha384")
 _NO_DIGESTS: Final[Mapping[str, bytes]] = MappingProxyType({})
-
-_LoadedKey = (
-    rsa.RSAPublicKey
-    | ec.EllipticCurvePublicKey
-    | Ed25519PublicKey
-    | mldsa.MLDSA44PublicKey
-    | mldsa.MLDSA65PublicKey
-    | mldsa.MLDSA87PublicKey
-)
 
 
 class Message:
@@ -219,24 +211,34 @@ def parse(pem_or_der: bytes, field: str = "") -> PublicKey:
     der = unwrap(pem_or_der, field, FIELD_MAX_BYTES)
     info = read(der, field)
     loaded = _load(der, field)
+    return _build_key(loaded, loaded.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo), info, field)
+
+
+def from_library(loaded: PublicKeyTypes) -> PublicKey:
+    """Return a key that `cryptography` has loaded, such as that of a certificate.
+
+    Raises:
+        Invalid: `InvalidKey` if its type is not accepted, or if it is too weak.
+    """
     spki = loaded.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    return _build_key(loaded, spki, read(spki, ""), "")
+
+
+def _build_key(loaded: PublicKeyTypes, spki: bytes, info: KeyInfo, field: str) -> PublicKey:
     algorithm, schemes = _describe(loaded, info, field)
     return PublicKey(algorithm, spki, hashlib.sha256(spki).hexdigest(), schemes)
 
 
-def _load(der: bytes, field: str) -> _LoadedKey:
+def _load(der: bytes, field: str) -> PublicKeyTypes:
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # the library warns about keys that are refused below
-            loaded = load_der_public_key(der)
+            return load_der_public_key(der)
     except (ValueError, TypeError, UnsupportedAlgorithm, OverflowError) as error:
         raise invalid(field, "the key cannot be loaded", expected=ACCEPTED, found=str(error)[:80]) from None
-    if not isinstance(loaded, (rsa.RSAPublicKey, ec.EllipticCurvePublicKey, Ed25519PublicKey, *_MLDSA)):
-        raise invalid(field, "the type of the key is not supported", expected=ACCEPTED)
-    return loaded
 
 
-def _describe(key: _LoadedKey, info: KeyInfo, field: str) -> tuple[str, tuple[Scheme, ...]]:
+def _describe(key: PublicKeyTypes, info: KeyInfo, field: str) -> tuple[str, tuple[Scheme, ...]]:
     """Return the name of a key's algorithm, and the signature schemes that the key accepts."""
     match key:
         case rsa.RSAPublicKey():
@@ -247,8 +249,10 @@ def _describe(key: _LoadedKey, info: KeyInfo, field: str) -> tuple[str, tuple[Sc
             return f"ECDSA {info.curve}", schemes
         case Ed25519PublicKey():
             return "Ed25519", (Scheme("Ed25519", hash_name="", check=key.verify), _ed25519ph_scheme(key))
-        case _:  # ML-DSA
+        case mldsa.MLDSA44PublicKey() | mldsa.MLDSA65PublicKey() | mldsa.MLDSA87PublicKey():
             return info.algorithm, (Scheme(info.algorithm, hash_name="", check=key.verify, cost=_MLDSA_COST),)
+        case _:
+            raise invalid(field, "the type of the key is not supported", expected=ACCEPTED)
 
 
 def _check_rsa(key: rsa.RSAPublicKey, field: str) -> None:
@@ -284,7 +288,7 @@ def _rsa_schemes(key: rsa.RSAPublicKey, info: KeyInfo) -> tuple[Scheme, ...]:
 
 
 def _ecdsa_scheme(key: ec.EllipticCurvePublicKey, curve: str, hash_name: str) -> Scheme:
-    algorithm = ec.ECDSA(_PREHASHED[hash_name])
+    algorithm = _ECDSA[hash_name]
     return Scheme(
         name=f"ECDSA {curve} {hash_name}",
         hash_name=hash_name,

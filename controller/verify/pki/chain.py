@@ -85,7 +85,7 @@ def read_usable(encoded: Iterable[bytes], where: str, trusted: Collection[Certif
     usable, note = [], ""
     for number, raw in enumerate(encoded, 1):
         try:
-            usable.append(read(raw, f"certificate {number} {where}", trusted, limits))
+            usable.append(read(raw, f"certificate {number} {where}", trusted, limits, is_recurring=True))
         except Refused as error:
             if error.reason.code is Code.LIMIT_EXCEEDED:
                 raise
@@ -94,7 +94,9 @@ def read_usable(encoded: Iterable[bytes], where: str, trusted: Collection[Certif
     return Supplied(tuple(usable), note)
 
 
-def read(raw: bytes, what: str, trusted: Iterable[Certificate], limits: Limits) -> Certificate:
+def read(
+    raw: bytes, what: str, trusted: Iterable[Certificate], limits: Limits, *, is_recurring: bool = False
+) -> Certificate:
     """Read a certificate that came with the evidence, and check that its key is not too slow to verify with.
 
     An attacker may choose such a key.
@@ -105,12 +107,13 @@ def read(raw: bytes, what: str, trusted: Iterable[Certificate], limits: Limits) 
         trusted: Certificates of the policy or its trusted root. Their keys are exempt from the limit, because the evidence
             often includes a copy of the trusted root certificate.
         limits: Bounds for certificate and key.
+        is_recurring: As for `certificates.parse`.
 
     Raises:
         Refused: For the reasons that `certificates.parse` lists; `LimitExceeded` for an RSA key that is too long or has an
             unusual exponent.
     """
-    certificate = certificates.parse(raw, what, limit=limits.certificate_bytes)
+    certificate = certificates.parse(raw, what, limit=limits.certificate_bytes, is_recurring=is_recurring)
     key = certificate.parsed.public_key()
     if not isinstance(key, rsa.RSAPublicKey):
         return certificate

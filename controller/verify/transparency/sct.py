@@ -31,13 +31,8 @@ def check(certificate: Certificate, issuer: Certificate, root: TrustedRoot, limi
     """
     if not root.ct_logs:
         return ()
-    try:
-        extension = certificate.parsed.extensions.get_extension_for_class(x509.PrecertificateSignedCertificateTimestamps)
-        scts = list(extension.value)
-    except x509.ExtensionNotFound:
-        scts = []
-    except ValueError as error:
-        raise _invalid("cannot be read", str(error)[:80]) from None
+    extension = certificate.extension(x509.PrecertificateSignedCertificateTimestamps)
+    scts = list(extension.value) if extension else []
     if not scts:
         raise Refused(
             Code.SCT_MISSING,

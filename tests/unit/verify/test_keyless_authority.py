@@ -16,8 +16,10 @@ from controller.tools.demo.media_types import COSIGN_SIGN, COSIGN_SIGNATURE
 from controller.tools.demo.signing_keys import KeyType
 from controller.verify.authorities.identity import IdentityPattern, Kind, TrustedIdentity
 from controller.verify.authorities.keyless import KeylessAuthority
-from controller.verify.certificates import FULCIO_CLAIMS
-from tests.support.builders.evidence import IMAGE, MANIFEST, OTHER, attestation, image_bundle, statement
+from controller.verify.certificates import FULCIO_CLAIMS, Certificate
+from controller.verify.keys.work import limit_work
+from controller.verify.pki.chain import read_supplied, read_usable
+from tests.support.builders.evidence import IMAGE, LIMITS, MANIFEST, OTHER, attestation, image_bundle, statement
 from tests.support.signers.authorities import (
     CODE_SIGNING,
     ISSUER,
@@ -29,19 +31,23 @@ from tests.support.signers.authorities import (
     Identity,
     SigstoreCertificateSpec,
     b64,
+    certify,
 )
 from tests.support.signers.keys import signing_key
 from tests.support.signers.sigstore import (
     CERTIFICATE,
+    CHAIN,
     ENTRY,
     NOW,
     STAMP,
     PrivateSigstore,
     attestation_layer,
     bundle_evidence,
+    certificates,
     raw_signature,
     signature_layer,
     trusted,
+    written,
 )
 
 PREDICATE = "https://example.com/predicate"
@@ -288,6 +294,48 @@ def test_revoked_certificates_and_keys() -> None:
     for revoked in (holder.key.fingerprint, intermediate.sha256, intermediate.key.spki_sha256):
         verifier = KeylessAuthority("ci", root, [trusted()], revoked=frozenset({revoked}))
         assert refusal(piece, verifier).code is Code.REVOKED
+
+
+def test_a_supplied_intermediate_is_parsed_once_and_checked_every_time() -> None:
+    def under(anchor: bytes, *revoked: str, **window: str) -> KeylessAuthority:
+        """With only an anchor in the root, the chain needs the supplied intermediate."""
+        document = SIGSTORE.document()
+        document["certificateAuthorities"][0]["certChain"] = certificates(anchor)
+        document["certificateAuthorities"][0]["validFor"] |= window
+        return KeylessAuthority("ci", SIGSTORE.root(document), [trusted()], revoked=frozenset(revoked))
+
+    def intermediate_of(piece: Evidence) -> Certificate:
+        return read_supplied(piece.material, (), LIMITS, expected="")[1].certificates[0]
+
+    anchor, (payload, annotations) = SIGSTORE.ca.root.der, SIGSTORE.sign_layer()
+    piece = signature_layer(payload, annotations)
+    with limit_work(1000) as work:
+        assert intermediate_of(piece) is intermediate_of(signature_layer(*SIGSTORE.sign_layer()))
+    assert work.spent == 2 * 3 * 2  # two signatures with three certificates each
+    assert under(anchor).verify(piece, IMAGE, NOW)
+
+    assert refusal(piece, under(CertificateAuthority("another").root.der)).code is Code.CERTIFICATE_UNTRUSTED
+    assert refusal(piece, under(anchor, intermediate_of(piece).sha256)).code is Code.REVOKED
+    assert refusal(piece, under(anchor, end=written(T0 - 1))).code is Code.OUTSIDE_VALIDITY
+    assert refusal(piece, under(anchor), now=T0 - 86400).code is Code.OUTSIDE_VALIDITY
+    expired = SigstoreCertificateSpec("sigstore ca intermediate", end=T0 - 1)
+    same_name_and_key = certify(expired, SIGSTORE.ca.intermediate.key, SIGSTORE.ca.root)
+    changed = signature_layer(payload, annotations | {CHAIN: same_name_and_key.pem.decode()})
+    assert refusal(changed, under(anchor)).code is Code.OUTSIDE_VALIDITY
+    with pytest.raises(Refused, match="too long"):
+        read_usable(piece.material.chain, "of the chain", (), Limits(certificate_bytes=100))
+
+
+def test_only_a_few_short_certificates_are_kept() -> None:
+    def parsed(raw: bytes) -> Certificate:
+        return read_usable([raw], "of the chain", (), LIMITS).certificates[0]
+
+    long = SIGSTORE.holder(Identity(claims={"buildTrigger": "x" * 4096})).der
+    assert parsed(long) is not parsed(long)
+    kept = parsed(SIGSTORE.ca.root.der)
+    for number in range(32):
+        parsed(SIGSTORE.holder(time=T0 + number).der)
+    assert parsed(SIGSTORE.ca.root.der) is not kept
 
 
 def test_an_unexpected_error_is_a_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
