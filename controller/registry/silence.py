@@ -3,7 +3,7 @@
 A *probe* is `GET /v2/` without a login. Every HTTP status is an answer, also 401, 429 and 503. Probes have their own
 connections and queues, so that a tenant (a namespace) cannot make a host look silent by filling the queues with requests.
 
-A host is *silent* after two probes in a row without any answer. The pipeline (`silent_registries.py`) calls `start_probing`
+A host is *silent* after two probes in a row without any answer. The pipeline (`outage.py`) calls `start_probing`
 for a slow registry, and asks `is_silent` later. If the registry is silent, an image whose earlier evidence passed is
 admitted without waiting for a timeout.
 """

@@ -5,6 +5,7 @@ import atexit
 import contextvars
 import itertools
 import json
+import math
 import tempfile
 import time
 from collections.abc import Coroutine, Mapping, Sequence
@@ -63,6 +64,7 @@ class Admission(Struct, frozen=True):
         started: The time of the request.
         ended: The time of the answer.
         report: The answer.
+        pinned: The time at which `/mutate` has answered; infinity if it was not asked.
     """
 
     step: int
@@ -76,6 +78,7 @@ class Admission(Struct, frozen=True):
     started: float
     ended: float
     report: Report
+    pinned: float
 
 
 class Trace(Struct, frozen=True):
@@ -224,8 +227,11 @@ class _Running:
         context.run(_PROCESS.set, self.name)
         return asyncio.create_task(work, context=context)
 
-    async def evaluate(self, ask: Ask, login: str, snapshot: Snapshot, *, is_pinned: bool) -> Sequence[Report]:
-        """Answer as `/mutate` and `/validate` do, each with its own deadline, or as a re-verification does."""
+    async def evaluate(self, ask: Ask, login: str, snapshot: Snapshot, *, is_pinned: bool) -> tuple[Sequence[Report], float]:
+        """Answer as `/mutate` and `/validate` do, each with its own deadline, or as a re-verification does.
+
+        Return the reports, and `Admission.pinned`.
+        """
         engine, now = self._engine, asyncio.get_running_loop().time
         if snapshot is not self._snapshot:
             self._snapshot = snapshot
@@ -240,13 +246,15 @@ class _Running:
 
         tag = f"{content.NAME}:{content.TAG}"
         names = [tag if image == "tag" else f"{content.NAME}@{content.manifest_of(image).digest}" for image in ask.images]
+        pinned = math.inf
         if not self._is_replica:
             with not_awaiting(engine.gate.unawaited):
-                return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
+                return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME), pinned
         if is_pinned and tag in names:
             (digest,) = await engine.gate.pin(subjects([tag]), snapshot, source, now() + history.REQUEST_TIME)
             names = [f"{name}@{digest}" if name == tag and digest else name for name in names]
-        return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
+            pinned = now()
+        return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME), pinned
 
     async def stop(self) -> None:
         await asyncio.gather(*self.requests)
@@ -325,10 +333,12 @@ class _Cluster:
         policies = tuple(self._policies.values())
         own = tuple(policy for policy in policies if policy.namespace in {None, ask.namespace})
         pins = bool(revoked.images) or any(policy.mode != "Audit" and not policy.keeps_tag for policy in own)
-        reports = await running.evaluate(ask, login, _snapshot(policies, revoked), is_pinned=pins and ask.kind == "Pod")
+        reports, pinned = await running.evaluate(
+            ask, login, _snapshot(policies, revoked), is_pinned=pins and ask.kind == "Pod"
+        )
         images = {content.manifest_of(image).digest: image for image in content.IMAGES}
         for name, report in zip(ask.images, reports, strict=True):
             image = images.get(str(report.digest)) if name == "tag" else name
             self._admissions.append(
-                Admission(position, ask, name, image, running.name, login, own, revoked, started, now(), report)
+                Admission(position, ask, name, image, running.name, login, own, revoked, started, now(), report, pinned)
             )

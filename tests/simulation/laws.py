@@ -226,7 +226,7 @@ class _Judge:
             if faults & _SLOW:
                 return served.delivered + READ_TIMEOUT < admission.started
         # The tag is replaced by `/mutate`, which may end before `/validate` receives a late answer.
-        ended = min(admission.ended, admission.started + REQUEST_TIME) if served.location == THE_TAG else admission.ended
+        ended = min(admission.ended, admission.pinned) if served.location == THE_TAG else admission.ended
         is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < ended
         return served.delivered < admission.started or is_for_this_request
 

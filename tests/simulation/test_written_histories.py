@@ -11,6 +11,7 @@ from tests.simulation.history import (
     Ask,
     Delete,
     Fail,
+    Heal,
     History,
     MoveTag,
     Path,
@@ -256,3 +257,10 @@ def test_an_outage_does_not_bring_back_what_a_mirror_has_stopped_listing() -> No
     )
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
+
+
+def test_a_pod_that_is_pinned_while_the_registry_is_silent_is_judged_by_that_digest() -> None:
+    silence = (Wait(55), Fail("hang"), Ask(), Heal())
+    report = answer(Apply(Policy("corp")), Ask(("tag",)), MoveTag("next"), Push(Piece("next")), *silence, Ask(("tag",)))
+
+    assert report.verdict is Verdict.DENY
