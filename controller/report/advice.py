@@ -176,6 +176,13 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     Code.VULNERABLE: Step(
         "update the named packages, build and scan again; if the image is not affected, ask for a signed OpenVEX statement"
     ),
+    Code.ADVISORY_MATCH: Step(
+        "read the advisory, build without this package or with a version that is not affected, and attest the new image's "
+        "SBOM, or ask the platform team to add a wrong record to the feed's ignore",
+        ATTEST_NEW_IMAGE,
+    ),
+    Code.ADVISORY_UNCERTAIN: Step("compare the package's version with the advisory, and create SBOMs with exact versions"),
+    Code.IN_GRACE: Step("update the named package before that time, build and scan again"),
     Code.CONTENT_CONTRADICTS: Step("create the document from the pushed image, and attest it again", COSIGN_ATTEST),
     Code.VALIDATION_FAILED: Step(
         "correct and check the image, and attest the result, or ask the signer to correct the statement",
@@ -207,6 +214,10 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
     Code.POLICIES_UNKNOWN: Step(f"{TRY_AGAIN} Sigward"),
     Code.KEY_UNAVAILABLE: Step("ask the platform team to restore the key that the policy refers to"),
     Code.ROOT_UNAVAILABLE: Step(f"{TRY_AGAIN} the trusted root's mirror"),
+    Code.FEED_UNAVAILABLE: Step("correct advisories in the policy, or ask the platform team to create or correct this feed"),
+    Code.FEED_STALE: Step(
+        "ask the platform team to check this feed and the job that builds it", "kubectl get advisoryfeeds"
+    ),
     Code.BUSY: Step("try again in a moment"),
     Code.NOT_RECORDED: Step("record the image again, with this policy", "sigward record IMAGE --policy FILE -o DIR"),
     Code.INTERNAL: REPORT_ERROR,

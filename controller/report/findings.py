@@ -39,6 +39,8 @@ _UNDECIDED_CODES: Final = frozenset(
         Code.NAMESPACE_UNKNOWN,
         Code.ROOT_UNAVAILABLE,
         Code.KEY_UNAVAILABLE,
+        Code.FEED_UNAVAILABLE,
+        Code.FEED_STALE,
         Code.BUSY,
         Code.NOT_RECORDED,
         Code.INTERNAL,

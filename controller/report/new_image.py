@@ -14,6 +14,7 @@ from controller.policy.compile.effect import Effect
 IMAGE_FAULTS: Final = frozenset(
     {
         Code.PACKAGE_DENIED,
+        Code.ADVISORY_MATCH,
         Code.LICENSE_DENIED,
         Code.VULNERABLE,
         Code.WRONG_BUILDER,

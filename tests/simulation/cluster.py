@@ -16,6 +16,7 @@ from typing import Any, Final, assert_never
 from unittest.mock import patch
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from controller.base import settings as settings_file
 from controller.base.concurrency.unawaited import not_awaiting
@@ -141,7 +142,7 @@ def _settings(setup: Setup) -> Settings:
 def _snapshot(policies: tuple[Policy, ...], revoked: Revoke) -> Snapshot:
     snapshot = compile_policies(content.documents_of(policies, revoked), next(_SNAPSHOT_NUMBERS), Limits())
     assert not [policy.invalid_reason for policy in snapshot.policies if policy.invalid_reason]
-    return snapshot
+    return replace(snapshot, feeds={}, feed_signers={})  # the policies hold the files, and no engine shall fetch them
 
 
 @cache

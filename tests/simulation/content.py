@@ -15,10 +15,13 @@ from msgspec import Struct
 from controller.base.model.reference import Digest
 from controller.base.model.validity import format_time
 from controller.policy.api.files import Document
+from controller.policy.compile.compiled_feed import LoadedFeed
+from controller.policy.compile.feeds import feed_documents
 from controller.tools.demo import media_types, payloads
 from controller.tools.demo.signing_keys import SigningKey
-from tests.simulation.history import Key, Kind, Piece, Policy, Requirement, Revoke
+from tests.simulation.history import Key, Kind, Listed, Piece, Policy, Requirement, Revoke
 from tests.simulation.virtual_time import EPOCH
+from tests.support.advisories import feed_of, osv_record
 from tests.support.signers import rekor
 
 REGISTRY: Final = "registry.example.com"
@@ -257,6 +260,21 @@ def _trust_root() -> Document:
     return _document("TrustRoot", "own", {"inline": json.dumps(root)})
 
 
+def _requirement(policy: Policy, name: Requirement) -> Mapping[str, Any]:
+    fields = REQUIREMENTS[name]
+    if not policy.feed or "sbom" not in fields:
+        return fields
+    return {**fields, "sbom": {"select": "Any", **fields["sbom"], "packages": {}, "advisories": [policy.name]}}
+
+
+@cache
+def _feed(name: str, listed: Listed) -> tuple[Document, ...]:
+    """A feed that never becomes stale, and its file."""
+    spec = {"image": f"{REGISTRY}/feeds/{name}", "authority": {"keys": [{"pem": _key("a").public_pem}]}, "maxAge": "30d"}
+    file = feed_of(osv_record("MAL-2026-1", "PyPI", listed), built_at=EPOCH)
+    return _document("AdvisoryFeed", name, spec), *feed_documents({name: LoadedFeed(file.digest, file)})
+
+
 def _policy(policy: Policy) -> Document:
     def keys(*names: Key) -> list[dict[str, str]]:
         return [{"pem": _key(name).public_pem} for name in names]
@@ -272,7 +290,7 @@ def _policy(policy: Policy) -> Document:
         "onUnavailable": policy.on_unavailable,
         "platforms": policy.platforms,
         "authorities": authorities,
-        "require": [{"name": name, **REQUIREMENTS[name]} for name in policy.requires],
+        "require": [{"name": name, **_requirement(policy, name)} for name in policy.requires],
     }
     if policy.has_signature_repository:
         spec["signatureRepositories"] = [f"{REGISTRY}/shop/signatures"]
@@ -283,6 +301,7 @@ def _policy(policy: Policy) -> Document:
 
 def documents_of(policies: Sequence[Policy], revoked: Revoke) -> list[Document]:
     documents = [_policy(policy) for policy in policies]
+    documents += [document for policy in policies if policy.feed for document in _feed(policy.name, policy.feed)]
     if any("newest-scan" in policy.requires for policy in policies):
         documents.append(_trust_root())
     if revoked != Revoke():

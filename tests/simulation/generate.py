@@ -26,6 +26,7 @@ from tests.simulation.history import (
     History,
     Key,
     Kind,
+    Listed,
     MoveTag,
     Namespace,
     Part,
@@ -66,7 +67,25 @@ HOWS: Final[Mapping[Any, float]] = {503: 5, 429: 1, "refuse": 2, "hang": 2, "lat
 
 
 def generate(seed: int) -> History:
-    return _Generator(random.Random(seed)).history()
+    story = _Generator(random.Random(seed)).history()
+    chance = random.Random(f"feeds {seed}")
+    return replace(story, steps=tuple(_with_feeds(story.steps, chance))) if chance.random() < 0.4 else story
+
+
+def _with_feeds(steps: Sequence[Step], chance: random.Random) -> Iterator[Step]:
+    """Let the policies about SBOMs name feeds, and replace a feed before some of the requests."""
+    with_feed: dict[str, Policy] = {}
+    for step in steps:
+        if isinstance(step, Apply | Remove):
+            with_feed.pop(step.name if isinstance(step, Remove) else step.policy.name, None)
+        if isinstance(step, Apply) and any("sbom" in content.REQUIREMENTS[name] for name in step.policy.requires):
+            with_feed[step.policy.name] = step.policy
+            yield Apply(replace(step.policy, feed="badlib"))
+            continue
+        if isinstance(step, Ask) and with_feed and chance.random() < 0.3:
+            listed: Listed = chance.choice(get_args(Listed))
+            yield Apply(replace(chance.choice(list(with_feed.values())), feed=listed))
+        yield step
 
 
 class _Generator:

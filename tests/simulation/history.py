@@ -39,6 +39,8 @@ Requirement = Literal[
     "config",
 ]
 """`content.REQUIREMENTS` has their fields."""
+Listed = Literal["badlib", "goodlib", "otherlib"]
+"""The only package in a feed. A bad SBOM has `badlib`, every other has `goodlib`, and none has `otherlib`."""
 Part = Literal["ping", "token", "tag", "manifest", "config", "referrers", "fallback", ".sig", ".att", "content"]
 """What a request asks for. `content` is a manifest or blob that a place lists."""
 
@@ -96,7 +98,11 @@ class Piece(Value, frozen=True):
 
 
 class Policy(Value, frozen=True):
-    """A ClusterTrustPolicy for all images, or a TrustPolicy if it has a namespace."""
+    """A ClusterTrustPolicy for all images, or a TrustPolicy if it has a namespace.
+
+    With `feed`, its rules for SBOMs name a feed of its own in place of `packages.deny`. A policy that differs only in this
+    value is the same document with a new feed.
+    """
 
     name: str
     requires: tuple[Requirement, ...] = ("signature",)
@@ -107,6 +113,7 @@ class Policy(Value, frozen=True):
     keys: tuple[Key, ...] = ("a",)
     has_signature_repository: bool = False
     keeps_tag: bool = False
+    feed: Listed | None = None
 
 
 class Path(Value, frozen=True):

@@ -105,7 +105,7 @@ def _new_gate(
 def _reference(admission: Admission, policy: Policy, name: Requirement, views: Iterable[View]) -> Result:
     """The place of a piece, its order and the evidence of other kinds must not matter, so the reference leaves them out."""
     assert admission.image
-    alone = Policy("p", (name,), platforms=policy.platforms, keys=policy.keys)
+    alone = Policy("p", (name,), platforms=policy.platforms, keys=policy.keys, feed=policy.feed)
     pieces = {
         replace(piece, place="referrers" if piece.kind in content.DOCUMENTS else "tag", repository="app")
         for view in views
@@ -134,6 +134,11 @@ def _locations(policy: Policy, name: Requirement, image: str) -> list[Location]:
                 if policy.has_signature_repository:
                     locations.append(Location(part, subject, "signatures"))
     return locations
+
+
+def _admits_no_less(policy: Policy, earlier: Policy) -> bool:
+    """Whether it is the same policy. It may have a new feed that affects no SBOM."""
+    return policy == earlier or (earlier.feed is not None and policy == replace(earlier, feed="otherlib"))
 
 
 def _hits(fault: Fail, location: Location) -> bool:
@@ -476,7 +481,8 @@ class _Judge:
         admission = self._admission
         is_stored = self._trace.setup.has_operator and earlier.ask.process == "operator"
         # Exception: what was never fetched is unknown. So the earlier request had the same policy, keys and login.
-        if (earlier.login, earlier.revoked) != (admission.login, admission.revoked) or policy not in earlier.policies:
+        has_policy = any(_admits_no_less(policy, other) for other in earlier.policies)
+        if (earlier.login, earlier.revoked) != (admission.login, admission.revoked) or not has_policy:
             return False
         if earlier.process != admission.process and not is_stored:
             return False

@@ -13,6 +13,7 @@ from tests.simulation.history import (
     Fail,
     Heal,
     History,
+    Listed,
     MoveTag,
     Path,
     Piece,
@@ -264,3 +265,19 @@ def test_a_pod_that_is_pinned_while_the_registry_is_silent_is_judged_by_that_dig
     report = answer(Apply(Policy("corp")), Ask(("tag",)), MoveTag("next"), Push(Piece("next")), *silence, Ask(("tag",)))
 
     assert report.verdict is Verdict.DENY
+
+
+@pytest.mark.parametrize(("listed", "verdict"), [("otherlib", Verdict.ALLOW), ("goodlib", Verdict.DENY)])
+def test_a_new_feed_judges_the_earlier_evidence_without_its_payload(listed: Listed, verdict: Verdict) -> None:
+    report = answer(
+        Apply(Policy("corp", ("all-sboms",), feed="badlib")),
+        Push(Piece("app", "sbom")),
+        Ask(),
+        EXPIRY,
+        Fail(),
+        Apply(Policy("corp", ("all-sboms",), feed=listed)),
+        Ask(),
+        setup=Setup(drops_payloads=True),
+    )
+
+    assert report.verdict is verdict

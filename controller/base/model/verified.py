@@ -113,6 +113,9 @@ class Verified(Struct, frozen=True, gc=False):
         signed_at: The earliest proven time of the signature (POSIX seconds); None without a proof.
         problem: Why the content of a verified statement does not meet the requirement. Such a fact satisfies no requirement.
         content: Values that `predicates/` extracted from the predicate for the checks of a requirement.
+        listed: For a requirement that names a feed, the packed packages of an SBOM, or the findings of a scan that count
+            only if they are exploited.
+        in_grace: The findings of a scan that only warn. The decision moves them here from `content`.
         subject_hashes: The SHA-256 digests (hex) by which the content of a document, such as an SBOM, names its image. If
             there are any, at least one must be a digest of this image.
         platform_hashes: Further digests in the document, which need not belong to this image. They only help to find out
@@ -153,6 +156,8 @@ class Verified(Struct, frozen=True, gc=False):
     keyless_trust: object | None = None
     second_opinion: Opinion | None = None
     is_unconfirmed: bool = False
+    listed: bytes = b""
+    in_grace: tuple[Any, ...] = ()
 
     @property
     def revocable_ids(self) -> frozenset[str]:

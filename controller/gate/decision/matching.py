@@ -39,6 +39,7 @@ class MatchedPolicies(Struct, frozen=True):
             `evaluated` or `failed`.
         labels: The labels of the Pod that object selectors have read. A denial suggests a command with these labels, which
             reproduces the result.
+        now: The time of the selection (POSIX seconds), for the age of feeds.
     """
 
     evaluated: tuple[CompiledPolicy, ...] = ()
@@ -47,6 +48,7 @@ class MatchedPolicies(Struct, frozen=True):
     exceptions: tuple[TrustException, ...] = ()
     uncertain: tuple[tuple[CompiledPolicy, Reason], ...] = ()
     labels: tuple[tuple[str, str], ...] = ()
+    now: float = 0.0
 
     @property
     def all(self) -> tuple[CompiledPolicy, ...]:
@@ -337,6 +339,7 @@ class PolicySelector:
             exceptions=self._exceptions(reference, candidates.second_name),
             uncertain=tuple(uncertain),
             labels=tuple(sorted(set(labels))),
+            now=self._now or 0.0,
         )
 
     def _evaluate_conditions(

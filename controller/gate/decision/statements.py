@@ -12,10 +12,11 @@ of its verification. `revoked` lists the signers whose evidence is ignored.
 
 from collections.abc import Sequence
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from msgspec import Struct
 
+from controller.base import on_demand
 from controller.base.errors import Clue, Code, Reason, Refused, Undecided
 from controller.base.model.document_places import DocumentPlace
 from controller.base.model.evidence import COSIGN_SIGN_PREDICATE, Claim
@@ -42,6 +43,11 @@ from controller.policy.compile.requirements import (
     CompiledSbom,
     CompiledVulnerabilities,
 )
+
+if TYPE_CHECKING:
+    from controller.gate.decision import advisories
+else:
+    advisories = on_demand.module("controller.gate.decision.advisories")
 
 
 class _Kind(Struct, frozen=True):
@@ -145,10 +151,18 @@ def evaluate_attestation(
 def statement_results(
     policy: CompiledPolicy, rule: CompiledAttestation, findings: Findings, revoked: frozenset[str]
 ) -> list[AuthorityResult]:
-    """Return the results of the requirement's authorities for all evidence."""
+    """Return the results of the requirement's authorities for all evidence, judged by its feeds and `grace`."""
     # `wrapped_authorities` are the authorities in `of` with an added check of the content. Without such a check it is empty.
     authorities = rule.wrapped_authorities or tuple(policy.authorities[index] for index in rule.of)
-    return [result for authority in authorities for result in authority_results(findings, authority, revoked)]
+    results = [result for authority in authorities for result in authority_results(findings, authority, revoked)]
+    if not rule.is_judged_later:
+        return results
+    return [
+        replace(result, verification=tuple(advisories.judge(rule, fact, findings.now) for fact in result.facts))
+        if result.facts
+        else result
+        for result in results
+    ]
 
 
 def is_document(rule: CompiledAttestation, fact: Verified) -> bool:

@@ -17,6 +17,7 @@ from controller.base.model.reference import Digest, Reference
 from controller.base.settings import Unmatched
 from controller.base.structs import replace
 from controller.gate.decision.exceptions import apply_exceptions, exceptions_for_digest
+from controller.gate.decision.feed_state import apply_feed_states
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
 from controller.gate.decision.policy_results import evaluate_policy, evaluate_without_digest, fail_policy
@@ -98,6 +99,8 @@ class Decision:
         findings: Findings | None,
         manifest_error: Refused | Undecided | None,
     ) -> PolicyResult:
+        if policy.feeds:
+            result = apply_feed_states(result, policy, findings.now if findings else self._policies.now)
         result = _add_policy_details(result, policy, self._policies)
         if not self._policies.exceptions:
             return result

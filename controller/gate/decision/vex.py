@@ -46,6 +46,7 @@ class VexStatements:
 
     def __init__(self, rule: CompiledVulnerabilities, findings: Findings, revoked: frozenset[str]) -> None:
         self._expected = rule.expected
+        self._grace = rule.grace
         self.results: list[AuthorityResult] = [
             result for authority in rule.vex_verifiers for result in authority_results(findings, authority, revoked)
         ]
@@ -95,7 +96,9 @@ class VexStatements:
         return DecidingEvidence(frozenset(evidence_ids), needs_all_statements=bool(self._facts))
 
     def apply(self, scan: Verified) -> Verified:
-        """Return the scan without suppressed findings. It fails if a finding remains."""
+        """Return the scan without suppressed findings. It fails if a finding remains, and warns of one in its grace."""
+        if self._grace and (in_grace := [finding for finding in scan.in_grace if not self._vex.suppresses(finding)]):
+            scan = replace(scan, warnings=(vulnerabilities.grace_warning(in_grace, self._grace), *scan.warnings))
         if scan.problem is not None or not scan.content:
             return scan
         remaining = tuple(finding for finding in scan.content if not self._vex.suppresses(finding))

@@ -19,6 +19,7 @@ from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
+from controller.gate.decision.feed_state import next_change_by_feeds
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
 from controller.gate.decision.report import ContainerImage, Depth, Outcome, PolicyResult, Report, Verdict
@@ -412,6 +413,7 @@ class _Evaluation:
         passed = case.result.outcome is Outcome.PASS
         ttl = cache.evidence_ttl if passed else cache.refusal_ttl
         times = [case.findings.expires, next_change_by_age([case.policy], case.findings)]
+        times.append(next_change_by_feeds(case.policy, case.findings))
         for location, answer in view.answers.items():
             # A failure with the answer of another replica may lack a signature that was just added.
             is_doubtful = not passed and answer.asked_by is AskedBy.REPLICA

@@ -305,7 +305,8 @@ class Verification:
             result = without_predicates(result)
         is_internal = isinstance(result, Refused) and result.reason.code is Code.INTERNAL
         if not isinstance(result, Undecided) and not is_internal:
-            self._results.put(key, result, self._clock())
+            weight = sum([len(fact.listed) for fact in result]) if isinstance(result, tuple) else 0
+            self._results.put(key, result, self._clock(), weight)
         return result
 
     async def close(self) -> None:

@@ -19,6 +19,7 @@ from controller.policy.api.field_types import (
     Flag,
     Mode,
     Name,
+    ObjectName,
     OnFinding,
     PatternText,
     Platforms,
@@ -164,6 +165,11 @@ class Sbom(Part):
         default=(SbomFormat.CYCLONEDX, SbomFormat.SPDX), min_length=1, max_length=2, description="Accepted formats."
     )
     packages: PackageRules = Field(default_factory=PackageRules, description="Rules for packages.")
+    advisories: tuple[ObjectName, ...] = Field(
+        default=(),
+        max_length=8,
+        description="Names of AdvisoryFeeds. The SBOM must not list a package that one of their records affects.",
+    )
     licenses: LicenseRules = Field(default_factory=LicenseRules, description="Rules for licences.")
     require_supplier: Flag = Field(default=False, description="Require that every component has a supplier.")
     allow_empty: Flag = Field(
@@ -179,9 +185,15 @@ class Sbom(Part):
     select: Select | None = Field(
         default=None,
         description=(
-            "Which SBOMs must pass if a platform has several: `Any` (at least one), `Newest` or `All`. The default is Any."
+            "Which SBOMs must pass if a platform has several: `Any` (at least one), `Newest` or `All`. The default is Any, "
+            "and All with `advisories`."
         ),
     )
+
+    @property
+    def selected(self) -> Select:
+        """`select` with its default. Under `Any`, one SBOM that lacks a malicious package would admit the image."""
+        return self.select or (Select.ALL if self.advisories else Select.ANY)
 
     @property
     def has_component_rules(self) -> bool:
@@ -247,6 +259,21 @@ class Vulnerabilities(Part):
         description="Lowest severity that counts. A finding with an unknown severity always counts.",
     )
     only_fixable: Flag = Field(default=False, description="Count only vulnerabilities that have a fix.")
+    advisories: tuple[ObjectName, ...] = Field(
+        default=(),
+        max_length=8,
+        description=(
+            "Names of AdvisoryFeeds. A vulnerability that one of them lists as exploited counts, whatever `failOn`, "
+            "`onlyFixable` and `grace` say."
+        ),
+    )
+    grace: Age | None = Field(
+        default=None,
+        description=(
+            "Time after its publication for which a vulnerability only causes a warning, by the date in the scan. Without "
+            "a date, or with one in the future, it counts at once. By default there is no such time."
+        ),
+    )
     ignore: tuple[IgnoredVulnerability, ...] = Field(
         default=(), max_length=256, description="Vulnerabilities that do not count for a limited time."
     )

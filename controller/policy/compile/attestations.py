@@ -123,7 +123,12 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
     denied_licenses = _parse_licenses(rule.licenses.deny, f"{field}.licenses.deny")
     license_lists = LicenseLists(allowed_licenses, denied_licenses, rule.licenses.on_unrecognized)
     sbom_rule = SbomRule(
-        denied_packages, license_lists, rule.require_supplier, context.limits.sbom_components, rule.allow_empty
+        denied_packages,
+        license_lists,
+        rule.require_supplier,
+        context.limits.sbom_components,
+        rule.allow_empty,
+        lists_packages=bool(rule.advisories),
     )
     stored_as = _stored_as_or_default(rule.stored_as)
     verifiers = _add_content_checks(
@@ -133,10 +138,11 @@ def _compile_sbom(rule: requirements.Sbom, context: RequirementContext, field: s
         authority_indexes,
         types,
         verifiers,
-        rule.select or Select.ANY,
+        rule.selected,
         reads_image_digests=True,
         stored_as=stored_as,
         has_content_rules=rule.has_component_rules,
+        feeds=context.feeds(rule.advisories),
     )
 
 
@@ -176,6 +182,8 @@ def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: Requir
         max_age=rule.max_age,
         max_findings=limits.scan_vulnerabilities,
         max_blocking_findings=limits.vulnerabilities_kept,
+        grace=rule.grace,
+        lists_minor=bool(rule.advisories),
     )
     stored_as = _stored_as_or_default(rule.stored_as)
     scan_verifiers = _add_content_checks(
@@ -192,9 +200,11 @@ def _compile_vulnerabilities(rule: requirements.Vulnerabilities, context: Requir
         reads_image_digests=True,
         stored_as=stored_as,
         has_content_rules=True,
+        feeds=context.feeds(rule.advisories),
         vex=vex_indexes,
         vex_verifiers=vex_verifiers,
         expected=scan_rule.expected,
+        scan_rule=scan_rule,
     )
 
 

@@ -1,18 +1,28 @@
 """Compiled AdvisoryFeeds, as requirements and snapshots hold them. `feeds.py` builds these values."""
 
 import math
-from collections.abc import Hashable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from functools import cached_property, lru_cache, partial
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from msgspec import Struct
 
-from controller.base.errors import Reason
+from controller.base import on_demand
+from controller.base.errors import Code, Reason
 from controller.base.model.reference import Reference
 
 if TYPE_CHECKING:
-    from controller.policy.advisories.feed import Feed
+    from controller.policy.advisories.feed import Feed, Match
+    from controller.policy.predicates.sbom import package_lists
+    from controller.policy.predicates.scans import model as scans
+else:
+    package_lists = on_demand.module("controller.policy.predicates.sbom.package_lists")
+    scans = on_demand.module("controller.policy.predicates.scans.model")
+
+_REMEMBERED_DOCUMENTS: Final = 128
+"""The evaluation of an image looks at each document several times. So a file keeps its results for the latest documents."""
 
 
 @dataclass(frozen=True)
@@ -26,6 +36,24 @@ class LoadedFeed:
 
     digest: str
     content: "Feed" = field(compare=False, repr=False)
+
+    @cached_property
+    def matches(self) -> "Callable[[bytes], list[Match]]":
+        """Returns the records that match the packages in `Verified.listed` of an SBOM."""
+        return lru_cache(_REMEMBERED_DOCUMENTS)(partial(_matches, self.content))
+
+    @cached_property
+    def exploited_among(self) -> "Callable[[bytes], list[scans.ScanFinding]]":
+        """Returns the exploited findings in `Verified.listed` of a scan."""
+        return lru_cache(_REMEMBERED_DOCUMENTS)(partial(_exploited_among, self.content))
+
+
+def _matches(feed: "Feed", listed: bytes) -> "list[Match]":
+    return feed.matches(package_lists.PackageList(listed))
+
+
+def _exploited_among(feed: "Feed", listed: bytes) -> "list[scans.ScanFinding]":
+    return [finding for finding in scans.unpack_findings(listed) if feed.exploited(finding.names)]
 
 
 class CompiledFeed(Struct, frozen=True):
@@ -63,6 +91,15 @@ class CompiledFeed(Struct, frozen=True):
     def is_stale(self, now: float) -> bool:
         """Whether the file is older than `maxAge`, or none was fetched."""
         return now >= self.stale_from
+
+    def ignores(self, names: Iterable[str], now: float) -> bool:
+        """Whether `ignore` has one of the identifiers of an entry, and its time has not ended."""
+        return any(now < self.ignored.get(name.lower(), -math.inf) for name in names)
+
+    @property
+    def unavailable_reason(self) -> Reason:
+        """The reason of a requirement that names the feed while it has an `invalid_reason`."""
+        return Reason(Code.FEED_UNAVAILABLE, f"AdvisoryFeed {self.name} cannot be used: {self.invalid_reason}")
 
     @property
     def version(self) -> Hashable:

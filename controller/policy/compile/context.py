@@ -14,6 +14,7 @@ from controller.base.parsing.field_errors import Problems
 from controller.base.settings import Limits
 from controller.policy.api.authorities import Authority, DataRef
 from controller.policy.api.field_types import Mode
+from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.requirements import CompiledAuthority
 from controller.policy.compile.roots import Roots
 from controller.verify.authorities.unavailable import UnavailableAuthority
@@ -77,6 +78,7 @@ class RequirementContext(Struct, frozen=True):
         limits: Bounds for attestations and expressions.
         problems: Collects the errors in the policy.
         is_namespaced: Whether the policy is a TrustPolicy.
+        roots: Has the feeds that the policy may name.
     """
 
     authorities: tuple[CompiledAuthority, ...]
@@ -84,6 +86,11 @@ class RequirementContext(Struct, frozen=True):
     limits: Limits
     problems: Problems
     is_namespaced: bool
+    roots: Roots
+
+    def feeds(self, names: Sequence[str]) -> tuple[CompiledFeed, ...]:
+        """Return the feeds that a requirement lists in its field `advisories`, without duplicates."""
+        return tuple(map(self.roots.find_feed, dict.fromkeys(names)))
 
     def authority_indexes(self, listed_names: Sequence[str] | None) -> tuple[int, ...]:
         """Return the indexes of the authorities that a requirement lists in its field `of`; without `of`, all indexes.

@@ -25,7 +25,7 @@ from controller.policy.api import feed
 from controller.policy.api.feed import AUTHORITY_FIELD, AdvisoryFeedResource, AdvisoryFeedSpec
 from controller.policy.api.field_types import Mode, OnUnavailable
 from controller.policy.api.files import ADVISORY_FEED, Document
-from controller.policy.api.resources import Spec
+from controller.policy.api.resources import Match, Spec
 from controller.policy.compile.cache import Compilation
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Scope, Snapshot
 from controller.policy.compile.compiled_feed import CompiledFeed, LoadedFeed
@@ -148,16 +148,16 @@ def _compile(document: Document, limits: Limits, roots: Roots) -> tuple[Compiled
 
 def _signer_policy(name: str, spec: AdvisoryFeedSpec, image: Reference, context: AuthorityContext) -> CompiledPolicy:
     """Return an enforcing policy for the feed's repository. It is usable only if `context.problems` stays empty."""
-    authority = spec.authority.as_authority()
+    authority, repository = spec.authority.as_authority(), str(image.repository)
     compiled = compile_authority(authority, AUTHORITY_FIELD, context)
     authorities = (compiled,) if compiled else ()
-    policy_spec = Spec.model_construct(authorities=(authority,))
+    policy_spec = Spec.model_construct(match=Match.model_construct(images=(repository,)), authorities=(authority,))
     return CompiledPolicy(
         PolicyId("ClusterTrustPolicy", "", name),
         Mode.ENFORCE,
-        Scope(images=(ImagePattern(str(image.repository)),)),
+        Scope(images=(ImagePattern(repository),)),
         authorities=authorities,
-        requirements=compile_requirements(policy_spec, authorities, context.problems, context.limits),
+        requirements=compile_requirements(policy_spec, authorities, context),
     )
 
 

@@ -178,9 +178,7 @@ def _compile_spec(spec: Spec, document: Document, problems: Problems, roots: Roo
     revoked_keys = frozenset(signer_id.rpartition(":")[2] for signer_id in revoked_signer_ids)
     context = AuthorityContext(spec.mode, identifier.namespace, revoked_keys, roots, problems, limits)
     compiled_authorities = _compile_authorities(spec.authorities, context)
-    requirements = compile_requirements(
-        spec, compiled_authorities, problems, limits, is_namespaced=bool(identifier.namespace)
-    )
+    requirements = compile_requirements(spec, compiled_authorities, context)
     scope = _compile_scope(spec.match, identifier.namespace, problems, limits)
     revoked = CompiledRevocations(
         digests=frozenset(map(Digest.parse, spec.revoked.digests)),

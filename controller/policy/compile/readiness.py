@@ -15,7 +15,7 @@ class PolicyFault(Struct, frozen=True):
 
 
 def first_fault(policy: CompiledPolicy) -> PolicyFault | None:
-    """Return the worst fault: the policy is invalid, a key or root is unavailable, or all keys of an authority are off."""
+    """Return the worst fault: the policy is invalid, a key, root or feed is unavailable, or all keys of a signer are off."""
     if policy.invalid_reason is not None:
         message = f"the policy is invalid, and refuses the images that it matches: {policy.invalid_reason}"
         return PolicyFault(str(policy.invalid_reason.code), message)
@@ -24,6 +24,9 @@ def first_fault(policy: CompiledPolicy) -> PolicyFault | None:
         if isinstance(verifier, Incomplete):
             reason = verifier.undecided().reason
             return PolicyFault(str(reason.code), f"authority {verifier.name} is undecided: {reason}")
+    for feed in policy.feeds:
+        if feed.invalid_reason:
+            return PolicyFault(str(feed.unavailable_reason.code), str(feed.unavailable_reason))
     for verifier in verifiers:
         if isinstance(verifier, DisabledAuthority):
             return PolicyFault("KeyDisabled", f"authority {verifier.name} trusts only {verifier.description}")

@@ -11,7 +11,7 @@ A docstring that begins with a word such as `signature` names the field of the p
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from enum import Enum, auto
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
@@ -25,6 +25,9 @@ from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.effect import Effect
 from controller.policy.predicates.image_config import ConfigRules
 from controller.policy.predicates.validations import PathHashes, ValidationAuthority
+
+if TYPE_CHECKING:
+    from controller.policy.predicates.scans.check import ScanRule
 
 
 class SignerKind(Enum):
@@ -109,6 +112,11 @@ class CompiledAttestation(Struct, frozen=True):
     feeds: tuple[CompiledFeed, ...] = ()
 
     @property
+    def is_judged_later(self) -> bool:
+        """Whether the result of a verified document also depends on feeds or on `grace`."""
+        return bool(self.feeds)
+
+    @property
     def may_outvote(self) -> bool:
         """Whether a passing document can outvote one that shows something forbidden. Such a pass gets a warning."""
         return self.has_content_rules and self.select is Select.ANY
@@ -149,11 +157,23 @@ class CompiledVulnerabilities(CompiledAttestation, frozen=True):
         vex: Indexes of the authorities for OpenVEX statements.
         vex_verifiers: The authorities in `vex`, with the checks of the content.
         expected: Description of an acceptable scan, for messages.
+        scan_rule: The reader of the scans.
     """
 
     vex: tuple[int, ...] = ()
     vex_verifiers: tuple[CompiledAuthority, ...] = ()
     expected: str = ""
+    scan_rule: "ScanRule | None" = None
+
+    @property
+    def grace(self) -> float | None:
+        """`grace` in seconds."""
+        return self.scan_rule.grace if self.scan_rule else None
+
+    @property
+    def is_judged_later(self) -> bool:
+        """Whether the result of a verified scan also depends on feeds or on `grace`."""
+        return bool(self.feeds) or self.grace is not None
 
     @property
     def reads_attestations(self) -> bool:

@@ -14,13 +14,11 @@ from typing import TYPE_CHECKING, Final
 
 from controller.base import on_demand
 from controller.base.model.reference import Digest
-from controller.base.parsing.field_errors import Problems
-from controller.base.settings import Limits
 from controller.policy.api.field_types import OnFinding, Platforms, SignedName
 from controller.policy.api.requirements import Requirement, Signature
 from controller.policy.api.resources import Spec
 from controller.policy.compile.configs import compile_config
-from controller.policy.compile.context import RequirementContext
+from controller.policy.compile.context import AuthorityContext, RequirementContext
 from controller.policy.compile.effect import CEILING, Effect
 from controller.policy.compile.requirements import (
     CompiledAllowUnsigned,
@@ -47,14 +45,12 @@ DEFAULT_NAME: Final = "signed"
 def compile_requirements(
     spec: Spec,
     authorities: tuple[CompiledAuthority, ...],
-    problems: Problems,
-    limits: Limits,
-    *,
-    is_namespaced: bool = False,
+    shared: AuthorityContext,
 ) -> tuple[CompiledRequirement, ...]:
-    """Compile the requirements of a policy. Values that cannot be parsed are reported to `problems`."""
+    """Compile the requirements of a policy. Values that cannot be parsed are reported to `shared.problems`."""
+    limits, problems = shared.limits, shared.problems
     authority_names = tuple(authority.name for authority in spec.authorities)
-    context = RequirementContext(authorities, authority_names, limits, problems, is_namespaced)
+    context = RequirementContext(authorities, authority_names, limits, problems, bool(shared.namespace), shared.roots)
     if spec.require is None:
         if not spec.authorities:  # such a policy requires nothing; it only lists what is revoked
             return ()

@@ -169,6 +169,7 @@ class ContentAuthority:
             fact = replace(
                 fact,
                 content=result.content,
+                listed=result.listed,
                 subject_hashes=result.subject_digests,
                 warnings=(*fact.warnings, *result.warnings),
                 note=result.note,

@@ -42,6 +42,7 @@ class ReadResult(Struct, frozen=True):
         note: A remark for the output of `sigward explain`.
         platform_digests: The SHA-256 digests (hex) that tell for which platform of an index the document was made.
         database_built: When the database of a scan was built (POSIX seconds), if the scan says so.
+        listed: The value for `Verified.listed`.
     """
 
     problem: Reason | None = None
@@ -53,3 +54,4 @@ class ReadResult(Struct, frozen=True):
     note: str = ""
     platform_digests: frozenset[str] = frozenset()
     database_built: float | None = None
+    listed: bytes = b""

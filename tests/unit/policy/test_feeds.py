@@ -10,24 +10,15 @@ from controller.policy.api.files import Document
 from controller.policy.compile import compile_policies
 from controller.policy.compile.feeds import check_feed, feed_documents, signer_snapshot
 from controller.policy.compile.references import ObjectRef, find_references
+from tests.support.builders.feeds import feed_resource
+from tests.support.signers.keys import signing_key
 
-PEM = """-----BEGIN PUBLIC KEY-----
-MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE9zLzEmYmFlWbXmPi2hf4v6H/VKlZ
-Ypn9VGu0zrM5NeIBUfq44zOl3r3FEWWYI3srMuPUaipsTh7W8hTyKWPpqQ==
------END PUBLIC KEY-----
-"""
+PEM = signing_key("security").public_pem
 KMS = "hashivault://feeds"
 
 
-def feed(name: str = "daily", **fields: Any) -> Document:
-    spec = {"image": "registry.example.com/advisories:latest", "authority": {"keys": [{"pem": PEM}]}, "maxAge": "72h"}
-    return Document(
-        {"apiVersion": "sigward.dev/v1alpha1", "kind": "AdvisoryFeed", "metadata": {"name": name}, "spec": spec | fields}
-    )
-
-
 def test_the_signer_of_a_feed_is_a_policy_for_its_repository_and_for_no_workload() -> None:
-    snapshot = compile_policies([feed()], 1, Limits())
+    snapshot = compile_policies([feed_resource()], 1, Limits())
     (policy,) = signer_snapshot(snapshot, "daily").policies
     image = snapshot.feeds["daily"].image
     assert image is not None
@@ -39,7 +30,7 @@ def test_the_signer_of_a_feed_is_a_policy_for_its_repository_and_for_no_workload
 
 def test_only_image_and_authority_are_the_source() -> None:
     def source(**fields: Any) -> str:
-        return compile_policies([feed(**fields)], 1, Limits()).feeds["daily"].source
+        return compile_policies([feed_resource(**fields)], 1, Limits()).feeds["daily"].source
 
     assert source() == source(maxAge="1h", onStale="Deny")
     assert source() != source(image="registry.example.com/advisories:other")
@@ -48,7 +39,7 @@ def test_only_image_and_authority_are_the_source() -> None:
 
 def test_the_keys_and_roots_of_a_feed_are_fetched_like_those_of_a_policy() -> None:
     keys = [{"kms": KMS}, {"secretKeyRef": {"namespace": "security", "name": "keys", "key": "feed.pub"}}]
-    document = feed(authority={"keys": keys, "trustRoot": "public-good"})
+    document = feed_resource(authority={"keys": keys, "trustRoot": "public-good"})
     snapshot = compile_policies([document], 1, Limits())
     assert [name.uri for name in snapshot.kms_keys] == [KMS]
     assert list(snapshot.built_in_roots) == ["public-good"]
@@ -69,15 +60,15 @@ def test_the_keys_and_roots_of_a_feed_are_fetched_like_those_of_a_policy() -> No
 )
 def test_an_invalid_feed_names_its_field_and_has_no_signer(fields: dict[str, Any], field: str) -> None:
     with pytest.raises(Invalid) as error:
-        check_feed(feed(**fields), Limits())
+        check_feed(feed_resource(**fields), Limits())
     assert error.value.field.startswith(field)
-    snapshot = compile_policies([feed(**fields)], 1, Limits())
+    snapshot = compile_policies([feed_resource(**fields)], 1, Limits())
     assert snapshot.feeds["daily"].invalid_reason == error.value.reason
     assert not snapshot.feed_signers
 
 
 def test_feeds_over_the_limit_are_invalid() -> None:
-    feeds = compile_policies([feed("b"), feed("a")], 1, Limits(advisoryFeeds=1)).feeds
+    feeds = compile_policies([feed_resource("b"), feed_resource("a")], 1, Limits(advisory_feeds=1)).feeds
     assert feeds["a"].invalid_reason is None
     assert feeds["b"].invalid_reason is not None
     assert feeds["b"].invalid_reason.code is Code.LIMIT_EXCEEDED
@@ -87,5 +78,5 @@ def test_no_resource_can_pose_as_the_result_of_a_fetch() -> None:
     failure = Reason(Code.NOT_FOUND, "no such tag")
     (real,) = feed_documents({"daily": failure})
     forged = Document({**real.value, "fetched": {"answer": failure}})
-    assert compile_policies([feed(), real], 1, Limits()).feeds["daily"].fetch_failure == failure
-    assert compile_policies([feed(), forged], 1, Limits()).feeds["daily"].fetch_failure is None
+    assert compile_policies([feed_resource(), real], 1, Limits()).feeds["daily"].fetch_failure == failure
+    assert compile_policies([feed_resource(), forged], 1, Limits()).feeds["daily"].fetch_failure is None

@@ -23,9 +23,10 @@ from controller.policy.predicates.licenses.stated import License
 from controller.policy.predicates.markers import EMPTY_SBOM_CONTENT
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.sbom import cyclonedx, generators, package_urls, spdx, spdx3
-from controller.policy.predicates.sbom.component_table import ComponentFilter
+from controller.policy.predicates.sbom.component_table import ComponentFilter, PackageRows
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.image_lists import lists_only_images
+from controller.policy.predicates.sbom.package_lists import PackageList
 from controller.policy.predicates.sbom.packages import DeniedPackage, DeniedPackages
 
 _LABEL: Final = "the SBOM"
@@ -39,7 +40,9 @@ _LISTS_ONLY_IMAGES: Final = Reason(
 _SPDX_TAG_VALUE: Final = re.compile(r"^\ufeff?SPDXVersion:", re.MULTILINE)
 _WITHOUT_LICENCE: Final = ("",)
 """The licences to evaluate for a component that states none. An `allow` list refuses the empty licence."""
-_FIELDS_IN_FILTER: Final = frozenset({"denied", "licences", "requires_supplier", "max_components", "allow_empty"})
+_FIELDS_IN_FILTER: Final = frozenset(
+    {"denied", "licences", "requires_supplier", "max_components", "allow_empty", "lists_packages"}
+)
 """The fields of `SbomRule` that `ComponentFilter` takes into account. If a policy sets another field, nothing is skipped."""
 
 
@@ -52,6 +55,8 @@ class SbomRule(Fingerprinted, frozen=True):
         requires_supplier: Whether every component must have a supplier.
         max_components: The maximum number of components.
         allow_empty: Whether a document may have no components.
+        lists_packages: Whether `listed` in the result has the data of a `PackageList`. The rule itself knows no feed, so its
+            cached results serve every later feed.
     """
 
     denied: tuple[DeniedPackage, ...]
@@ -59,6 +64,7 @@ class SbomRule(Fingerprinted, frozen=True):
     requires_supplier: bool
     max_components: int
     allow_empty: bool = False
+    lists_packages: bool = False
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Evaluate the rules. The result also has the digests that the SBOM states for its image.
@@ -69,6 +75,7 @@ class SbomRule(Fingerprinted, frozen=True):
         sbom = read_sbom(predicate)
         _check_format(sbom, context.predicate_type)
         evaluation = LicenseEvaluation(self.licences)
+        rows = PackageRows() if self.lists_packages else None
         # The SBOM of a multi-platform image may list only the images of its platforms, and no software. The problem
         # `_LISTS_ONLY_IMAGES` counts as a missing SBOM, not as a failing one. An SBOM with a denied image fails below.
         if self._lists_only_permitted_images(sbom):
@@ -76,7 +83,7 @@ class SbomRule(Fingerprinted, frozen=True):
 
         # An image may have several SBOMs. A passing SBOM can outweigh a failing one, but an empty SBOM must not. So the
         # result must mark an empty SBOM, in `content`. To detect it, first evaluate without `allow_empty`.
-        problem = self._first_violation(sbom, evaluation, allow_empty=False)
+        problem = self._first_violation(sbom, evaluation, allow_empty=False, rows=rows)
         is_empty = problem is not None and problem.trait is Trait.NO_COMPONENTS
         content: tuple[str, ...] = ()
         if is_empty and self.allow_empty:
@@ -85,7 +92,12 @@ class SbomRule(Fingerprinted, frozen=True):
 
         digests = cyclonedx.subject_digests(sbom) if "bomFormat" in sbom else spdx.subject_digests(sbom, _LABEL)
         return ReadResult(
-            problem=problem, content=content, subject_digests=digests, warnings=evaluation.warnings, note=evaluation.note
+            problem=problem,
+            content=content,
+            subject_digests=digests,
+            warnings=evaluation.warnings,
+            note=evaluation.note,
+            listed=PackageList.of(rows.purls, rows.names, rows.versions).data if rows else b"",
         )
 
     def problem(self, predicate: Any) -> Reason | None:
@@ -96,7 +108,9 @@ class SbomRule(Fingerprinted, frozen=True):
         """
         return self._first_violation(read_sbom(predicate), LicenseEvaluation(self.licences), allow_empty=self.allow_empty)
 
-    def component_filter(self, evaluation: LicenseEvaluation | None = None) -> ComponentFilter:
+    def component_filter(
+        self, evaluation: LicenseEvaluation | None = None, rows: PackageRows | None = None
+    ) -> ComponentFilter:
         """Return a filter that skips the components that certainly meet these rules."""
         further_fields = _fields_outside_filter(type(self))
         if any(getattr(self, field.name) != field.default for field in further_fields):
@@ -111,6 +125,7 @@ class SbomRule(Fingerprinted, frozen=True):
             accepts_licences=accepts_licences,
             is_supplier=_is_supplier if self.requires_supplier else None,
             max_components=self.max_components,
+            rows=rows,
         )
 
     def _lists_only_permitted_images(self, sbom: Mapping[str, Any]) -> bool:
@@ -121,11 +136,13 @@ class SbomRule(Fingerprinted, frozen=True):
         return self._denied_package_problem(components(sbom, self.max_components, no_filter), sbom) is None
 
     def _first_violation(
-        self, sbom: Mapping[str, Any], evaluation: LicenseEvaluation, *, allow_empty: bool
+        self, sbom: Mapping[str, Any], evaluation: LicenseEvaluation, *, allow_empty: bool, rows: PackageRows | None = None
     ) -> Reason | None:
         """Return the first violation: an incomplete document, a denied package, a licence, a missing supplier."""
-        component_filter = self.component_filter(evaluation)
+        component_filter = self.component_filter(evaluation, rows)
         candidates = tuple(components(sbom, self.max_components, component_filter))  # without the skipped components
+        if rows is not None:
+            rows.add_components(candidates)
         packages = [component for component in candidates if component.is_package]
         has_skipped_package = component_filter.has_skipped_package
 

@@ -21,6 +21,7 @@ from msgspec import Struct
 from controller.base.errors import Refused
 from controller.policy.predicates.fields import text
 from controller.policy.predicates.licenses.stated import License
+from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.sbom.packages import DeniedPackages
 
 _MAX_ROWS: Final = 4096
@@ -100,6 +101,31 @@ class Columns(Struct, frozen=True):
     must_read: set[int]
 
 
+class PackageRows:
+    """Collects the package URLs of a document, with the names and versions of their components. A row may occur twice."""
+
+    __slots__ = ("names", "purls", "versions")
+
+    def __init__(self) -> None:
+        self.purls: list[str] = []
+        self.names: list[str] = []
+        self.versions: list[str] = []
+
+    def add_columns(self, columns: Columns) -> None:
+        """Add the components of a table."""
+        self.purls += columns.purls
+        self.names += columns.names
+        self.versions += columns.versions
+
+    def add_components(self, components: Iterable[Component]) -> None:
+        """Add components that were read individually."""
+        for component in components:
+            for purl in component.purls:
+                self.purls.append(purl)
+                self.names.append(component.name)
+                self.versions.append(component.version)
+
+
 BuildColumns = Callable[[ComponentRows], Columns]
 ChooseComponents = Callable[[Sequence[Any], BuildColumns], Iterable[Any]]
 """The type of `ComponentFilter.choose`."""
@@ -119,6 +145,7 @@ class ComponentFilter:
         is_supplier: Whether a text names a supplier, or None if the policy does not require a supplier.
         max_components: The limit for the document. From this number on, nothing is skipped, so that the caller can count
             the remaining components and refuse a document that has too many.
+        rows: Gets the columns of every table, so that the skipped components are listed, too.
 
     Attributes:
         has_skipped_package: Whether any skipped component is a package (and not, for example, a file). It tells the
@@ -132,7 +159,9 @@ class ComponentFilter:
         accepts_licences: Callable[[Sequence[License]], bool],
         is_supplier: Callable[[str], bool] | None,
         max_components: int,
+        rows: PackageRows | None = None,
     ) -> None:
+        self._rows = rows
         self._denied = denied
         self._accepts_licences = accepts_licences
         self._is_supplier = is_supplier
@@ -156,6 +185,8 @@ class ComponentFilter:
                 yield from batch
                 continue
             columns = build_columns(table)
+            if self._rows is not None:
+                self._rows.add_columns(columns)
             positions_to_read = self._positions_to_read(columns)
             self.skipped += len(batch) - len(positions_to_read)
             skipped_package_count = len(batch) - len(positions_to_read | columns.non_packages)

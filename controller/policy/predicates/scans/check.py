@@ -7,7 +7,7 @@ signers.
 """
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from controller.base.errors import Code, Reason, Refused, Trait
@@ -19,7 +19,7 @@ from controller.policy.predicates.fields import first_few
 from controller.policy.predicates.reading import ReadContext, ReadResult
 from controller.policy.predicates.scans import openvex
 from controller.policy.predicates.scans import reports as scan_reports
-from controller.policy.predicates.scans.model import NoScanError, Scan, ScanFinding, ScanSeverity
+from controller.policy.predicates.scans.model import NoScanError, Scan, ScanFinding, ScanSeverity, pack_findings
 
 TYPES: Final = (predicate_types.VULN, predicate_types.CYCLONEDX, *predicate_types.IN_TOTO_VULNS)
 _NOT_IGNORED: Final = -math.inf
@@ -44,6 +44,9 @@ class ScanRule(Fingerprinted, frozen=True):
         max_age: The policy's `maxAge` in seconds, or None. With it, the scan must state its time.
         max_findings: A scan with more findings is refused.
         max_blocking_findings: How many blocking findings are kept for the comparison with OpenVEX. A scan with more fails.
+        grace: For how many seconds after its publication a blocking finding only warns, or None. The decision applies it.
+        lists_minor: Whether the result lists the *minor* findings, which `fail_on` or `only_fixable` leaves out. They count
+            if a feed says that they are exploited.
     """
 
     fail_on: ScanSeverity
@@ -52,6 +55,8 @@ class ScanRule(Fingerprinted, frozen=True):
     max_age: float | None
     max_findings: int
     max_blocking_findings: int
+    grace: float | None = None
+    lists_minor: bool = False
 
     @property
     def expected(self) -> str:
@@ -61,7 +66,19 @@ class ScanRule(Fingerprinted, frozen=True):
             if self.fail_on is ScanSeverity.LOW
             else f"no vulnerability from {self.fail_on.name.capitalize()} on"
         )
-        return f"{words} that has a fix" if self.only_fixable else words
+        words = f"{words} that has a fix" if self.only_fixable else words
+        return f"{words}, and none that is exploited" if self.lists_minor else words
+
+    def grace_period(self, finding: ScanFinding) -> tuple[float, float] | None:
+        """Return the start and the end of a finding's grace (POSIX seconds); None if it has none."""
+        if self.grace is None or finding.published is None:
+            return None
+        return finding.published, finding.published + self.grace
+
+    def is_in_grace(self, finding: ScanFinding, now: float) -> bool:
+        """Whether a blocking finding only warns. One with a date in the future does not."""
+        period = self.grace_period(finding)
+        return period is not None and period[0] <= now < period[1]
 
     def read(self, predicate: Any, context: ReadContext) -> ReadResult:
         """Read a predicate. The content is a tuple of `ScanFinding`: the blocking findings, the worst first.
@@ -78,13 +95,14 @@ class ScanRule(Fingerprinted, frozen=True):
         except NoScanError as error:
             return ReadResult(error.reason)
         try:
-            blocking, until = self._blocking_findings(scan, context.now)
+            blocking, minor, until = self._sort_findings(scan, context.now)
         except Refused as error:
             # Return the error with the digests of the scanned image, so that only that platform of an index fails.
             return ReadResult(error.reason, subject_digests=scan.subject_digests)
         problem = None
-        if len(blocking) > self.max_blocking_findings:
-            problem = vulnerable_reason(blocking, self.expected)
+        counting = [finding for finding in blocking if not self.is_in_grace(finding, context.now)]
+        if len(counting) > self.max_blocking_findings:
+            problem = vulnerable_reason(counting, self.expected)
         elif self.max_age is not None and scan.created is None:
             problem = Reason(Code.TOO_OLD, "the scan does not say when it was made", "a time of the scan", "none")
         # With a problem, the scan fails whatever OpenVEX says, so its findings are not passed on.
@@ -98,6 +116,7 @@ class ScanRule(Fingerprinted, frozen=True):
             subject_digests=scan.subject_digests,
             warnings=warnings,
             database_built=scan.database_built,
+            listed=b"" if problem else pack_findings(minor),
         )
 
     def _check_database(self, built: float | None, now: float) -> tuple[tuple[Reason, ...], float]:
@@ -111,24 +130,26 @@ class ScanRule(Fingerprinted, frozen=True):
         advice = "update the scanner's database, scan the image again, and attest the result"
         return (Reason(Code.TOO_OLD, message, advice=advice, trait=Trait.REPLACEABLE),), math.inf
 
-    def _blocking_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], float]:
-        """Return the blocking findings, the worst first, and the time at which the next ignored finding becomes blocking."""
-        blocking, until = [], math.inf
+    def _sort_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], list[ScanFinding], float]:
+        """Return the blocking findings with the worst first, the minor ones, and when an ignored one becomes blocking."""
+        blocking, minor, until = [], [], math.inf
         for number, finding in enumerate(scan.findings):
             if number >= self.max_findings:
                 expected = f"at most {self.max_findings} vulnerabilities"
                 raise Refused(Code.LIMIT_EXCEEDED, "the scan is over limits.scanVulnerabilities", expected=expected)
             # `fixable` is None if the report does not say whether there is a fix. Such a finding is not left out.
             if finding.severity < self.fail_on or (self.only_fixable and finding.fixable is False):
+                if self.lists_minor:
+                    minor.append(finding)
                 continue
-            ignored_until = self._ignored_until(finding)
+            ignored_until = self.ignored_until(finding)
             if ignored_until <= now:
                 blocking.append(finding)
             else:
                 until = min(until, ignored_until)
-        return sorted(blocking, key=_worst_first), until
+        return sorted(blocking, key=worst_first), minor, until
 
-    def _ignored_until(self, finding: ScanFinding) -> float:
+    def ignored_until(self, finding: ScanFinding) -> float:
         """Return the time until which the policy ignores a finding, or `_NOT_IGNORED`."""
         if not self.ignored:
             return _NOT_IGNORED
@@ -142,7 +163,7 @@ class ScanRule(Fingerprinted, frozen=True):
         return max(by_identifier, by_parts)
 
 
-def _worst_first(finding: ScanFinding) -> tuple[bool, int, str, str]:
+def worst_first(finding: ScanFinding) -> tuple[bool, int, str, str]:
     """Sort by descending severity. An unknown severity ranks highest in comparisons, but is listed last."""
     return finding.severity is ScanSeverity.UNKNOWN, -finding.severity, finding.id, finding.package
 
@@ -171,6 +192,15 @@ class VexRule(Fingerprinted, frozen=True):
             else:
                 statements.append(statement)
         return ReadResult(until=read_again_at, content=tuple(statements))
+
+
+def grace_warning(in_grace: Sequence[ScanFinding], grace: float) -> Reason:
+    """Return the warning about findings in their grace. It names the one that counts first."""
+    first = min(in_grace, key=lambda finding: finding.published or 0.0)
+    more = f" (+{len(in_grace) - 1} more)" if len(in_grace) > 1 else ""
+    return Reason(
+        Code.IN_GRACE, f"a vulnerability counts from {format_time((first.published or 0.0) + grace)}: {first}{more}"
+    )
 
 
 def vulnerable_reason(blocking: list[ScanFinding] | tuple[ScanFinding, ...], expected: str) -> Reason:

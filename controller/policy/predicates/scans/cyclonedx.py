@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from controller.policy.predicates.fields import as_list, as_object, member, text, texts
+from controller.policy.predicates.fields import as_list, as_object, member, posix_time, text, texts
 from controller.policy.predicates.sbom import cyclonedx
 from controller.policy.predicates.sbom.components import Component
 from controller.policy.predicates.scans.model import (
@@ -77,6 +77,7 @@ def findings(bom: Mapping[str, Any]) -> Iterator[ScanFinding]:
                 advisories=related.advisories,
                 parts=related.parts,
                 programs=programs.containing(reference),
+                published=posix_time(vulnerability.get("published")),
             )
 
 

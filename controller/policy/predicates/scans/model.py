@@ -1,9 +1,11 @@
 """Vulnerability scans: the severity of a finding, the finding, and the scan, independent of the scanner that wrote them."""
 
+import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from enum import IntEnum
 from typing import Any, Final
 
+import msgspec
 from msgspec import Struct
 
 from controller.base.errors import Code, Reason, Refused
@@ -44,7 +46,7 @@ _SCORES: Final[tuple[tuple[float, ScanSeverity], ...]] = (
 """The lowest score of each severity (CVSS 3.1, section 5)."""
 
 
-class ScanFinding(Struct, frozen=True):
+class ScanFinding(Struct, frozen=True, array_like=True):
     """A vulnerability in a package.
 
     Args:
@@ -59,6 +61,8 @@ class ScanFinding(Struct, frozen=True):
         parts: If the finding itself is an advisory about several vulnerabilities, their identifiers.
         programs: The package URLs of the programs in the image that contain the package, such as a Go binary that contains
             a module. An empty text stands for an unknown program.
+        published: When the vulnerability was published (POSIX seconds); None if the report does not say.
+        exploited: The entry of a feed that lists it as exploited, for messages. Only the decision sets it.
     """
 
     id: str
@@ -71,13 +75,31 @@ class ScanFinding(Struct, frozen=True):
     advisories: tuple[str, ...] = ()
     parts: tuple[str, ...] = ()
     programs: tuple[str, ...] = ()
+    published: float | None = None
+    exploited: str = ""
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """All identifiers under which the finding may be known."""
+        return (self.id, *self.aliases, *self.advisories, *self.parts)
 
     def __str__(self) -> str:
         severity = "severity unknown" if self.severity is ScanSeverity.UNKNOWN else self.severity.name.capitalize()
         fix = f", fixed in {self.fixed[:MAX_VALUE_LENGTH]}" if self.fixed else ""
         unknown = ", unknown whether it is fixed" if self.fixable is None else ""
         package = self.package[:MAX_VALUE_LENGTH] or "a package without name"
-        return f"{self.id[:MAX_VALUE_LENGTH]} ({severity}) in {package}{fix}{unknown}"
+        exploited = f", exploited: {self.exploited}" if self.exploited else ""
+        return f"{self.id[:MAX_VALUE_LENGTH]} ({severity}{exploited}) in {package}{fix}{unknown}"
+
+
+def pack_findings(findings: Sequence[ScanFinding]) -> bytes:
+    """Return findings in a compact form for the cache; empty for no findings."""
+    return zlib.compress(msgspec.msgpack.encode(findings), level=1) if findings else b""
+
+
+def unpack_findings(packed: bytes) -> list[ScanFinding]:
+    """Return the findings from a result of `pack_findings`."""
+    return msgspec.msgpack.decode(zlib.decompress(packed), type=list[ScanFinding]) if packed else []
 
 
 class RelatedIdentifiers(Struct, frozen=True):

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from controller.base.errors import Code, Refused
 from controller.policy.predicates.digests import sha256_in_text
-from controller.policy.predicates.fields import as_list, as_object, member, text, texts
+from controller.policy.predicates.fields import as_list, as_object, member, posix_time, text, texts
 from controller.policy.predicates.scans.model import (
     DOCUMENT_NAME,
     MAX_VALUE_LENGTH,
@@ -115,6 +115,7 @@ def _finding(entry: Mapping[str, Any], programs: Programs) -> ScanFinding:
         fixable=bool(fixed) or text(entry.get("Status")) == "fixed",
         advisories=texts(entry.get("VendorIDs")),
         programs=programs.containing(text(entry.get("PkgID"))),
+        published=posix_time(entry.get("PublishedDate")),
     )
 
 

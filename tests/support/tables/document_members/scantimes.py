@@ -1,9 +1,19 @@
 """Rows about the time of a scan: `vulnerabilities.maxAge` compares the earliest time, and the proven time of signing."""
 
+from collections.abc import Callable
 from typing import Any, Final
 
 from controller.policy.api.predicate_types import VULN
-from tests.support.builders.scans import SCANNED, cyclonedx_scan, grype, predicate, trivy
+from tests.support.builders.policies import at
+from tests.support.builders.scans import (
+    SCANNED,
+    cyclonedx_scan,
+    grype,
+    predicate,
+    report_vulnerability,
+    trivy,
+    trivy_vulnerability,
+)
 from tests.support.tables.document_members.row import Row
 
 OLD: Final = "2001-01-01T00:00:00Z"
@@ -48,6 +58,25 @@ def _cyclonedx(**time: str) -> Any:
     return _only(cyclonedx_scan(metadata={**time, "component": {"type": "container", "name": "web"}}))
 
 
+def _grace_row(tool: str, member: str, link: str, report: Callable[[str | None], Any]) -> Row:
+    """`report` returns a report with a vulnerability that was published at a time."""
+    return Row(
+        field="vulnerabilities.grace",
+        tool=tool,
+        member=member,
+        meaning="when the vulnerability was published",
+        link=link,
+        absent="it counts at once",
+        require={"vulnerabilities": {"grace": "14d"}},
+        predicate_type=VULN,
+        good=predicate(report(at(-86400))),
+        bad=predicate(report(OLD)),
+        bad_code="Vulnerable",
+        without=predicate(report(None)),
+        without_code="Vulnerable",
+    )
+
+
 ROWS: Final = (
     _row(
         "cosign, type `vuln`",
@@ -84,5 +113,17 @@ ROWS: Final = (
         _cyclonedx(timestamp=SCANNED),
         _cyclonedx(timestamp=OLD),
         _cyclonedx(),
+    ),
+    _grace_row(
+        "Trivy, JSON",
+        "`Results[].Vulnerabilities[].PublishedDate`",
+        "https://github.com/aquasecurity/trivy-db/blob/main/pkg/types/types.go",
+        lambda time: trivy(trivy_vulnerability(PublishedDate=time)),
+    ),
+    _grace_row(
+        "CycloneDX",
+        "`vulnerabilities[].published`",
+        "https://cyclonedx.org/docs/1.6/json/#vulnerabilities_items_published",
+        lambda time: cyclonedx_scan(report_vulnerability(published=time)),
     ),
 )

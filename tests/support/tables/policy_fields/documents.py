@@ -5,8 +5,10 @@ from typing import Any
 from controller.base.model.evidence import Evidence
 from controller.gate.decision.findings import Findings, PlatformFindings
 from controller.policy.api.predicate_types import SPDX, VULN
+from tests.support.advisories import osv_record
 from tests.support.builders import scans
 from tests.support.builders.evidence import IMAGE, OTHER, attestation, bill, statement
+from tests.support.builders.feeds import loaded_feed
 from tests.support.builders.policies import (
     at,
     authority_for,
@@ -187,6 +189,24 @@ CASES |= {
     ),
     "require.vulnerabilities.maxAge": FieldCase(
         aged("vulnerabilities", "80000h"), aged("vulnerabilities", "1h"), ("Allow", "Deny"), "TooOld", SCAN_AGED
+    ),
+}
+WITH_FEED = {"documents": loaded_feed(osv_record("MAL-2026-1", "npm", "express"), exploited=["CVE-2026-1"])}
+PUBLISHED_YESTERDAY = scans.scan(scans.trivy_vulnerability(PublishedDate=at(-86400)), by="scanner")
+CASES |= {
+    "require.sbom.advisories": FieldCase(
+        billed()[0], billed(advisories=["daily"])[0], ("Allow", "Deny"), "AdvisoryMatch", (billed()[1],), WITH_FEED
+    ),
+    "require.vulnerabilities.advisories": FieldCase(
+        cves(failOn="Critical"),
+        cves(failOn="Critical", advisories=["daily"]),
+        ("Allow", "Deny"),
+        "Vulnerable",
+        FOUND,
+        WITH_FEED,
+    ),
+    "require.vulnerabilities.grace": FieldCase(
+        cves(grace="14d"), cves(grace="1h"), ("Warn", "Deny"), "Vulnerable", (PUBLISHED_YESTERDAY,)
     ),
 }
 UNKNOWN_BUILDER = {**BUILT_WELL, "runDetails": {"builder": {"id": "https://github.com/acme/own-builder"}}}

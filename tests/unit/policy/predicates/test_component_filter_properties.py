@@ -18,6 +18,7 @@ from controller.policy.predicates.reading import ReadContext
 from controller.policy.predicates.sbom import component_table, package_urls
 from controller.policy.predicates.sbom.check import SbomRule, components
 from controller.policy.predicates.sbom.component_table import ComponentFilter, choose_all
+from controller.policy.predicates.sbom.package_lists import PackageList
 from controller.policy.predicates.sbom.packages import DeniedPackage
 from tests.support.builders.evidence import IMAGE, bill
 
@@ -167,17 +168,18 @@ RULES = st.builds(
     ),
     st.booleans(),
     st.sampled_from([1, 5, 9, *[10_000] * 6]),
+    lists_packages=st.booleans(),
 )
 
 
 def result_of(rule: SbomRule, document: Any) -> Any:
-    """The problem of a document, or its warnings and note."""
+    """The problem of a document, or its warnings and note; and the packages that it lists for feeds."""
     kind = CYCLONEDX if "bomFormat" in document else SPDX
     try:
         read = rule.read(document, ReadContext(IMAGE, kind, 0.0))
     except Refused as error:
         return error.reason
-    return read.problem or (read.warnings, read.note)
+    return read.problem or (read.warnings, read.note), set(PackageList(read.listed).text().lower().split())
 
 
 def assert_same_result_without_filter(rule: SbomRule, document: Any) -> None:

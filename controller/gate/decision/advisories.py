@@ -1,0 +1,107 @@
+"""Judges verified SBOMs and scans by what changes after their verification: the entries of feeds, and `grace`.
+
+The cached result of a verification depends on no feed. It has a compact list of the document's packages or findings
+(`Verified.listed`), so a new feed needs no document again, also in an outage. `statement_results` passes every fact through
+`judge`. All other rules, such as `select` and those for platforms, then see a document that passes or fails as usual.
+
+`feed_state.py` handles feeds that are stale or missing.
+"""
+
+import math
+from collections.abc import Iterator, Sequence
+
+from controller.base.errors import Code, Reason, Trait
+from controller.base.model.verified import Verified
+from controller.base.structs import replace
+from controller.gate.decision.findings import Findings
+from controller.policy.advisories.feed import Match
+from controller.policy.compile.compiled_feed import CompiledFeed
+from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
+from controller.policy.predicates.fields import first_few
+from controller.policy.predicates.scans.check import ScanRule, vulnerable_reason, worst_first
+from controller.policy.predicates.scans.model import ScanFinding
+
+
+def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
+    """Return a fact with the problem, the findings and the warnings that it has under the rule's feeds at the time `now`."""
+    if isinstance(rule, CompiledVulnerabilities):
+        return _judge_scan(rule.scan_rule, rule.feeds, fact, now) if rule.scan_rule and fact.problem is None else fact
+    return _judge_sbom(rule.feeds, fact, now)
+
+
+def next_change(rule: CompiledAttestation, findings: Findings) -> float:
+    """Return when `judge` may next change its result for the same feeds: an `ignore` ends, or a `grace` begins or ends."""
+    times = [until for feed in rule.feeds for until in feed.ignored.values()]
+    if isinstance(rule, CompiledVulnerabilities) and (scan_rule := rule.scan_rule):
+        times += scan_rule.ignored.values()
+        for finding in _scan_findings(findings):
+            times += scan_rule.grace_period(finding) or ()
+    return min((time for time in times if time > findings.now), default=math.inf)
+
+
+def _scan_findings(findings: Findings) -> Iterator[ScanFinding]:
+    for fact in findings.verified_facts():
+        yield from (item for item in fact.content if isinstance(item, ScanFinding))
+    for platform in findings.platforms:
+        if isinstance(platform.findings, Findings):
+            yield from _scan_findings(platform.findings)
+
+
+def _judge_sbom(feeds: Sequence[CompiledFeed], sbom: Verified, now: float) -> Verified:
+    """Fail an SBOM with an affected package. That replaces any other problem, which must not conceal it."""
+    is_other_content = sbom.problem is not None and sbom.problem.code is Code.WRONG_PREDICATE_TYPE
+    if not sbom.listed or is_other_content:
+        return sbom
+    matches = [
+        (match, feed)
+        for feed in feeds
+        if feed.loaded
+        for match in feed.loaded.matches(sbom.listed)
+        if not feed.ignores(match.names, now)
+    ]
+    if affected := [_describe(match, feed) for match, feed in matches if match.is_certain]:
+        message = "a package in the image has an advisory"
+        return replace(sbom, problem=Reason(Code.ADVISORY_MATCH, message, found=first_few(affected), trait=Trait.VIOLATION))
+    if matches:
+        # The packages are in the message, because a long warning loses `found`.
+        unknown = first_few([_describe(match, feed) for match, feed in matches], limit=1)
+        warning = Reason(Code.ADVISORY_UNCERTAIN, f"the SBOM has no comparable version of {unknown}")
+        return replace(sbom, warnings=(warning, *sbom.warnings))
+    return sbom
+
+
+def _describe(match: Match, feed: CompiledFeed) -> str:
+    return f"{match} ({match.id} in feed {feed.name})"
+
+
+def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, now: float) -> Verified:
+    """Add the exploited findings to those that count, and move the others that are in their grace to `in_grace`."""
+    counting: list[ScanFinding] = []
+    in_grace: list[ScanFinding] = []
+    for finding in scan.content:
+        if exploited := _as_exploited(rule, feeds, finding, now):
+            counting.append(exploited)
+        else:
+            (in_grace if rule.is_in_grace(finding, now) else counting).append(finding)
+    minor_findings = (finding for feed in feeds if feed.loaded for finding in feed.loaded.exploited_among(scan.listed))
+    not_ignored = [finding for finding in dict.fromkeys(minor_findings) if rule.ignored_until(finding) <= now]
+    counting += filter(None, (_as_exploited(rule, feeds, finding, now) for finding in not_ignored))
+    counting.sort(key=worst_first)
+    if len(counting) > rule.max_blocking_findings:  # too many for the comparison with OpenVEX
+        return replace(scan, problem=vulnerable_reason(counting, rule.expected), content=())
+    return replace(scan, content=tuple(counting), in_grace=tuple(in_grace))
+
+
+def _as_exploited(rule: ScanRule, feeds: Sequence[CompiledFeed], finding: ScanFinding, now: float) -> ScanFinding | None:
+    """Return the finding with the feed that lists it as exploited; None if none does, or its entry is ignored.
+
+    Each name is looked up separately: an advisory may cover two exploited vulnerabilities, of which one is ignored.
+    """
+    for feed in feeds:
+        if feed.loaded is None or feed.ignores((finding.id, *finding.aliases), now):
+            continue
+        for name in finding.names:
+            cve = feed.loaded.content.exploited((name,))
+            if cve and not feed.ignores((name, cve), now) and rule.ignored.get(cve.lower(), -math.inf) <= now:
+                return replace(finding, exploited=f"{cve} in feed {feed.name}")
+    return None
