@@ -38,6 +38,7 @@ COMMAND_GROUPS: Final[Mapping[str, Mapping[str, str]]] = {
         "suggest": "find the signers of running images, and print policies for them",
         "publishers": "list the known signers of well-known projects, and print policies for them",
         "import": "translate the policies of policy-controller, Kyverno and other tools",
+        "advisories": "compile OSV records and exploited vulnerabilities into a feed for policies",
         "lint": "find likely mistakes in valid policies",
         "record": "store the evidence of images, to test policies without the registry",
         "test": "test policies with recorded images",

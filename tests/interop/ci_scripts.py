@@ -19,6 +19,7 @@ async def run_script(shell: str, script: str, folder: Path, host: str, **variabl
           "{sys.executable}" -m controller "$@"
         }}
         helm() {{ [ "$1" != push ] || set -- "$@" --plain-http; "{tools.find("helm3")}" "$@"; }}
+        oras() {{ "{tools.find("oras")}" "$@" --plain-http; }}
         cosign() {{ "{tools.find("cosign3")}" "$@" {offline}; }}
     """
     guard = {name: value for name, value in os.environ.items() if name.startswith(("PYTHON", "SIGWARD_"))}

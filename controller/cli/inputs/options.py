@@ -245,6 +245,13 @@ def add_metrics(parser: argparse.ArgumentParser, host: str, default: str) -> Non
     )
 
 
+def path(text: str) -> Path:
+    """Parse a path. An empty text, such as a variable of the shell that is not set, would mean the current folder."""
+    if not text:
+        raise argparse.ArgumentTypeError("expected a path, found nothing")
+    return Path(text)
+
+
 def port(text: str) -> int:
     """Parse a port; 0 stands for any free port."""
     number = int(text)

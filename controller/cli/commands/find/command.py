@@ -2,7 +2,7 @@
 
 1. Read the workloads and policies, and list the distinct images     targets.py
 2. Fetch and verify the documents of every image and platform        search.py, collection.py, documents.py
-3. Query the documents                                               queries.py, sbom_queries.py, image_query.py
+3. Query the documents                                               queries.py, sbom_queries.py, *_query.py
 4. List the platforms that no usable document describes              coverage.py
 5. Write the result                                                  result.py, policies.py
 
@@ -23,6 +23,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.units import MIB
 from controller.cli.commands.find import policies, result
+from controller.cli.commands.find.advisory_query import AdvisoryQuery, read_records
 from controller.cli.commands.find.document_cache import with_cache
 from controller.cli.commands.find.image_query import ImageQuery
 from controller.cli.commands.find.package_values import PackageValue, read_values
@@ -37,6 +38,7 @@ from controller.cli.inputs import options
 from controller.cli.output import json, progress
 from controller.cli.output.messages import note
 from controller.cli.output.tree import write
+from controller.policy.advisories.feed import Feed
 from controller.report.search_models import SearchResult
 
 _CACHE_MIB: Final = 2048
@@ -46,6 +48,7 @@ _EXAMPLES: Final = """\
   sigward find --package 'pkg:maven/org.apache.logging.log4j/log4j-core@<2.17.1'
   sigward find --package xz-utils@5.6.0,5.6.1 --show-unknown
   sigward find --package-file hijacked.txt                         NAME@VERSION on each line
+  sigward find --osv malicious-packages/osv/malicious              the packages that OSV records affect
   sigward find --image registry.example.com/shop/web:1.4
   sigward find --package lodash --unverified registry.example.com/shop/web:1.4
   sigward find --license 'AGPL-*' --print-policy > deny-agpl.yaml
@@ -81,6 +84,13 @@ def configure(parser: argparse.ArgumentParser) -> None:
         one_of.add_argument(flag, action="append", type=_not_empty, metavar=metavar, help=text)
     one_of.add_argument(
         "--package-file", action="append", type=Path, metavar="FILE", help="file with a value of --package on each line"
+    )
+    one_of.add_argument(
+        "--osv",
+        action="append",
+        type=options.path,
+        metavar="PATH",
+        help="OSV records: a JSON file, a folder or a zip archive",
     )
     parser.add_argument("images", nargs="*", metavar="IMAGE", help="search these images instead of the running workloads")
     parser.add_argument("--unverified", action="store_true", help="also search documents that no trusted signer made")
@@ -123,7 +133,8 @@ def run(arguments: argparse.Namespace) -> int:
     """
     # Build the query with the default settings first, to report a wrong value before the cluster is read.
     packages = read_values(arguments.package or (), arguments.package_file or ())
-    query = _build_query(arguments, packages, Settings())
+    feed, feed_notes = read_records(arguments.osv) if arguments.osv else (None, [])
+    query = _build_query(arguments, packages, feed, Settings())
     if arguments.print_policy and not isinstance(query, SbomQuery):
         raise Invalid(Code.INVALID_USAGE, "has nothing to deny", field="--print-policy", expected="--package or --license")
     if arguments.print_policy and arguments.output != "text":
@@ -133,7 +144,7 @@ def run(arguments: argparse.Namespace) -> int:
     inventory = asyncio.run(read_inventory(arguments, with_excluded=True, needs_policies=needs_policies))
     if arguments.image:  # no policy can change the answer
         inventory = replace(inventory, left_out=tuple(item for item in inventory.left_out if item.what != "Policies"))
-    query = _build_query(arguments, packages, inventory.settings)
+    query = _build_query(arguments, packages, feed, inventory.settings)
     # Parsing SBOMs creates many objects, for which the garbage collector would run very often.
     thresholds = gc.get_threshold()
     gc.set_threshold(_GC_THRESHOLD)
@@ -143,6 +154,7 @@ def run(arguments: argparse.Namespace) -> int:
         gc.set_threshold(*thresholds)
 
     search_result = result.search_result(answers, inventory)
+    search_result.notes.extend(feed_notes)
     if isinstance(query, PackageQuery) and (hint := query.wider_search_hint(search_result.similar)):
         search_result.notes.append(hint)
     _print_result(search_result, query, arguments)
@@ -151,19 +163,21 @@ def run(arguments: argparse.Namespace) -> int:
     return search_result.exit_code
 
 
-def _build_query(arguments: argparse.Namespace, packages: Sequence[PackageValue], settings: Settings) -> Query | ImageQuery:
+def _build_query(
+    arguments: argparse.Namespace, packages: Sequence[PackageValue], feed: Feed | None, settings: Settings
+) -> Query | ImageQuery:
     limits = settings.limits
     if packages:
         return PackageQuery(packages, limits)
+    if feed:
+        return AdvisoryQuery(feed, limits)
     if arguments.image:
         return ImageQuery(arguments.image, settings)
     if arguments.license:
         return LicenseQuery(arguments.license, limits)
     if arguments.vulnerability:
         return VulnerabilityQuery(arguments.vulnerability, limits)
-    if arguments.source:
-        return SourceQuery(arguments.source)
-    return SignerQuery(arguments.signer)
+    return SourceQuery(arguments.source) if arguments.source else SignerQuery(arguments.signer)
 
 
 async def _search(query: Query | ImageQuery, inventory: Inventory, arguments: argparse.Namespace) -> list[TargetAnswer]:

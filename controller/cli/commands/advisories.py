@@ -1,0 +1,137 @@
+"""`sigward advisories`: compile OSV records and the catalogue of exploited vulnerabilities into a feed."""
+
+import argparse
+import os
+import secrets
+import shlex
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from controller.base.errors import Code, Invalid
+from controller.base.model.validity import format_time
+from controller.cli import exit_codes
+from controller.cli.inputs import options
+from controller.cli.inputs.advisory_sources import AdvisorySources
+from controller.cli.inputs.files import file_errors
+from controller.cli.output.advisories import counted, omission_lines
+from controller.cli.output.messages import note
+from controller.cli.output.tree import write
+from controller.policy.advisories.builder import FeedBuilder
+from controller.policy.advisories.feed import Feed
+from controller.policy.advisories.file_format import ARTIFACT_TYPE
+from controller.report.sanitize import clean
+
+_MAX_WARNINGS: Final = 20
+_EXAMPLES: Final = """\
+  sigward advisories --osv malicious-packages/osv -o advisories.feed
+  sigward advisories --osv all.zip --osv own/ --kev known_exploited_vulnerabilities.json -o advisories.feed
+
+exit status: 0 the feed was written, 2 wrong usage or input
+"""
+
+
+def configure(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments."""
+    options.describe(
+        parser,
+        "Compile advisories into one file for an AdvisoryFeed, and print the commands that push and sign it.\n"
+        "Give --osv, --kev or both. The command needs no network.",
+        _EXAMPLES,
+    )
+    parser.add_argument(
+        "--osv",
+        action="append",
+        default=[],
+        type=options.path,
+        metavar="PATH",
+        help="records in the OSV format: a JSON file, a folder or a zip archive; may be repeated",
+    )
+    parser.add_argument(
+        "--kev",
+        action="append",
+        default=[],
+        type=options.path,
+        metavar="FILE",
+        help="CISA's catalogue of known exploited vulnerabilities, as JSON",
+    )
+    parser.add_argument("-o", "--into", type=options.path, required=True, metavar="FILE", help="the feed; is replaced")
+    parser.add_argument("--skip-damaged", action="store_true", help="leave out damaged records with a warning, and go on")
+
+
+def run(arguments: argparse.Namespace) -> int:
+    """Write the feed, and print its content and the next commands.
+
+    Raises:
+        Invalid: An input is wrong, or the feed cannot be written. An existing feed then stays as it is.
+    """
+    target: Path = arguments.into
+    if not arguments.osv and not arguments.kev:
+        raise Invalid(Code.INVALID_USAGE, "there is no input", expected="--osv PATH, --kev FILE, or both")
+    _check_target(target, [*arguments.osv, *arguments.kev])
+    damaged = 0
+
+    def skip(error: Invalid) -> None:
+        nonlocal damaged
+        damaged += 1
+        if damaged <= _MAX_WARNINGS:
+            note(f"warning: {error}")
+
+    builder = FeedBuilder(time.time())
+    sources = AdvisorySources(builder, skip if arguments.skip_damaged else None)
+    for path in arguments.kev:
+        sources.add_kev(path)
+    for path in arguments.osv:
+        sources.add_osv(path)
+    feed = Feed(builder.build())  # read as a replica reads it
+    _replace_file(target, feed.data)
+
+    counts = feed.counts
+    write(f"Wrote {target}: {counted(len(feed.data), 'byte')}, built at {format_time(feed.built_at)}")
+    lines = [
+        f"took {counted(counts.records, 'record')} about {counted(counts.packages, 'package')}",
+        f"took {counted(counts.exploited, 'exploited vulnerability', 'exploited vulnerabilities')}",
+        *([f"left out {counted(damaged, 'record')}: damaged"] if damaged else []),
+        *omission_lines(builder, sources.other_files),
+    ]
+    write("\n".join(f"  {clean(line)}" for line in lines))
+    write("\nnext: push the feed to a registry, and sign the digest that oras prints")
+    write(f"  {_push_command(target)}\n  cosign sign --key KEY IMAGE@DIGEST")
+    if not counts.entries:
+        note("warning: the feed is empty, and denies nothing")
+    return exit_codes.PASS
+
+
+def _check_target(target: Path, inputs: Sequence[Path]) -> None:
+    with file_errors(target, "cannot be written", field="-o"):
+        if str(target) == "-" or not str(target).isprintable() or (target.exists() and not target.is_file()):
+            raise Invalid(Code.INVALID_USAGE, "is not the name of a regular file", field="-o", found=repr(str(target)))
+        if not target.parent.is_dir():
+            raise Invalid(Code.INVALID_FILE, f"the folder {target.parent} does not exist", field="-o")
+        if target.exists() and any(path.exists() and target.samefile(path) for path in inputs):
+            raise Invalid(Code.INVALID_USAGE, f"{target} is also an input", field="-o", expected="another file")
+
+
+def _replace_file(target: Path, content: bytes) -> None:
+    """Write a file so that a reader sees its old or its complete new content."""
+    with file_errors(target, "cannot be written", field="-o"):
+        resolved = Path(os.path.realpath(target))
+        temporary = resolved.with_name(f".sigward-{secrets.token_hex(8)}")
+        try:
+            with temporary.open("xb") as stream:
+                stream.write(content)
+                stream.flush()
+                os.fsync(stream.fileno())
+            temporary.replace(resolved)
+        finally:
+            temporary.unlink(missing_ok=True)
+
+
+def _push_command(target: Path) -> str:
+    """Return the command of oras. It refuses an absolute path by default, and takes a media type from behind a colon."""
+    flags = ["--disable-path-validation"] if target.is_absolute() else []
+    file = f"./{target}" if str(target).startswith("-") else str(target)
+    return shlex.join(
+        ["oras", "push", "--artifact-type", ARTIFACT_TYPE, *flags, "IMAGE", f"{file}:" if ":" in file else file]
+    )

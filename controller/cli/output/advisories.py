@@ -1,0 +1,49 @@
+"""Describe the parts of OSV records that a feed lacks."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from controller.policy.advisories.builder import FeedBuilder
+from controller.policy.advisories.osv import LeftOut, Omission
+
+_MAX_EXAMPLES: Final = 3
+_REASONS: Final[Mapping[Omission, str]] = {
+    Omission.WITHDRAWN: "withdrawn",
+    Omission.SUPERSEDED: "same identifier as another record",
+    Omission.UNSUPPORTED_ECOSYSTEM: "unsupported ecosystem",
+    Omission.ONLY_COMMITS: "ranges of commits only",
+    Omission.NO_VERSIONS: "no versions or ranges",
+    Omission.NO_PACKAGE: "no package",
+}
+
+
+def counted(count: int, noun: str, plural: str = "") -> str:
+    """Return `1 record` or `2,000 records`."""
+    return f"{count:,} {noun if count == 1 else plural or noun + 's'}"
+
+
+def omission_lines(builder: FeedBuilder, other_files: Sequence[str]) -> Iterator[str]:
+    """Yield a line for each kind of omission, with its count."""
+    for count, reason in _by_reason(builder.left_out()):
+        yield f"left out {counted(count, 'record')}: {reason}"
+    for count, reason in _by_reason(builder.partly_left_out()):
+        yield f"left out a part of {counted(count, 'record')}: {reason}"
+    if other_files:
+        yield f"left out {counted(len(other_files), 'file')}: not *.json ({_examples(other_files)})"
+    if unordered := builder.unordered():
+        subject = f"a range of {counted(len(unordered), 'record')}"
+        yield f"cannot order the versions in {subject}; it matches only as an unknown version ({_examples(unordered)})"
+
+
+def _by_reason(counts: Counter[LeftOut]) -> Iterator[tuple[int, str]]:
+    for reason, text in _REASONS.items():
+        selected = [(each.ecosystem, count) for each, count in counts.most_common() if each.reason is reason]
+        ecosystems = [f"{ecosystem} {count:,}" for ecosystem, count in selected if ecosystem]
+        if selected:
+            yield sum(count for _, count in selected), f"{text} ({_examples(ecosystems)})" if ecosystems else text
+
+
+def _examples(names: Sequence[str]) -> str:
+    rest = len(names) - _MAX_EXAMPLES
+    return ", ".join(names[:_MAX_EXAMPLES]) + (f" and {rest:,} more" if rest > 0 else "")

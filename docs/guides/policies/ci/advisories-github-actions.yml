@@ -1,0 +1,47 @@
+# Save as .github/workflows/advisories.yml, and set the values in `env`.
+# The signer is https://github.com/OWNER/REPOSITORY/.github/workflows/advisories.yml@refs/heads/main,
+# with the issuer https://token.actions.githubusercontent.com.
+name: advisories
+on:
+  schedule:
+    - cron: "17 4 * * *"
+  workflow_dispatch:
+concurrency: advisories
+permissions:
+  contents: read
+  id-token: write
+env:
+  SIGWARD_SOURCE: git+https://git.example.com/sigward.git@REVISION # your copy of Sigward, at the version of your cluster
+  FEED: registry.example.com/security/advisories
+jobs:
+  publish:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: oras-project/setup-oras@v1
+      - uses: sigstore/cosign-installer@v4.0.0
+      - name: Install Sigward
+        run: pipx install "sigward @ $SIGWARD_SOURCE"
+      - name: Log in
+        env:
+          REGISTRY_USER: ${{ vars.REGISTRY_USER }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+        run: printf %s "$REGISTRY_PASSWORD" | oras login "${FEED%%/*}" --username "$REGISTRY_USER" --password-stdin
+      - name: Download
+        run: |
+          git clone --bare --depth 1 https://github.com/ossf/malicious-packages malicious.git
+          git -C malicious.git archive --format zip HEAD osv/malicious ':!*/MAL-0000-*' > malicious.zip
+          curl -fsSL -o kev.json https://raw.githubusercontent.com/cisagov/kev-data/HEAD/known_exploited_vulnerabilities.json
+      - name: Build
+        run: |
+          set -- --osv malicious.zip --kev kev.json
+          if [ -d advisories ]; then set -- "$@" --osv advisories; fi
+          sigward advisories "$@" -o advisories.feed
+      - name: Push and sign
+        run: |
+          digest=$(oras push --artifact-type application/vnd.sigward.advisories.v1 "$FEED:$(date -u +%Y%m%d-%H%M%S)" \
+            advisories.feed --format 'go-template={{.digest}}')
+          cosign sign --yes "$FEED@$digest"
+          oras tag "$FEED@$digest" latest
