@@ -64,6 +64,12 @@ _PANELS: Final = (
     Panel("Images undecided, by reason", (_rate("sigward_images_undecided_total", "code"),), "ops"),
     Panel("Denied without an evaluation, by reason", (_rate("sigward_admission_errors_total", "code"),), "ops"),
     Panel("Requests in progress", (("sum by (instance) (sigward_admissions_in_flight)", "{{instance}}"),)),
+    Panel(
+        "Shortage of processor time",
+        (("max by (instance) (sigward_processor_shortage_ratio)", "{{instance}}"),),
+        "percentunit",
+        text="Above 10 %, raise the chart value resources.requests.cpu.",
+    ),
     Panel("Requests to registries, by outcome", (_rate("sigward_registry_requests_total", "outcome"),), "reqps"),
     Panel(
         "Cache hit ratio",

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
 
+from controller.base.concurrency.load import Load
 from controller.base.errors import Code, Invalid, Reason
 from controller.base.model.reference import DEFAULT_REGISTRY
 from controller.base.model.source import Source
@@ -82,6 +83,7 @@ class Engine:
 
     Attributes:
         gate: Evaluates images.
+        load: The load of the process. Only a replica starts measuring it.
         outage_gate: `gate` if evidence is stored in Secrets for registry outages; otherwise None. If it is set, the caller
             must connect it to these Secrets: it assigns `read`, and in the operator also `writer`.
         credentials: Sigward's own registry credentials.
@@ -129,6 +131,7 @@ class Engine:
         self.source = self.source_with(self.credentials)
 
         # Evaluation.
+        self.load = Load()
         self.gate = OutageGate(
             settings,
             clock,
@@ -138,6 +141,7 @@ class Engine:
             shared=self._shared,
             hosts=silent_hosts,
             is_replica=is_replica,
+            load=self.load if is_replica else None,
         )
         # An empty name prefix for the Secrets, or a maximum age of 0, turns the stored evidence off.
         stores_evidence = in_cluster and settings.cache.shared_secrets and settings.cache.max_stale
@@ -282,6 +286,7 @@ class Engine:
     async def close(self) -> None:
         """Cancel everything in progress and close all connections."""
         await self.forget_feeds()
+        self.load.stop()
         await self._roots.close()
         await self._kms_keys.close()
         await self.gate.close()

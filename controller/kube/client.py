@@ -29,7 +29,8 @@ from aiohttp import (
 from msgspec import Struct
 from yarl import URL
 
-from controller.base.errors import INSTALL_CLUSTER, Code, Invalid
+from controller.base.concurrency.load import lag_error
+from controller.base.errors import API_SERVER, INSTALL_CLUSTER, Code, Invalid
 from controller.base.net.proxies import Proxies
 from controller.base.net.request_log import log_request
 from controller.base.settings import Limits
@@ -249,6 +250,8 @@ class ClusterClient:
     @asynccontextmanager
     async def _respond(self, request: _Request) -> AsyncIterator[ClientResponse]:
         """Send a request, and close its response after use. Network errors are raised as `Undecided`."""
+        now = asyncio.get_running_loop().time
+        started = now()
         try:
             response = await self._send_with_renewal(request)
             try:
@@ -256,7 +259,7 @@ class ClusterClient:
             finally:
                 response.close()  # if the response was read to its end, the connection stays open for the next request
         except TimeoutError:
-            raise unreachable(str(request), "no answer in time") from None
+            raise lag_error(API_SERVER, now() - started) or unreachable(str(request), "no answer in time") from None
         except (ClientError, OSError) as error:  # a TLS failure is an OSError
             raise unreachable(str(request), short_error_text(error)) from None
 

@@ -12,6 +12,7 @@ from aiohttp import ClientError, ClientSession, ClientTimeout, DummyCookieJar, T
 from yarl import URL
 
 from controller import __version__
+from controller.base.concurrency.load import lag_error
 from controller.base.errors import Clue, Code, Undecided
 from controller.base.model.verified import AwsSignerRequest, StatusRequest
 from controller.base.net.proxies import Proxies
@@ -85,6 +86,8 @@ class StatusClient:
             async with asyncio.timeout(seconds):
                 return await self._exchange(request, url, host)
         except TimeoutError:
+            if busy := lag_error(host, seconds):
+                raise busy from None
             message = f"{_WHAT}: no answer within {seconds:g} s from {host}"
             raise Undecided(Code.UNREACHABLE, message, source=host).noting(Clue.CERTIFICATE_STATUS) from None
         except (ClientError, OSError, ValueError) as error:

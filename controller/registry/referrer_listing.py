@@ -14,6 +14,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from controller.base.concurrency.load import lag_error
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import UNAVAILABLE, Code, Refused, Trait, Undecided
 from controller.base.model import media_types
@@ -218,5 +219,6 @@ class _ReferrerListing(Struct, frozen=True):
             # as in its queues. Then wait again: a tenant can fill these queues, and that must not look like an outage.
             if not self.tag_request.done() and not current_requesters().delay_within(seconds):
                 found = f"no answer {seconds:g} s after the referrers API (limits.connectTimeout)"
-                raise unreachable(_describe_fallback_tag(requests, self.digest), host_and_port(requests.endpoint.url), found)
+                host = host_and_port(requests.endpoint.url)
+                raise lag_error(host, seconds) or unreachable(_describe_fallback_tag(requests, self.digest), host, found)
         return self.tag_request.result()

@@ -29,6 +29,7 @@ from yarl import URL
 from controller import __version__
 from controller.base.concurrency.budgets import Budget, Share
 from controller.base.concurrency.lending import LendingBudget, RecalledError
+from controller.base.concurrency.load import REQUEST_LAG_SHARE, lag_error
 from controller.base.concurrency.lookup import Lookup, current_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import registry_name
@@ -45,7 +46,13 @@ from controller.registry.http.addresses import (
 )
 from controller.registry.http.bodies import read_limited_body
 from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, read_url
-from controller.registry.http.connection_errors import broken_connection_error, busy_error, final_error, unused_proxy_hint
+from controller.registry.http.connection_errors import (
+    broken_connection_error,
+    busy_error,
+    final_error,
+    may_be_impatience,
+    unused_proxy_hint,
+)
 from controller.registry.http.endpoints import Endpoint, Endpoints, host_and_port
 from controller.registry.http.proxy_routes import ProxyRoutes, Route
 from controller.registry.http.quotas import Quotas, ReportQuota
@@ -204,13 +211,14 @@ class RegistryTransport:
     async def _exchange(self, call: Call, url: URL, authorization: str, lookup: Lookup) -> Answer | _BrokenConnection:
         """Wait in the queue for the host, send a single request, and read its answer."""
         host = host_and_port(url)
-        has_left_queue = False
+        now = asyncio.get_running_loop().time
+        sent: float | None = None  # when it left the queue
         route = None
         log_result = log_request(call.method, url)
         try:
             with lookup.waiting(host):
                 async with asyncio.timeout_at(lookup.deadline), self._request_slot(host, lookup, is_long=call.is_long):
-                    has_left_queue = True
+                    sent = now()
                     if self._routes:
                         route = await self._find_proxy_route(self._routes, call, url)
                     async with self._open_request(call, url, host, authorization, route) as response:
@@ -220,10 +228,13 @@ class RegistryTransport:
                         return Answer(response.status, response.headers, body, url, phrase=response.reason or "")
         except (ClientError, OSError, ValueError) as error:  # TimeoutError is an OSError
             log_result(type(error).__name__)
-            # Three causes are raised, in this order: a delay in Sigward's own queues, a failure of the proxy, and an error
-            # that a repetition would not cure. Anything else is a broken connection, which `fetch` may repeat.
+            # Four causes are raised, in this order: a delay in Sigward's own queues, its lag, a failure of the proxy, and an
+            # error that a repetition would not cure. Anything else is a broken connection, which `fetch` may repeat.
             timeout = self.limits.lookup_timeout
+            has_left_queue = sent is not None
             failure = busy_error(call, host, error, lookup.requesters, lookup_timeout=timeout, has_left_queue=has_left_queue)
+            if failure is None and sent is not None and may_be_impatience(error):
+                failure = lag_error(host, now() - sent, REQUEST_LAG_SHARE)
             if failure is None and route:
                 failure = route.explain(call, host, error)
             if failure is None:

@@ -18,6 +18,7 @@ from aiohttp import web
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import Budget, Reservation
+from controller.base.concurrency.load import Load, deadline_error_by_load, note_lost_time
 from controller.base.errors import STOP_EXCEPTIONS, Code, Invalid, SigwardError, Undecided
 from controller.base.logs import REQUEST_UID, AuditLog
 from controller.base.structs import replace
@@ -43,7 +44,7 @@ from controller.webhook.audit_lines import audit_line
 from controller.webhook.background_audits import BackgroundAudits, PendingAudit, ProvisionalReports
 from controller.webhook.evaluator import POD, Evaluator
 from controller.webhook.policy_handler import PolicyReviews
-from controller.webhook.timeouts import read_timeout
+from controller.webhook.timeouts import margin_for_lag, read_timeout
 
 _LOG: Final = logging.getLogger("sigward.admission")
 
@@ -79,16 +80,18 @@ class AdmissionHandler:
         evaluator: Evaluates the images.
         telemetry: Counts verdicts.
         audit: Receives a line for every verdict.
+        load: The replica's load. Its lag makes the deadlines earlier.
         on_verdict: Receives every verdict of `/validate` that is not a dry run. It must not block.
     """
 
     def __init__(
-        self, evaluator: Evaluator, telemetry: Telemetry, audit: AuditLog, on_verdict: OnVerdict | None = None
+        self, evaluator: Evaluator, telemetry: Telemetry, audit: AuditLog, load: Load, on_verdict: OnVerdict | None = None
     ) -> None:
         self._evaluator = evaluator
         self._limits = limits = evaluator.limits
         self._telemetry = telemetry
         self._audit = audit
+        self._load = load
         self._on_verdict = on_verdict
         self._routes: dict[str, Callable[[_Call, Review], Awaitable[ReviewAnswer]]] = {
             "/validate": self._validate,
@@ -117,7 +120,13 @@ class AdmissionHandler:
         started = asyncio.get_running_loop().time()
         # The API server waits `total` seconds. The last `margin` seconds are reserved for sending the answer.
         total, margin = read_timeout(request.rel_url.raw_query_string, self._limits)
-        call = _Call(path, started, deadline=started + total - margin, cancel_at=started + total - margin / 2)
+        grace = margin / 2
+        self._load.begin_request()
+        if (unread := self._load.unread_seconds) and (lost := margin_for_lag(total, unread) - margin) > 0:
+            note_lost_time(lost)
+            margin, grace = margin + lost, grace + lost / 2
+        deadline = started + total - margin
+        call = _Call(path, started, deadline, cancel_at=deadline + grace)
         self.in_flight += 1
         try:
             return await self._answer(request, call)
@@ -136,7 +145,7 @@ class AdmissionHandler:
         except BaseException as error:  # noqa: BLE001 - everything else denies, including panics of native code
             if call.header is None:
                 return error_answers.reject(error, self._telemetry)
-            answer = error_answers.deny(error, call.header.uid, self._evaluator.help, self._telemetry)
+            answer = error_answers.deny(_busy_if_slow(error, call), call.header.uid, self._evaluator.help, self._telemetry)
             if call.path == "/mutate":
                 # Pinning never denies. `/validate` receives the same request next, and denies it there.
                 answer = ReviewAnswer(allowed=True)
@@ -169,8 +178,9 @@ class AdmissionHandler:
                     return request.content.read_nowait()
         body = bytearray()
         reserved: list[Reservation] = []
+        lag = self._load.unread_seconds  # the rest of the body may lie unread for as long as the headers did
         try:
-            async with asyncio.timeout(self._limits.review_body_timeout):
+            async with asyncio.timeout(self._limits.review_body_timeout + 2 * lag):
                 async for chunk in request.content.iter_any():
                     if len(body) + len(chunk) > limit:
                         raise _too_long(limit, found="more")
@@ -347,6 +357,14 @@ class AdmissionHandler:
             # Count it only if Enforce would change the image's verdict, so not if the image is denied anyway.
             if would_deny_if_enforced and report.enforced is not report.verdict:
                 self._telemetry.unenforced.labels(str(policy.policy)).inc()
+
+
+def _busy_if_slow(error: BaseException, call: _Call) -> BaseException:
+    """Return `Busy` in place of a timeout that the replica's own lag explains."""
+    seconds = asyncio.get_running_loop().time() - call.started
+    if isinstance(error, TimeoutError) and deadline_error_by_load("the request", seconds):
+        return Undecided(Code.BUSY, "no verdict in time, because this replica is short of processor time; try again")
+    return error
 
 
 def _too_long(limit: int, *, found: str) -> Invalid:

@@ -203,7 +203,7 @@ class Replica:
         settings, options, limits = self._settings, self._options, self._settings.limits
         if settings.notifications is not None:
             self._notifier = Notifier(settings.notifications, limits, self.telemetry, proxy=settings.proxy)
-        handler = AdmissionHandler(self._evaluator, self.telemetry, self._audit, self._on_verdict)
+        handler = AdmissionHandler(self._evaluator, self.telemetry, self._audit, self._engine.load, self._on_verdict)
         self._admission = AdmissionServer(handler, self._context, limits)
         self._health = HealthServer(self.not_ready, self.telemetry)
         self.telemetry.ready.set_function(lambda: float(not self.not_ready()))
@@ -217,6 +217,8 @@ class Replica:
             raise Invalid(Code.INVALID_SETTINGS, f"cannot listen on {addresses}: {why}") from None
 
     def _start_background_tasks(self) -> None:
+        self._engine.load.start()
+        self.telemetry.processor_shortage.set_function(self._engine.load.shortage)
         if self._cluster is not None:
             self._cluster.start()
         self._tasks.append(asyncio.create_task(run_with_restarts("checking files", self._check_files), name="files"))

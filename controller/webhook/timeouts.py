@@ -1,4 +1,4 @@
-"""Reads from a request how long the API server waits for the answer."""
+"""Reads from a request how long the API server waits for the answer, and says how much of that time is reserved."""
 
 import functools
 import math
@@ -11,6 +11,9 @@ from controller.base.units import duration
 
 _MAX_QUERY: Final = 256
 """Longest query that is read, in characters. The API server's query is `timeout=10s`."""
+_ANSWER_FACTOR: Final = 2
+"""Answering the requests of a burst takes up to this many times as long as reading them."""
+_LARGEST_MARGIN_SHARE: Final = 0.9
 
 
 def read_timeout(query: str, limits: Limits) -> tuple[float, float]:
@@ -22,6 +25,14 @@ def read_timeout(query: str, limits: Limits) -> tuple[float, float]:
     timeout = _parse_timeout(query)
     total = min(timeout, limits.request_timeout_longest) if timeout else limits.request_timeout
     return total, min(limits.deadline_margin, total / 2)
+
+
+def margin_for_lag(total: float, unread: float) -> float:
+    """Return how many of `total` seconds a lagging replica cannot use, if the request may have been `unread` so long.
+
+    The API server's time has been running meanwhile, and the answer will wait behind other answers.
+    """
+    return min(unread * (1 + _ANSWER_FACTOR), total * _LARGEST_MARGIN_SHARE)
 
 
 @functools.lru_cache(maxsize=64)  # the API server always sends the same query

@@ -30,6 +30,7 @@ tests:
       - {series: 'sigward_trusted_root_refresh_failing{instance="a", root="public-good"}', values: '0x240'}
       - {series: 'sigward_advisory_feed_stale{instance="a", feed="daily"}', values: '0x240'}
       - {series: 'sigward_admission_errors_total{code="Busy"}', values: '5x240'}
+      - {series: 'sigward_processor_shortage_ratio{pod="a"}', values: '0.05x240'}
       - {series: 'sigward_images_total{verdict="Allow"}', values: '0+300x240'}
       - {series: 'sigward_images_undecided_total{code="Unreachable"}', values: '0+3x240'}
       - {series: 'sigward_admissions_total{path="validate", verdict="Allow"}', values: '0+300x240'}
@@ -45,6 +46,7 @@ tests:
       - {eval_time: 100m, alertname: SigwardUndecided}
       - {eval_time: 100m, alertname: SigwardRefusals}
       - {eval_time: 100m, alertname: SigwardSlow}
+      - {eval_time: 100m, alertname: SigwardShortOfProcessor}
       - {eval_time: 100m, alertname: SigwardNoPolicies}
       - {eval_time: 100m, alertname: SigwardPolicyBroken}
       - {eval_time: 100m, alertname: SigwardReplicasDisagree}
@@ -186,6 +188,15 @@ tests:
       - {series: 'sigward_admission_duration_seconds_bucket{path="validate", le="+Inf"}', values: '0+100x60'}
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardSlow", alertstate="firing"})', eval_time: 25m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: one replica lacks processor time
+    interval: 30s
+    input_series:
+      - {series: 'sigward_processor_shortage_ratio{pod="a"}', values: '0x10 0.2x10 0x10'}
+      - {series: 'sigward_processor_shortage_ratio{pod="b"}', values: '0x32'}
+    promql_expr_test:
+      - {expr: 'count by (pod) (ALERTS{alertname="SigwardShortOfProcessor", alertstate="firing"})', eval_time: 9m, exp_samples: [{labels: '{pod="a"}', value: 1}]}
+    alert_rule_test: [{eval_time: 14m, alertname: SigwardShortOfProcessor}]
 
   - name: there is no policy
     interval: 30s

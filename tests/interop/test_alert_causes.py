@@ -24,6 +24,7 @@ from controller.tools.demo.signer import Signer
 from tests.interop.alert_replay import RULES, Replay
 from tests.support.builders.evidence import statement
 from tests.support.builders.reviews import pod, review
+from tests.support.drivers.clocks import starve
 from tests.support.drivers.cluster import CTP, QUICK, VALIDATING, operating, put_installation, running_pod
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook import Webhook
@@ -153,6 +154,12 @@ async def the_registry_is_slow(site: Site) -> None:
     webhook, image = await site.working_replica(), site.image("web")
     site.registry.inject(faults.slow(30))
     await admits(webhook, image, timeout="6s")
+
+
+@cause_of("SigwardShortOfProcessor")
+async def the_replica_gets_no_processor_time(site: Site) -> None:
+    await site.working_replica()
+    await starve(site.monkeypatch)
 
 
 @cause_of("SigwardNoPolicies")

@@ -16,7 +16,7 @@ from typing import Any, Final, assert_never
 from unittest.mock import patch
 
 from msgspec import Struct
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from controller.base import settings as settings_file
 from controller.base.concurrency.unawaited import not_awaiting
@@ -43,11 +43,12 @@ _SNAPSHOT_NUMBERS: Final = itertools.count(1)
 
 
 class State(Struct, frozen=True):
-    """The registry from the time `since`."""
+    """The registry and the speed of the processor from the time `since`."""
 
     since: float
     views: Mapping[Location, View]
     faults: tuple[Fail, ...]
+    turn_seconds: float = 0.0
 
 
 class Admission(Struct, frozen=True):
@@ -216,6 +217,7 @@ class _Running:
         self._writing: asyncio.Task[None] | None = None
         settings = _settings(setup)
         self._engine = Engine(settings, _telemetry(), time.time, in_cluster=setup.has_operator, is_replica=is_replica)
+        self._measures_load = False
         if gate := self._engine.outage_gate:
             stored = EvidenceSecrets(secrets, "sigward", "evidence", settings.limits)
             gate.read = stored.answer
@@ -227,6 +229,12 @@ class _Running:
         context = contextvars.Context()
         context.run(_PROCESS.set, self.name)
         return asyncio.create_task(work, context=context)
+
+    def measure_load(self) -> None:
+        """A real replica does this from its start. Here it would take most of the time of a history."""
+        if self._is_replica and not self._measures_load:
+            self._measures_load = True
+            self._engine.load.start()
 
     async def evaluate(self, ask: Ask, login: str, snapshot: Snapshot, *, is_pinned: bool) -> tuple[Sequence[Report], float]:
         """Answer as `/mutate` and `/validate` do, each with its own deadline, or as a re-verification does.
@@ -251,9 +259,12 @@ class _Running:
         if not self._is_replica:
             with not_awaiting(engine.gate.unawaited):
                 return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME), pinned
+        engine.load.begin_request()
         if is_pinned and tag in names:
-            (digest,) = await engine.gate.pin(subjects([tag]), snapshot, source, now() + history.REQUEST_TIME)
+            pinning = engine.gate.pin(subjects([tag]), snapshot, source, now() + history.REQUEST_TIME)
+            (digest,) = await asyncio.create_task(pinning)  # a request has its own context
             names = [f"{name}@{digest}" if name == tag and digest else name for name in names]
+            engine.load.begin_request()
             pinned = now()
         return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME), pinned
 
@@ -274,6 +285,7 @@ class _Cluster:
         self._starts = itertools.count(1)
         self._policies: dict[str, Policy] = {}
         self._revoked = Revoke()
+        self._turn_seconds = 0.0
         self._admissions: list[Admission] = []
 
     async def run(self, steps: Sequence[Step]) -> Trace:
@@ -283,8 +295,8 @@ class _Cluster:
         states = [State(0.0, dict(registry.views), ())]
         for position, step in enumerate(steps):
             await self._do(position, step)
-            state = State(loop.time(), dict(registry.views), tuple(registry.faults))
-            if (state.views, state.faults) != (states[-1].views, states[-1].faults):
+            state = State(loop.time(), dict(registry.views), tuple(registry.faults), self._turn_seconds)
+            if astuple(state)[1:] != astuple(states[-1])[1:]:
                 states.append(state)
             await asyncio.sleep(0.001)  # no two steps have the same time
         for running in self._running.values():
@@ -314,6 +326,11 @@ class _Cluster:
             case history.Heal():
                 self.registry.faults.clear()
                 self.shared_cache.is_down = False
+            case history.SlowDown(turn_seconds):
+                self._turn_seconds = turn_seconds
+                virtual_time.slow_down(turn_seconds)
+                for running in self._running.values():
+                    running.measure_load()
             case history.Restart(process):
                 if process in self._running:
                     await self._running.pop(process).stop()
@@ -322,6 +339,8 @@ class _Cluster:
                     name = f"{process}-{next(self._starts)}"
                     self._running[process] = _Running(name, self._setup, self._secrets, is_replica=process != "operator")
                 running = self._running[process]
+                if self._turn_seconds:
+                    running.measure_load()
                 running.requests.append(running.start(self._ask(position, step, running)))
                 if not step.overlaps:
                     await running.requests[-1]

@@ -180,6 +180,12 @@ class Heal(Value, frozen=True):
     """End all faults."""
 
 
+class SlowDown(Value, frozen=True):
+    """From here on, each turn of the event loop takes so many seconds. An evaluation needs some dozens of turns."""
+
+    turn_seconds: float
+
+
 class Restart(Value, frozen=True):
     process: Process = "first"
 
@@ -197,7 +203,7 @@ class Ask(Value, frozen=True):
     overlaps: bool = False
 
 
-Step = Push | Delete | MoveTag | Apply | Remove | Revoke | Wait | Fail | FailSharedCache | Heal | Restart | Ask
+Step = Push | Delete | MoveTag | Apply | Remove | Revoke | Wait | Fail | FailSharedCache | Heal | SlowDown | Restart | Ask
 
 
 class History(Value, frozen=True):

@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from controller.base.errors import Code
+from controller.base.errors import UNAVAILABLE, Code
 from controller.gate.decision.report import VERDICTS, Outcome, PolicyResult, Report, RequirementResult, Verdict
 from controller.policy.compile.effect import Effect
 from tests.simulation import cluster, content
@@ -50,6 +50,8 @@ _RENEWAL: Final = MAX_STALE / 48
 """The operator does not renew the time of an unchanged answer sooner."""
 _SIGNATURES: Final = frozenset({"signature", "two-signatures"})
 _SLOW: Final = frozenset({"hang", "late"})
+_BEARABLE_TURN: Final = 0.03
+"""Seconds for each turn of the event loop up to which earlier evidence must bridge an outage."""
 _OUTCOMES: Final = (Outcome.PASS, Outcome.UNDECIDED, Outcome.MISSING, Outcome.FAILED)
 """From the best to the worst."""
 
@@ -191,6 +193,9 @@ class _Judge:
             if admission.report.verdict is not Verdict.DENY:
                 yield "law 4: a revoked image is admitted", str(admission.report.verdict)
             return
+        if turn_seconds := max(state.turn_seconds for state in self._states(LOOKUP_TIMEOUT)):
+            yield from self._check_under_load(turn_seconds)
+            return
         yield from self._check_verdict()
         if admission.name == "tag":
             yield from self._check_tag()
@@ -330,6 +335,21 @@ class _Judge:
             yield "law 5: earlier evidence without an outage", "the report is stale"
         if admission.ended - admission.started > REQUEST_TIME * (2 if "tag" in admission.ask.images else 1) + 0.1:
             yield "the answer is too late", f"it took {admission.ended - admission.started:.2f} s"
+
+    def _check_under_load(self, turn_seconds: float) -> Iterator[_Finding]:
+        """A slow processor is no outage (law 4), and does not hide a real one (law 3). It may make any result `Busy`."""
+        report = self._admission.report
+        if report.stale and not self._outages:
+            yield "law 4: load brings earlier evidence", "the report is stale"
+        for policy in self._admission.policies:
+            results = results_of(report, policy)
+            for name, result in results.items():
+                if result.is_undecided and not self._faults and UNAVAILABLE & set(result.codes):
+                    yield "law 4: load counts as an outage", f"{policy.name}/{name} is {result}"
+                if result.is_undecided and not self._faults and result.effect < Effect.DENY:
+                    yield "law 4: load helps", f"{policy.name}/{name} is {result}"
+            if turn_seconds <= _BEARABLE_TURN:
+                yield from self._check_bridging(policy, results)
 
     def _check_tag(self) -> Iterator[_Finding]:
         image = self._admission.image

@@ -4,6 +4,7 @@ import asyncio
 import base64
 import errno
 import json
+import math
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from functools import cache
@@ -192,6 +193,8 @@ class Registry:
         if method == "HEAD":
             response.body = b""
         await asyncio.sleep(LATE if how == "late" else ROUND_TRIP)
+        if how != "late" and now() - read > (timeout.sock_connect or math.inf):
+            raise TimeoutError  # a slow processor has not seen the answer in time
         if view is not None and path.part and path.subject is not None and path.repository:
             self.ledger.append(Served(process, login, Location(path.part, path.subject, path.repository), view, read, now()))
         yield response

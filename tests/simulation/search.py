@@ -10,11 +10,14 @@ from msgspec.structs import fields, replace
 from tests.simulation import cluster, laws
 from tests.simulation.cluster import Trace
 from tests.simulation.generate import HOWS, generate
-from tests.simulation.history import Ask, Fail, History, Value
+from tests.simulation.history import EVIDENCE_TTL, LOOKUP_TIMEOUT, Ask, Fail, Heal, History, SlowDown, Step, Value, Wait
 from tests.simulation.laws import Violation
 
 _DISSECTED: Final = 0.1
 """The share of the seeds in which each request of an admission fails in turn."""
+_SLOWED: Final = 0.25
+"""The share of the seeds in which a request is repeated on a slow processor."""
+_TURNS: Final = (0.01, 0.03, 0.1, 0.2, 0.3, 0.5, 1.0, 4.0)
 
 
 class Failure(Struct, frozen=True):
@@ -32,6 +35,8 @@ def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
     history = generate(seed)
     trace = cluster.run(history)
     yield history, trace
+    for slowed in _on_a_slow_processor(history, random.Random(f"load of {seed}")):
+        yield slowed, cluster.run(slowed)
 
     chance = random.Random(f"faults of {seed}")
     if chance.random() >= _DISSECTED:
@@ -52,6 +57,20 @@ def runs_of(seed: int) -> Iterator[tuple[History, Trace]]:
         # The second request meets what the failed lookup has left behind.
         variant = replace(history, steps=(*history.steps[:position], fault, ask, ask))
         yield variant, cluster.run(variant)
+
+
+def _on_a_slow_processor(history: History, chance: random.Random) -> Iterator[History]:
+    """Repeat a request when its answers have expired: with a healthy registry, and during an outage."""
+    asks = [position for position, step in enumerate(history.steps) if isinstance(step, Ask) and step.process != "operator"]
+    if not asks or chance.random() >= _SLOWED:
+        return
+    position = chance.choice(asks)
+    ask = history.steps[position]
+    before: tuple[Step, ...] = (*history.steps[: position + 1], Heal(), Wait(EVIDENCE_TTL + LOOKUP_TIMEOUT))
+    # The last request would find a host silent that has only seemed so.
+    yield replace(history, steps=(*before, SlowDown(chance.choice(_TURNS)), ask, ask, SlowDown(0), ask))
+    outage = Fail(chance.choice(("hang", "hang", "refuse", 503)))
+    yield replace(history, steps=(*before, outage, SlowDown(chance.choice(_TURNS[:2])), ask, ask))
 
 
 def shortest(failure: Failure) -> Failure:

@@ -20,7 +20,7 @@ EPOCH: Final = 1_790_000_000
 class _Loop(asyncio.BaseEventLoop):
     def __init__(self) -> None:
         super().__init__()
-        self._now = 0.0
+        self._now = self.busy_seconds = self.turn_seconds = 0.0
         self._selector = self  # the base class waits in its `select`
 
     def time(self) -> float:
@@ -29,7 +29,8 @@ class _Loop(asyncio.BaseEventLoop):
     def select(self, timeout: float | None) -> list[object]:
         if timeout is None:
             raise RuntimeError("all tasks wait for each other")
-        self._now += timeout
+        self._now += timeout + self.turn_seconds
+        self.busy_seconds += self.turn_seconds
         return []
 
     def _process_events(self, events: list[object]) -> None:
@@ -53,12 +54,20 @@ def _settle(future: asyncio.Future[Any], setter: Callable[[Any], None], value: o
         setter(value)
 
 
+def slow_down(turn_seconds: float) -> None:
+    """Let each turn of the running loop take so long, as if the processor had much other work."""
+    loop = asyncio.get_running_loop()
+    assert isinstance(loop, _Loop)
+    loop.turn_seconds = turn_seconds
+
+
 def run(main: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine. Meanwhile all clocks of the process show the loop's time, and pauses have no jitter."""
     loop = _Loop()
     with ExitStack() as stack:
         stack.enter_context(patch.object(time, "monotonic", loop.time))
         stack.enter_context(patch.object(time, "time", lambda: EPOCH + loop.time()))
+        stack.enter_context(patch.object(time, "thread_time", lambda: loop.busy_seconds))
         stack.enter_context(patch.object(random, "uniform", lambda low, high: (low + high) / 2))
         timer, *others = TTLCache.__init__.__defaults__ or ()
         stack.callback(setattr, TTLCache.__init__, "__defaults__", (timer, *others))

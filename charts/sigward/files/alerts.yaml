@@ -90,6 +90,15 @@ groups:
         annotations:
           summary: 1 % of the requests take longer than 5 s.
           description: After webhook.timeoutSeconds, a request is denied. Registries are slow, or there are too few replicas.
+      - alert: SigwardShortOfProcessor
+        expr: max by (pod) (sigward_processor_shortage_ratio) > 0.1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Replica {{ $labels.pod }} lacks processor time.
+          description: >-
+            New images wait, or are denied with the reason Busy. Raise the chart value resources.requests.cpu, or replicaCount if
+            the request is a whole core already.
   - name: sigward.policies
     rules:
       - alert: SigwardNoPolicies

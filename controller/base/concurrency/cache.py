@@ -16,6 +16,7 @@ from typing import Any, Final, Generic, TypeVar
 from msgspec import Struct
 
 from controller.base.concurrency.budgets import UNLIMITED, Budget, Share
+from controller.base.concurrency.load import deadline_error_by_load, lag_error
 from controller.base.concurrency.lookup import Lookup, begin_shared_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.concurrency.unawaited import grace_for
@@ -203,7 +204,9 @@ class SharedLookups(Generic[K, V]):
 
         if grace is not None:
             deadline = min(deadline, flight.created_at + grace)
-        remaining = deadline - asyncio.get_running_loop().time()
+        now = asyncio.get_running_loop().time
+        joined = now()
+        remaining = deadline - joined
         if not flight.task.done():
             await wait_for_all((flight.task,), max(remaining, 0))
         if flight.task.done():
@@ -217,7 +220,7 @@ class SharedLookups(Generic[K, V]):
             raise _delayed_error(flight, what, holder, delay)
         if remaining <= 0:
             raise Undecided(Code.BUSY, f"no time was left for {what}", source=what)
-        raise _deadline_error(flight, what)
+        raise deadline_error_by_load(what, now() - joined) or _deadline_error(flight, what)
 
     async def _run(self, lookup: Callable[[], Awaitable[V]], what: str, holder: str, flight: _Flight[V]) -> V:
         """Wait for the budget, then run the lookup. Both steps have a separate timeout."""
@@ -235,6 +238,8 @@ class SharedLookups(Generic[K, V]):
         except TimeoutError:
             if delay := flight.requesters.delay_within(self._max_seconds):
                 raise _delayed_error(flight, what, holder, delay) from None
+            if busy := lag_error(what, self._max_seconds):
+                raise busy from None
             raise Undecided(Code.UNREACHABLE, f"no answer within {self._max_seconds:g} s from {what}", source=what) from None
 
     def _finish(self, key: K, task: asyncio.Task[V]) -> None:

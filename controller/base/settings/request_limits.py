@@ -44,7 +44,8 @@ class RequestLimits(SettingsPart):
         default=30.0, description="Time for a request, even if the API server allows more."
     )
     deadline_margin: Seconds = Field(
-        default=0.5, description="Part of the API server's timeout reserved for sending the answer."
+        default=0.5,
+        description="Least part of the API server's timeout reserved for sending the answer. It grows while a replica lags.",
     )
     requests_in_flight: int = Field(default=2048, description="Simultaneous admission requests. Further ones get `Busy`.")
     audit_wait: Seconds = Field(

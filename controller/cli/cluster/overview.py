@@ -40,6 +40,8 @@ from controller.report.status_models import SigningService
 
 _POLICY_HASH_METRIC: Final = "sigward_policy_snapshot_hash"
 _METRICS: Final = ("sigward_ready", "sigward_policy_age_seconds", _POLICY_HASH_METRIC)
+_SHORTAGE_METRIC: Final = "sigward_processor_shortage_ratio"
+"""Replicas of earlier versions lack it."""
 _WEBHOOK_RESOURCES: Final = {api.kind: api for api in (resources.VALIDATING_WEBHOOKS, resources.MUTATING_WEBHOOKS)}
 _NOT_FOUND: Final = 404
 _MAX_METRICS_BYTES: Final = 1024 * 1024
@@ -177,7 +179,7 @@ class Overview:
         if signing_overview.problems(self.signing):
             return False
         # A replica whose metrics could not be read is left out of the comparison.
-        replicas_with_metrics = [pod for pod in self.replicas if len(pod.metrics) == len(_METRICS)]
+        replicas_with_metrics = [pod for pod in self.replicas if pod.metrics.keys() >= set(_METRICS)]
         policy_hashes = {pod.metrics[_POLICY_HASH_METRIC] for pod in replicas_with_metrics}
         return len(policy_hashes) <= 1
 
@@ -318,7 +320,7 @@ async def _read_metrics(client: ClusterClient, namespace: str, pod_name: str, po
     metrics: dict[str, float] = {}
     for line in answer.body.decode(errors="replace").splitlines():
         metric, _, value = line.partition(" ")
-        if metric in _METRICS:
+        if metric in _METRICS or metric == _SHORTAGE_METRIC:
             with suppress(ValueError):
                 metrics[metric] = float(value.partition(" ")[0])
     return metrics

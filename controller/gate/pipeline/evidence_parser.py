@@ -13,6 +13,7 @@ from typing import Final, TypeVar
 
 from controller.base.concurrency.budgets import Budget
 from controller.base.concurrency.heap import HeapTrimmer
+from controller.base.concurrency.load import in_backlog
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused, Undecided
@@ -106,6 +107,7 @@ class EvidenceParser:
         namespaces = current_requesters()
         # `waiting` records the cause of the delay, so that a timeout names it instead of blaming the registry.
         with (
+            in_backlog(),
             await self._thread_queue.reserve(1, requesters=namespaces),
             namespaces.waiting(InternalDelay("a long payload is being read")),
         ):

@@ -16,13 +16,15 @@ registries with the credentials of the request. To *pin* a Pod is to add the dig
 
 import asyncio
 import time
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 
 from cachetools import LRUCache
 from msgspec import Struct
 
 from controller.base.concurrency.cache import gather
+from controller.base.concurrency.load import Load
 from controller.base.errors import Invalid, Refused, Undecided
+from controller.base.model.attachments import EvidenceKind
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Source
 from controller.base.settings import Settings
@@ -42,6 +44,7 @@ from controller.gate.pipeline.image import Evaluated, Evaluator, PendingImage
 from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
 from controller.gate.pipeline.place_hints import PlaceHints
 from controller.gate.pipeline.resolved import Resolved
+from controller.gate.pipeline.start_queue import StartQueue
 from controller.gate.pipeline.store import EvidenceStore
 from controller.gate.pipeline.verification import Verification
 from controller.policy.compile.compiled import Snapshot
@@ -89,6 +92,7 @@ class Gate:
         uses_hints: bool = False,
         uses_worker: bool = False,
         pings: RegistryPings | None = None,
+        load: Load | None = None,
     ) -> None:
         """Create a gate with empty caches.
 
@@ -105,6 +109,7 @@ class Gate:
                 and to stop if the image passes. A report then lacks the signatures in the second place.
             uses_worker: Whether to parse a burst of long statements in a second process (`gate/statement_worker/`).
             pings: Tells whether a registry is down while Sigward is busy. Without it, `Busy` alone is never an outage.
+            load: The load of a replica. With it, evaluations start only as fast as the processor finishes them.
         """
         self._pins_pods = pins
         self._settings = settings
@@ -112,8 +117,9 @@ class Gate:
         self._count = count
         self._observe = observe
         self._pings = pings
+        self._starts = StartQueue(load, settings.cache.entries) if load else None
         self._store = EvidenceStore(settings.cache, clock)
-        self._verification = Verification(settings, clock, statuses, uses_worker=uses_worker)
+        self._verification = Verification(settings, clock, statuses, uses_worker=uses_worker, load=load)
         self._readers = self._create_readers(settings, shared, count)
         self._digests = self._readers.digests
         # Hints change which requests a lookup sends. They are off with a shared cache, because a replica could not reuse
@@ -244,6 +250,8 @@ class Gate:
         started = time.perf_counter()
         resolved: Resolved | EarlierDigest[dict[int, Report]]
         try:
+            if self._starts:
+                caller = await self._starts.wait(caller, reference, is_heavy=_may_fetch_long_payloads(images.values()))
             if any(image.container_image.in_pod for image in keeping_tag):
                 resolved = await self._digests.resolve_now(caller, reference)
             elif is_pinned_later and self._settings.mutate:
@@ -325,6 +333,8 @@ class Gate:
 
     async def _try_resolve_for_pinning(self, caller: Caller, reference: Reference) -> Digest | None:
         try:
+            if self._starts:
+                caller = await self._starts.wait(caller, reference, is_heavy=False)
             resolved = await self.resolve_for_pinning(caller, reference)
         except (Invalid, Refused, Undecided):
             return None
@@ -368,6 +378,15 @@ class Gate:
 
 async def _nothing(_: Resolved) -> None:
     """Pinning does no further work with a digest."""
+
+
+def _may_fetch_long_payloads(images: Iterable[PendingImage]) -> bool:
+    """Whether a policy reads attestations, or the documents or configurations that the manifests of platforms name."""
+    for image in images:
+        for policy in image.policies.evaluated:
+            if EvidenceKind.ATTESTATIONS in policy.evidence_kinds or policy.sources.reads_platform_manifests:
+                return True
+    return False
 
 
 def _report_key(

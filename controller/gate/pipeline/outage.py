@@ -13,6 +13,7 @@ from functools import partial
 from typing import Final
 
 from controller.base.concurrency.cache import gather
+from controller.base.concurrency.load import Load
 from controller.base.concurrency.unawaited import Unawaited, not_awaiting
 from controller.base.errors import UNANSWERED, UNAVAILABLE, Code, Undecided
 from controller.base.model.reference import Reference
@@ -54,6 +55,7 @@ class OutageGate(Gate):
         *,
         hosts: SilentHosts,
         is_replica: bool,
+        load: Load | None,
     ) -> None:
         super().__init__(
             settings,
@@ -65,6 +67,7 @@ class OutageGate(Gate):
             uses_hints=is_replica,
             uses_worker=is_replica,
             pings=pings,
+            load=load,
         )
         self.read: ReadAnswer | None = None
         self.writer: AnswerWriter | None = None

@@ -10,11 +10,13 @@ needs the revocation status of a certificate, it raises `NeedsStatus`, and is re
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING
 
 from controller.base import on_demand
 from controller.base.concurrency.cache import LruCache
+from controller.base.concurrency.load import Load, in_backlog
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.evidence import Envelope, Evidence
 from controller.base.model.reference import Digest
@@ -54,10 +56,11 @@ class Verification:
         statuses: StatusSource | None = None,
         *,
         uses_worker: bool = False,
+        load: Load | None = None,
     ) -> None:
         """Verify at the time of `clock` (POSIX seconds), and fetch the status of certificates from `statuses`.
 
-        With `uses_worker`, a burst of long statements is parsed in a second process.
+        With `uses_worker`, a burst of long statements is parsed in a second process, unless `load` shows a saturated node.
 
         Raises:
             Invalid: `NotInstalled`: a second opinion is required, and its library is missing.
@@ -71,6 +74,7 @@ class Verification:
         max_results = settings.cache.verdicts
         self._results: LruCache[CheckKey, Facts | Refused] = LruCache(max_results, max_results * 1024)
         self._uses_worker = uses_worker
+        self._load = load
         self._offloading: offloading.StatementOffloading | None = None  # created for the first long statement
         self._statuses = CertificateStatuses(settings, clock, statuses)
         # Validation rules may be slow. They have their own threads, and the rules of namespaced policies have a different
@@ -248,9 +252,11 @@ class Verification:
             check: Check = partial(authority.verify, evidence, key.digest, self._clock())
             if pool is self._signature_pool and self._suits_worker_process(evidence):
                 if self._offloading is None:
-                    self._offloading = offloading.StatementOffloading()
+                    self._offloading = offloading.StatementOffloading(lambda: bool(self._load and self._load.is_postponing))
                 check = partial(self._offloading.run, check)
-            result = await pool.run(check, authority, key, is_huge=is_huge)
+            # The threads for rules are no backlog: the slow rule of one tenant would keep other tenants from starting.
+            with in_backlog() if pool is self._signature_pool else nullcontext():
+                result = await pool.run(check, authority, key, is_huge=is_huge)
 
         # Fetch the requested statuses and resume. The verifier may then ask for the statuses of further certificates.
         statuses: StatusResponses = {}

@@ -27,6 +27,8 @@ T = TypeVar("T")
 _BURST_STATEMENTS: Final = 5
 _BURST_SECONDS: Final = 30.0
 """So many statements within this time are a burst. For fewer, the start of the worker would cost more than it saves."""
+_LEAST_CORE_SHARE: Final = 0.5
+"""A replica that gets less of a core while images wait is on a saturated node. The worker would only divide its share."""
 _WAIT_SECONDS: Final = 0.25
 """How long a statement waits for the worker. A slow statement of one namespace must not hold up those of the others."""
 _SECONDS_BETWEEN_STARTS: Final = 30.0
@@ -38,12 +40,14 @@ _LOG: Final = logging.getLogger("sigward")
 class StatementOffloading:
     """Owns the worker process. A burst of long statements starts it, and it ends by itself when it is idle."""
 
-    def __init__(self) -> None:
+    def __init__(self, are_images_waiting: Callable[[], bool] = lambda: False) -> None:
+        self._are_images_waiting = are_images_waiting
         self._worker: WorkerConnection | None = None
         self._worker_lock = threading.Lock()  # held by the thread whose statement is in the worker
         # The earliest time at which a worker may start (monotonic). With a single core it would gain nothing, so never.
         self._next_start = 0.0 if _usable_cores() > 1 else float("inf")
-        self._arrivals: deque[float] = deque(maxlen=_BURST_STATEMENTS)  # when the latest statements came (monotonic)
+        # When the latest statements came (monotonic), and the processor time of this process at that moment.
+        self._arrivals: deque[tuple[float, float]] = deque(maxlen=_BURST_STATEMENTS)
 
     def run(self, check: Callable[[], T]) -> T:
         """Run a check in this thread. It parses its signed statement in the worker, if that is ready."""
@@ -83,13 +87,15 @@ class StatementOffloading:
 
     def _ready_worker(self) -> WorkerConnection | None:
         """Return the worker if it is ready. If none is running in a burst, start one for the later statements."""
-        now = time.monotonic()
-        self._arrivals.append(now)
+        now, work = time.monotonic(), time.process_time()
+        self._arrivals.append((now, work))
         if self._worker is not None and self._worker.is_ready():
             return self._worker
         is_starting = self._worker is not None and not self._worker.is_stopped
-        is_burst = len(self._arrivals) == _BURST_STATEMENTS and now - self._arrivals[0] <= _BURST_SECONDS
-        if is_burst and not is_starting and now >= self._next_start:
+        first_arrival, first_work = self._arrivals[0]
+        is_burst = len(self._arrivals) == _BURST_STATEMENTS and now - first_arrival <= _BURST_SECONDS
+        is_starved = self._are_images_waiting() and work - first_work < (now - first_arrival) * _LEAST_CORE_SHARE
+        if is_burst and not is_starved and not is_starting and now >= self._next_start:
             self._next_start = now + _SECONDS_BETWEEN_STARTS
             try:
                 self._worker = WorkerConnection()

@@ -17,6 +17,7 @@ from cachetools import LRUCache
 from msgspec import Struct
 from yarl import URL
 
+from controller.base.concurrency.load import lag_error
 from controller.base.concurrency.lookup import begin_shared_lookup, current_lookup, current_requesters
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Clue, Code, Refused, Undecided
@@ -121,7 +122,7 @@ class BearerTokens:
                 # If Sigward's own queue used up the time, report that: the token service must not count as unreachable.
                 if cause := request.requesters.delay_within(self._limits.lookup_timeout):
                     raise Undecided(Code.BUSY, f"{what}: timed out in the queue for {host}: {cause}", source=host) from None
-                raise unreachable(what, host, "no answer in time") from None
+                raise lag_error(host, self._limits.lookup_timeout) or unreachable(what, host, "no answer in time") from None
 
     def _start_request(self, endpoint: Endpoint, key: TokenKey) -> _TokenRequest:
         """Start a token request as a lookup of its own, which outlasts its first caller. Cache its token."""

@@ -47,6 +47,13 @@ def busy_error(
     return Undecided(Code.BUSY, f"{call.what}: {message}: {delay_reason}", source=host)
 
 
+def may_be_impatience(error: Exception) -> bool:
+    """Whether a slow replica could have caused the error: one side has timed out, or the host has closed the connection."""
+    return not any(
+        _find_cause(error, kind) for kind in (ConnectionRefusedError, BlockedAddressError, ssl.SSLCertVerificationError)
+    )
+
+
 def final_error(call: Call, host: str, error: Exception, proxy_hint: str) -> Undecided | None:
     """Return the error for a request that would fail again; None for a broken connection, where a repetition may succeed.
 

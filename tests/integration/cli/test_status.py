@@ -2,10 +2,12 @@
 
 from pathlib import Path
 
+import pytest
 import yaml
 
 from controller.base.settings import Settings
 from tests.support.builders import policies
+from tests.support.drivers.clocks import starve
 from tests.support.drivers.cluster import NAMESPACE, replica, webhook_configuration
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.webhook_in_cluster import until
@@ -167,3 +169,18 @@ async def test_an_invalid_policy_after_the_first_page_is_found(api: ApiServer, t
         "status", "--kubeconfig", str(api.kubeconfig(tmp_path)), "--config", str(tmp_path / "settings.yaml")
     )
     assert (done.code, "InvalidPolicy" in done.out) == (1, True)
+
+
+async def test_a_replica_that_lacks_processor_time_gets_a_warning(
+    api: ApiServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with replica(api, tmp_path / "first", Settings()) as first:
+        await until(lambda: not first.app.not_ready())
+        api.proxied["sigward-1:9090"] = f"http://127.0.0.1:{first.app.metrics_port}"
+        await starve(monkeypatch)
+        done = await sigward("status", "--kubeconfig", str(api.kubeconfig(tmp_path)), "-o", "json")
+
+    (warning,) = done.document["warnings"]
+    assert warning.startswith("replica sigward-1 was short of processor time")
+    assert "resources.requests.cpu" in warning
+    assert done.code == 0

@@ -43,6 +43,16 @@ def worker() -> Iterator[offloading.StatementOffloading]:
         started.close()
 
 
+def test_no_worker_starts_on_a_saturated_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(offloading, "_usable_cores", lambda: 2)
+    monkeypatch.setattr(time, "process_time", lambda: time.monotonic() / 10)
+    monkeypatch.setattr(offloading, "WorkerConnection", lambda: pytest.fail("the worker was started"))
+    starved = offloading.StatementOffloading(are_images_waiting=lambda: True)
+    for _ in range(10):
+        assert parse_in(starved, {"note": 1}) == {"note": 1}
+        time.sleep(0.01)
+
+
 @pytest.mark.parametrize("path", CONTENT_FIELDS)
 def test_the_report_is_the_same(worker: offloading.StatementOffloading, monkeypatch: pytest.MonkeyPatch, path: str) -> None:
     case, verify = CASES[path], ContentAuthority.verify

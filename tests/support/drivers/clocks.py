@@ -5,8 +5,13 @@ last event, also on a busy machine.
 """
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar
+
+import pytest
+
+from controller.base.concurrency import load
 
 T = TypeVar("T")
 
@@ -25,6 +30,13 @@ def set_forward(seconds: float) -> None:
     loop = asyncio.get_running_loop()
     before = loop.time
     loop.time = lambda: before() + seconds  # type: ignore[method-assign]
+
+
+async def starve(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give the event loop no processor time for a while, and shorten a replica's five minutes so that this matters."""
+    monkeypatch.setattr(load, "_HISTORY_SECONDS", 12.0)
+    time.sleep(1.5)  # noqa: ASYNC251 - blocking is the purpose
+    await settled()
 
 
 async def settled() -> None:

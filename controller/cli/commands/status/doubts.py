@@ -13,6 +13,8 @@ _WEBHOOK_PARTS: Final = ("validatingwebhookconfigurations", "mutatingwebhookconf
 
 "open start" is the state of a first installation, in which no image is checked until the installation check passes.
 """
+_TOLERATED_SHORTAGE: Final = 0.1
+"""The same share as in the alert `SigwardShortOfProcessor`."""
 
 
 def unknown_reasons(overview: "Overview") -> list[str]:
@@ -40,13 +42,22 @@ def unknown_reasons(overview: "Overview") -> list[str]:
 def warnings(overview: "Overview") -> list[str]:
     """Return warnings about a setup that is risky, but may be intended."""
     notices = overview.workloads.notices if overview.workloads else ()
-    return [*_shared_node_warnings(overview), *_stuck_rollout_warnings(overview), *notices]
+    return [*_shared_node_warnings(overview), *_stuck_rollout_warnings(overview), *_shortage_warnings(overview), *notices]
 
 
 def _stuck_rollout_warnings(overview: "Overview") -> list[str]:
     """Warn if no Pod can be created while the old replicas still answer. Missing replicas are a problem, not a warning."""
     count = overview.replica_count
     return [f"no new replica can be created: {count.problem.why}"] if count and count.problem and not count.missing else []
+
+
+def _shortage_warnings(overview: "Overview") -> list[str]:
+    return [
+        f"replica {pod.name} was short of processor time for {share:.0%} of the last five minutes, so new images may get "
+        "Busy: raise the chart value resources.requests.cpu, or replicaCount if the request is a whole core already"
+        for pod in overview.replicas
+        if (share := pod.metrics.get("sigward_processor_shortage_ratio", 0.0)) > _TOLERATED_SHORTAGE
+    ]
 
 
 def _shared_node_warnings(overview: "Overview") -> list[str]:

@@ -21,6 +21,7 @@ from aiohttp import ClientError, ClientHttpProxyError, ClientSession, ClientTime
 from yarl import URL
 
 from controller import __version__
+from controller.base.concurrency.load import lag_error
 from controller.base.concurrency.lookup import current_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.net.proxies import Proxies
@@ -115,6 +116,8 @@ class IdentityServices:
         proxy = None if local else self._proxies.proxy_for(url)
         # The outcome of the last attempt that has ended. This value remains if the time runs out during the first attempt.
         answer: Answer | _NoAnswer = _NO_ANSWER_IN_TIME
+        now = asyncio.get_running_loop().time
+        started = now()
         # A lookup is an operation with one deadline for all its requests, such as fetching an image's signatures. If a
         # lookup needs this request, its deadline applies. Otherwise a new lookup starts, with `cloud_login_timeout`.
         with current_lookup(limits.cloud_login_timeout) as lookup, suppress(TimeoutError):
@@ -128,7 +131,8 @@ class IdentityServices:
                     if isinstance(answer, Answer) and not _is_worth_repeating(answer, local=local):
                         break
         if isinstance(answer, _NoAnswer):
-            raise unreachable(what, host_and_port(url), answer.reason)
+            host = host_and_port(url)
+            raise lag_error(host, now() - started) or unreachable(what, host, answer.reason)
         if max_bytes is None and len(answer.body) > limits.token_bytes:
             raise Undecided(Code.UNAUTHORIZED, f"{what}: the answer of {answer.host} is over limits.tokenBytes")
         return answer

@@ -9,7 +9,6 @@ in Sigward's own queues. The request for a token is a separate lookup, which all
 """
 
 import asyncio
-import contextvars
 import logging
 import time
 from collections.abc import Awaitable, Callable
@@ -19,6 +18,7 @@ from typing import Final, NamedTuple
 from cachetools import LRUCache, TTLCache
 from msgspec import Struct
 
+from controller.base.concurrency.load import context_with_load
 from controller.base.concurrency.lookup import begin_lookup, current_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Undecided
@@ -137,8 +137,8 @@ class Tokens:
         """Return the running request for the issuer, or start one in the background."""
         if issuer not in self._running:
             requesters = Requesters()
-            # The empty context: the deadline of the first caller must not end a login that other namespaces wait for.
-            task = asyncio.create_task(self._request(issuer, request, requesters), context=contextvars.Context())
+            # A new context: the deadline of the first caller must not end a login that other namespaces wait for.
+            task = asyncio.create_task(self._request(issuer, request, requesters), context=context_with_load())
             task.add_done_callback(_retrieve_exception)
             self._running[issuer] = _Running(task, requesters)
         return self._running[issuer]
