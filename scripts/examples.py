@@ -21,6 +21,7 @@ import yaml
 
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source
+from controller.base.model.validity import format_time
 from controller.base.model.verified import StatusRequest
 from controller.cli.commands.record import record_evidence
 from controller.policy.api.predicate_types import OPENVEX, VULN
@@ -38,9 +39,11 @@ from controller.tools.demo.signer import Signer, Style
 from controller.tools.demo.signing_keys import KeyType, SigningKey
 from controller.verify.authorities.aws_signer import SigningJob, status_request
 from controller.verify.formats import notation
+from tests.support.advisories import feed_bytes, osv_record
 from tests.support.builders import scans, stored_documents
 from tests.support.builders.evidence import statement
 from tests.support.drivers.gates import local
+from tests.support.scenes.feeds import push_feed
 from tests.support.signers import aws_signer, pki
 from tests.support.signers.authorities import Identity
 from tests.support.signers.logged import SigningParties, attach, signature_bundle
@@ -110,11 +113,15 @@ class _Named:
 
 @dataclass
 class ExampleBuilder:
-    """The tools to make an example. `images` are recorded; `blocks` are the new key blocks of its policy in order."""
+    """The tools to make an example.
+
+    `images` are recorded, and `files` with their layers. `blocks` are the new key blocks of its policy in order.
+    """
 
     shop: Shop
     folder: Path
     images: list[Image] = field(default_factory=list)
+    files: list[Image] = field(default_factory=list)
     blocks: list[str] = field(default_factory=list)
     records_configs: bool = False
     kms_keys: dict[str, str | None] = field(default_factory=dict)
@@ -326,6 +333,24 @@ def sbom_required(bench: ExampleBuilder) -> None:
             bench.bill(image, scanner)
 
 
+def known_today(bench: ExampleBuilder) -> None:
+    security, scanner = bench.key(), bench.key()
+    hijacked = osv_record("ACME-2026-1", "npm", "@acme/widget", versions=["4.1.1"])
+    feed = push_feed(bench.shop, feed_bytes(hijacked, exploited=["CVE-2026-0001"]), security)
+    bench.images.append(feed)
+    bench.files.append(feed)
+    findings = {
+        "exploited": scans.trivy_vulnerability("CVE-2026-0001", "MEDIUM"),
+        "in-grace": scans.trivy_vulnerability("CVE-2026-0002", PublishedDate=format_time(time.time() - 86400)),
+        "after-grace": scans.trivy_vulnerability("CVE-2026-0003", PublishedDate=format_time(time.time() - 30 * 86400)),
+    }
+    for tag in ("clean", "hijacked", *findings):
+        image = bench.image(f"orders/api:{tag}")
+        bench.bill(image, scanner, DemoComponent("%40acme/widget", "4.1.1" if tag == "hijacked" else "4.1.0"))
+        report = scans.trivy(*([findings[tag]] if tag in findings else []), Metadata={"RepoDigests": [str(image.pinned)]})
+        bench.signer.attest(image, scanner, predicate_type=VULN, predicate=scans.predicate(report))
+
+
 def runtime_warning(bench: ExampleBuilder) -> None:
     release, scanner = bench.key(), bench.key()
     for tag in ("complete", "no-sbom", "other-sbom", "unsigned"):
@@ -464,6 +489,7 @@ EXAMPLES: Final[dict[str, tuple[str, Callable[[ExampleBuilder], None]]]] = {
     "github-private": ("ghcr.io", github_private),
     "github-workflow": ("ghcr.io", github_workflow),
     "image-config": ("registry.example.com", image_config),
+    "known-today": ("registry.example.com", known_today),
     "kms-key": ("registry.example.com", kms_key),
     "minimum-age": ("registry.vendor.example", minimum_age),
     "post-quantum-hybrid": ("registry.example.com", hybrid),
@@ -497,6 +523,9 @@ async def make(folder: Path, known_as: str, arrange: Callable[[ExampleBuilder], 
                     config = (await recorder.resolve(platform.pinned)).config
                     assert config is not None
                     await recorder.blob(platform.repository, config, limit=config.size)
+            for artifact in bench.files:
+                for layer in (await recorder.resolve(artifact.pinned)).layers:
+                    await recorder.blob(artifact.repository, layer, limit=layer.size)
     recorder.kms_keys = bench.kms_keys
     for request, answer in bench.statuses.items():
         recorder.record_status(request, answer)

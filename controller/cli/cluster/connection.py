@@ -16,13 +16,13 @@ from controller.base.errors import API_SERVER, INSTALL_CLUSTER, Code, Invalid, S
 from controller.base.settings import Limits, Settings
 from controller.base.settings.registries import ProxySettings
 from controller.cli.inputs import left_out, options, settings_file
+from controller.cli.inputs.compilation import compile_fetching
 from controller.cli.inputs.files import new_namespaces
 from controller.cli.inputs.trust_flags import IDENTITY, ISSUER, NO_SIGNER
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output.messages import note
 from controller.cli.output.waiting import waiting_notice
 from controller.policy.api.files import Document
-from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models
 from controller.report.output_models import LeftOut
@@ -110,9 +110,7 @@ class LiveCluster(Struct, frozen=True):
             cluster_objects = await read_policies(self.client, namespaces, self.settings.limits)
         self.note_left_out(cluster_objects.left_out)
         documents = [*cluster_objects.documents, *new_namespaces(added, cluster_objects.documents)]
-        roots = CommandRoots(self.settings)
-        with_kms_keys = roots.kms_keys.add_to(documents)  # fetches the public KMS keys that the policies name
-        return compile_policies(with_kms_keys, _SNAPSHOT_NUMBER, self.settings.limits, roots.built_in, roots.mirrored)
+        return compile_fetching(documents, _SNAPSHOT_NUMBER, CommandRoots(self.settings))
 
     async def enforcement(self, policies: Snapshot) -> "Enforcement":
         """Return which Pods the API server sends to the webhook. `policies` has the labels of their namespaces."""

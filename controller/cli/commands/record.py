@@ -9,7 +9,7 @@ import argparse
 import asyncio
 import json
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
@@ -21,6 +21,8 @@ from controller.cli import exit_codes
 from controller.cli.commands.test import new_file
 from controller.cli.evaluation import session, workloads
 from controller.cli.inputs import options
+from controller.cli.inputs.compilation import fetch_feeds
+from controller.cli.inputs.docker_logins import command_credentials
 from controller.cli.inputs.files import read_policies
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output.messages import note
@@ -32,6 +34,7 @@ from controller.gate.pipeline.gate import Gate
 from controller.policy.api.files import CONFIG_MAP, TRUST_ROOT, Document
 from controller.policy.compile import check_root
 from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.feeds import feed_documents
 from controller.policy.compile.references import ReferencedObjects
 from controller.registry.certificate_status import StatusClient
 from controller.registry.client import RegistryClient
@@ -54,7 +57,7 @@ _EXAMPLES: Final = """\
 The folder is an OCI image layout with the manifests, referrers, signatures and attestations of the images, but without
 their layers. Its file record.json holds the lookups, also those that found nothing, the time and the trusted roots.
 With --policy, the images are also evaluated, so that the record has the data that only an evaluation reads, such as the
-revocation status of certificates, and public keys in a KMS.
+revocation status of certificates, public keys in a KMS, and the feeds of advisories that the policies name.
 
 exit status: 0 recorded, 1 an image does not exist or is invalid, 2 wrong usage or input,
              3 a registry did not answer, and nothing was written
@@ -112,10 +115,14 @@ def run(arguments: argparse.Namespace) -> int:
     images = _images(arguments, settings)
     documents = read_policies(arguments.policy, settings.limits) if arguments.policy else []
     command_roots = CommandRoots(settings)
-    policies = session.compile_all(documents, settings.limits, roots=command_roots) if arguments.policy else None
+
+    def compile_with(feed_files: Sequence[Document]) -> Snapshot:
+        return session.compile_all([*documents, *feed_files], settings.limits, roots=command_roots, fetches_feeds=False)
+
+    policies = compile_with(()) if arguments.policy else None
 
     with waiting_notice("the registries"):
-        recorder, reports = asyncio.run(_record(images, arguments, settings, policies))
+        recorder, reports = asyncio.run(_record(images, arguments, settings, policies, compile_with))
     # A record with an unanswered request would be incomplete. A definite answer, such as "not found", is recorded.
     if recorder.unanswered:
         source = f"{len(recorder.unanswered)} lookups"
@@ -145,19 +152,25 @@ def _images(arguments: argparse.Namespace, settings: Settings) -> list[str]:
 
 
 async def _record(
-    images: Sequence[str], arguments: argparse.Namespace, settings: Settings, policies: Snapshot | None
+    images: Sequence[str],
+    arguments: argparse.Namespace,
+    settings: Settings,
+    policies: Snapshot | None,
+    compile_with: Callable[[Sequence[Document]], Snapshot],
 ) -> tuple[Recorder, Sequence[Report]]:
-    """Return the recorder, and the reports if there are policies."""
+    """Return the recorder, and the reports if there are policies. `compile_with` compiles them with the files of feeds."""
     reports: Sequence[Report] = ()
     # Only a registry that the user has typed, or that a policy names, may have a private address.
     named_registries = session.registries_of(arguments.image) | (policies.named_registries if policies else frozenset())
     async with RegistryTransport(settings, private_allowed=lambda registry: registry in named_registries) as transport:
-        recorder = Recorder(RegistryClient(transport, session.credentials(settings)))
+        recorder = Recorder(RegistryClient(transport, command_credentials(settings)))
         try:
             async with asyncio.timeout(arguments.timeout):
                 for image in images:
                     await record_evidence(recorder, Reference.parse(image), settings)
                 if policies:
+                    if feed_files := await _record_feeds(recorder, policies, settings):
+                        policies = compile_with(feed_files)
                     reports = await _evaluate(recorder, images, arguments, settings, policies)
         except TimeoutError:
             raise Undecided(Code.DEADLINE, "the images were not recorded in time") from None
@@ -194,6 +207,17 @@ async def record_evidence(recorder: Recorder, reference: Reference, settings: Se
             manifest = await recorder.resolve(Reference(evidence_repository, tag=None, digest=digest))
             # Record the SBOMs and further documents that are stored without a signature.
             await discover_all_documents(recorder, evidence_repository, manifest, settings.limits)
+
+
+async def _record_feeds(recorder: Recorder, policies: Snapshot, settings: Settings) -> list[Document]:
+    """Fetch the feeds that the policies name through the recorder, so that it stores them with their signatures."""
+    answers = await fetch_feeds(
+        policies, recorder, settings, statuses=lambda: StatusRecorder(recorder, StatusClient(settings))
+    )
+    for name, answer in answers.items():
+        if isinstance(answer, Reason):
+            note(f"feed {name} cannot be used, so its onStale will decide: {answer}")
+    return feed_documents(answers)
 
 
 async def _evaluate(

@@ -20,7 +20,8 @@ from controller.base.model.source import Source
 from controller.base.settings import Limits, Settings
 from controller.cli.evaluation.undated_exceptions import with_creation_time
 from controller.cli.evaluation.unmatched_images import explain_unmatched
-from controller.cli.inputs.docker_logins import user_logins
+from controller.cli.inputs.compilation import compile_fetching
+from controller.cli.inputs.docker_logins import command_credentials
 from controller.cli.inputs.files import new_namespaces, read_policies, with_line
 from controller.cli.inputs.flag_policy import FlagPolicy
 from controller.cli.inputs.trusted_roots import CommandRoots
@@ -28,11 +29,11 @@ from controller.cli.output.messages import note
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report
 from controller.gate.pipeline.gate import Gate
-from controller.policy.api.files import POLICY_KINDS, TRUST_ROOT, Document
+from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_ROOT, Document
 from controller.policy.compile import Roots, check_root, compile_policies, compile_policy
 from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.feeds import check_feed
 from controller.policy.compile.roots import ReadBuiltInRoot, ReadTufRoot
-from controller.registry.auth.credentials import Credentials, DockerConfigFile
 from controller.registry.client import RegistryClient
 from controller.registry.transport import RegistryTransport
 
@@ -65,16 +66,9 @@ async def open_session(settings: Settings, time_limit: float, named_registries: 
     gate = Gate(settings, explains=True)
     async with RegistryTransport(settings, private_allowed=named_registries.__contains__) as transport:
         try:
-            yield Session(gate, RegistryClient(transport, credentials(settings)), time_limit)
+            yield Session(gate, RegistryClient(transport, command_credentials(settings)), time_limit)
         finally:
             await gate.close()
-
-
-def credentials(settings: Settings) -> Credentials | None:
-    """Return the credentials that the settings name, as in a replica, or else the user's own logins."""
-    if settings.docker_config:
-        return DockerConfigFile(settings.docker_config)
-    return user_logins()
 
 
 def compile_flags(policy: FlagPolicy, images: Sequence[str], roots: CommandRoots, number: int = 1) -> Snapshot:
@@ -111,15 +105,17 @@ def compile_all(
     *,
     only: Sequence[Document] | None = None,
     roots: CommandRoots | None = None,
+    fetches_feeds: bool = True,
 ) -> Snapshot:
     """Compile all policies.
 
     Args:
-        documents: Policies, TrustRoots and Namespaces.
+        documents: Policies, TrustRoots, AdvisoryFeeds and Namespaces.
         limits: Counts and sizes.
         number: Number of the snapshot. A gate caches reports by it: two snapshots for one gate need different numbers.
         only: The documents that must be valid; by default all.
-        roots: Fetches the trusted roots and KMS keys that the policies name. By default nothing is fetched.
+        roots: Fetches the trusted roots, KMS keys and feeds that the policies name. By default nothing is fetched.
+        fetches_feeds: False if the caller adds the files of feeds to `documents` itself.
 
     Raises:
         Invalid: The first policy that is invalid, with file and line.
@@ -133,9 +129,9 @@ def compile_all(
             # A policy also looks invalid if its trusted root could not be fetched. Then report that failure instead.
             fetch_error = roots.cause_of(error) if roots else None
             raise fetch_error or error
-    if roots:  # fetch the KMS keys that the policies name; the compiler reads each key from a further document
-        documents = roots.kms_keys.add_to(documents)
-    return compile_policies(documents, number, limits, built_in, mirrored)
+    if roots is None:
+        return compile_policies(documents, number, limits)
+    return compile_fetching(documents, number, roots, fetches_feeds=fetches_feeds)
 
 
 def invalid_documents(
@@ -144,7 +140,7 @@ def invalid_documents(
     built_in: ReadBuiltInRoot | None = None,
     mirrored: ReadTufRoot | None = None,
 ) -> Iterator[tuple[Document, Invalid]]:
-    """Yield the invalid policies and trusted roots with their errors.
+    """Yield the invalid policies, trusted roots and feeds with their errors.
 
     `built_in` looks up a built-in trusted root by name; by default the copy shipped with Sigward is used. `mirrored` looks
     up the root in a TUF repository; by default no such root is available.
@@ -162,6 +158,8 @@ def invalid_documents(
                 compile_policy(document, limits, roots)
             elif document.kind == TRUST_ROOT:
                 check_root(document, limits)
+            elif document.kind == ADVISORY_FEED:
+                check_feed(document, limits, roots)
             else:
                 continue
         except Invalid as error:

@@ -20,6 +20,7 @@ from typing import Final
 from controller.base.errors import Refused
 from controller.base.model.reference import DEFAULT_REGISTRY, Repository
 from controller.base.parsing import strict_json
+from controller.base.settings import Settings
 from controller.base.units import KIB
 from controller.registry.auth import credentials
 from controller.registry.auth.credentials import DockerConfigFile
@@ -35,6 +36,13 @@ _TIMEOUT: Final = 30.0
 """Seconds: a helper may ask the user for a password."""
 _MAX_ANSWER_BYTES: Final = 64 * KIB
 _MAX_MESSAGE_CHARACTERS: Final = 120
+
+
+def command_credentials(settings: Settings) -> credentials.Credentials | None:
+    """Return the credentials that the settings name, as in a replica, or else the user's own logins."""
+    if settings.docker_config:
+        return DockerConfigFile(settings.docker_config)
+    return user_logins()
 
 
 def user_logins() -> "DockerLogins | SeveralLoginFiles | None":

@@ -99,7 +99,7 @@ class SharedObjects:
         ]
 
     def missing_from(self, documents: Sequence[Document]) -> list[Document]:
-        """Return the trusted roots and keys that the set `documents` lacks.
+        """Return the trusted roots, feeds and keys that the set `documents` lacks.
 
         A set without policies, such as a folder of TrustExceptions, also gets the policies and Namespaces, because its
         exceptions refer to them.

@@ -39,6 +39,7 @@ class CommandRoots:
     `built_in` and `mirrored` return a `Reason` for a root that cannot be used, so only policies that name it are affected.
 
     Attributes:
+        settings: The settings.
         limits: The limits in the settings.
         kms_keys: Fetches the keys that policies name in key management services.
 
@@ -48,7 +49,7 @@ class CommandRoots:
 
     def __init__(self, settings: Settings) -> None:
         check_mirrors(settings.roots)
-        self._settings = settings
+        self.settings = settings
         self._loaded: dict[RootSource, TrustedRoot | Reason] = {}
         self.limits = settings.limits
         self.kms_keys = CommandKmsKeys(settings)
@@ -90,7 +91,7 @@ class CommandRoots:
         `roots.refresh` is the age in seconds until which the cache is fresh; 0 means offline. After a failed fetch, a cached
         copy that is older than `roots.maxStale` is not used.
         """
-        settings, name = self._settings.roots, source.name
+        settings, name = self.settings.roots, source.name
         cache = settings.folder or _user_cache()
         folder = source.folder(cache) if cache else None
 
@@ -132,7 +133,7 @@ class CommandRoots:
             from controller.gate.root_refresh import mirror  # noqa: PLC0415 - an extra
         except ImportError:
             raise Invalid(Code.NOT_INSTALLED, "the extra `roots` (tuf) is not installed") from None
-        settings = self._settings
+        settings = self.settings
         repository = replace(mirror.Mirror.of(source, settings.roots), proxy=settings.proxy)
         fetched: Future[bytes] = Future()
 

@@ -60,8 +60,9 @@ def _judge_sbom(feeds: Sequence[CompiledFeed], sbom: Verified, now: float) -> Ve
         if not feed.ignores(match.names, now)
     ]
     if affected := [_describe(match, feed) for match, feed in matches if match.is_certain]:
-        message = "a package in the image has an advisory"
-        return replace(sbom, problem=Reason(Code.ADVISORY_MATCH, message, found=first_few(affected), trait=Trait.VIOLATION))
+        message, expected = "a package in the image has an advisory", "no affected version"
+        problem = Reason(Code.ADVISORY_MATCH, message, expected, first_few(affected), trait=Trait.VIOLATION)
+        return replace(sbom, problem=problem)
     if matches:
         # The packages are in the message, because a long warning loses `found`.
         unknown = first_few([_describe(match, feed) for match, feed in matches], limit=1)
@@ -103,5 +104,6 @@ def _as_exploited(rule: ScanRule, feeds: Sequence[CompiledFeed], finding: ScanFi
         for name in finding.names:
             cve = feed.loaded.content.exploited((name,))
             if cve and not feed.ignores((name, cve), now) and rule.ignored.get(cve.lower(), -math.inf) <= now:
-                return replace(finding, exploited=f"{cve} in feed {feed.name}")
+                other_name = "" if cve == finding.id else f"as {cve} "
+                return replace(finding, exploited=f"exploited {other_name}according to feed {feed.name}")
     return None

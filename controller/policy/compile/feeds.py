@@ -74,13 +74,22 @@ def compile_feeds(
     return feeds, signers
 
 
-def check_feed(document: Document, limits: Limits, roots: Roots | None = None) -> None:
-    """Validate an AdvisoryFeed. A missing trusted root, Secret or ConfigMap is allowed, because it may be created later.
+def check_feed(document: Document, limits: Limits, roots: Roots | None = None) -> CompiledPolicy:
+    """Validate an AdvisoryFeed, and return the policy that its file must pass.
+
+    A missing trusted root, Secret or ConfigMap is allowed, because it may be created later.
 
     Raises:
         Invalid: The message names all invalid fields.
     """
-    _compile(document, limits, roots or Roots({}, limits))
+    _, signer = _compile(document, limits, roots or Roots({}, limits))
+    return signer
+
+
+def signer_spec(spec: AdvisoryFeedSpec) -> Spec:
+    """Return the spec of the policy that the file of a valid feed must pass: a signature by its only authority."""
+    match = Match.model_construct(images=(str(Reference.parse(spec.image).repository),))
+    return Spec.model_construct(match=match, authorities=(spec.authority.as_authority(),))
 
 
 def signer_snapshot(snapshot: Snapshot, name: str) -> Snapshot:
@@ -127,9 +136,7 @@ def _compile(document: Document, limits: Limits, roots: Roots) -> tuple[Compiled
     with problems.at("spec.image"):
         image = Reference.parse(spec.image)
     problems.check()
-    signer = _signer_policy(
-        document.name, spec, image, AuthorityContext(Mode.ENFORCE, "", frozenset(), roots, problems, limits)
-    )
+    signer = _signer_policy(document.name, spec, AuthorityContext(Mode.ENFORCE, "", frozenset(), roots, problems, limits))
     problems.check()
     ignored: dict[str, float] = {}
     for entry in spec.ignore:  # if an identifier is listed twice, the later time applies
@@ -146,16 +153,15 @@ def _compile(document: Document, limits: Limits, roots: Roots) -> tuple[Compiled
     return compiled, signer
 
 
-def _signer_policy(name: str, spec: AdvisoryFeedSpec, image: Reference, context: AuthorityContext) -> CompiledPolicy:
+def _signer_policy(name: str, spec: AdvisoryFeedSpec, context: AuthorityContext) -> CompiledPolicy:
     """Return an enforcing policy for the feed's repository. It is usable only if `context.problems` stays empty."""
-    authority, repository = spec.authority.as_authority(), str(image.repository)
-    compiled = compile_authority(authority, AUTHORITY_FIELD, context)
+    policy_spec = signer_spec(spec)
+    compiled = compile_authority(policy_spec.authorities[0], AUTHORITY_FIELD, context)
     authorities = (compiled,) if compiled else ()
-    policy_spec = Spec.model_construct(match=Match.model_construct(images=(repository,)), authorities=(authority,))
     return CompiledPolicy(
         PolicyId("ClusterTrustPolicy", "", name),
         Mode.ENFORCE,
-        Scope(images=(ImagePattern(repository),)),
+        Scope(images=tuple(map(ImagePattern, policy_spec.match.images))),
         authorities=authorities,
         requirements=compile_requirements(policy_spec, authorities, context),
     )

@@ -1,4 +1,4 @@
-"""Finds likely mistakes in policies, TrustRoots and TrustExceptions: `sigward lint`.
+"""Finds likely mistakes in policies, TrustRoots, TrustExceptions and AdvisoryFeeds: `sigward lint`.
 
 `lint` returns findings and never affects the evaluation of images. `finding` contains all rules. The remaining modules check
 a part of a policy, or compare resources.
@@ -7,13 +7,13 @@ A *finding* says that a lint rule, such as `wide-subject`, applies to a field of
 documents as a whole; `cluster` lints a single object for the webhook and the operator.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from controller.base.errors import Invalid
 from controller.base.parsing.field_errors import MAX_DESCRIBED_PROBLEMS, InvalidFields
 from controller.base.settings import Limits
-from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
+from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
 from controller.policy.api.resources import TrustPolicyResource
 from controller.policy.compile import Roots, check_root, compile_policy
 from controller.policy.compile.exceptions import compile_exception, with_assumed_creation
@@ -23,6 +23,7 @@ from controller.policy.lint import (
     conflicts,
     copies,
     expressions,
+    feeds,
     image_conditions,
     matching,
     modes,
@@ -53,7 +54,7 @@ def lint(
     """Return all findings, starting with the most severe.
 
     Args:
-        documents: Policies, TrustRoots, TrustExceptions, and the objects to which they refer.
+        documents: Policies, TrustRoots, TrustExceptions, AdvisoryFeeds, and the objects to which they refer.
         limits: The limits of the cluster, such as `exception_lifetime`.
         now: The present time (POSIX seconds).
         soon: Report keys and certificates that expire within this time (seconds).
@@ -84,6 +85,7 @@ def _check_documents(
         except Invalid as error:
             yield from _report_invalid(document, error)
     given_objects = {ObjectRef(document.kind, document.namespace, document.name) for document in documents}
+    feed_documents = {document.name: document for document in documents if document.kind == ADVISORY_FEED}
     neighbours = Neighbours(policies)
     for policy in policies:
         # A Secret or ConfigMap that is not among the documents may still exist in the cluster, so its absence is no mistake.
@@ -96,12 +98,25 @@ def _check_documents(
         yield from copies.check(policy, policies, remap)
         yield from authorities.check(policy, now, soon)
         yield from requirements.check(policy, now)
+        yield from feeds.unknown_names(policy, feed_documents)
         yield from expressions.check(policy, limits)
         yield from image_conditions.check(policy, limits)
     yield from conflicts.check(policies, neighbours, documents)
+    yield from _check_feeds(feed_documents.values(), policies, roots, limits, now, soon)
     for document in documents:
         if document.kind == TRUST_EXCEPTION:
             yield from _check_exception(document, policies, limits, now)
+
+
+def _check_feeds(
+    documents: Iterable[Document], policies: Sequence[LintedPolicy], roots: Roots, limits: Limits, now: float, soon: float
+) -> Iterator[LintFinding]:
+    named_feeds = {feed.name for policy in policies for feed in policy.compiled.feeds}
+    for document in documents:
+        try:
+            yield from feeds.check(document, named_feeds, roots, limits, now, soon)
+        except Invalid as error:
+            yield from _report_invalid(document, error)
 
 
 def _check_trust_root(document: Document, limits: Limits, roots: Roots) -> Iterator[LintFinding]:

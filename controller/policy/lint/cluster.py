@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from controller.base.errors import Invalid, Reason, Undecided
 from controller.base.settings import Limits
-from controller.policy.api.files import POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
+from controller.policy.api.files import ADVISORY_FEED, POLICY_KINDS, TRUST_EXCEPTION, TRUST_ROOT, Document
 from controller.policy.api.resources import TrustPolicyResource
 from controller.policy.compile.compiled import CompiledPolicy, PolicyId, Snapshot
 from controller.policy.compile.exceptions import compile_exception
@@ -26,6 +26,7 @@ from controller.policy.lint import (
     conflicts,
     copies,
     expressions,
+    feeds,
     image_conditions,
     matching,
     modes,
@@ -71,6 +72,7 @@ class ClusterLint:
         self._limits = limits
         self._soon = soon
         self._remap = remap
+        self._snapshot = snapshot
         self._compiled_policies = {policy.id: policy for policy in snapshot.policies}
         # The valid policies by namespace: as documents, and parsed. `_policies_in` parses them on demand.
         self._valid_documents: dict[str, dict[PolicyId, Document]] = {}
@@ -117,6 +119,8 @@ class ClusterLint:
             yield from conflicts.check_exception(document, compiled, self._compiled_policies.values(), now)
         elif document.kind == TRUST_ROOT:
             yield from self._check_trust_root(document)
+        elif document.kind == ADVISORY_FEED:
+            yield from feeds.check(document, self._snapshot.named_feeds, self._roots, self._limits, now, self._soon)
         elif document.kind in POLICY_KINDS:
             yield from self._check_policy(document, now)
 
@@ -125,10 +129,11 @@ class ClusterLint:
         root_or_reason = read_root(document, self._limits, self._roots.data)
         if isinstance(root_or_reason, Reason):
             yield finding(document, "trust-unavailable", "spec", root_or_reason.message)
+        feed_documents = [each for each in self._documents if each.kind == ADVISORY_FEED]
         all_policies: list[Document] = []
         for documents_by_id in self._valid_documents.values():
             all_policies += documents_by_id.values()
-        yield from conflicts.unused_roots(all_policies, [document])
+        yield from conflicts.unused_roots(all_policies, [document, *feed_documents])
 
     def _check_policy(self, document: Document, now: float) -> Iterator[LintFinding]:
         """Check a policy. Cheap rules come first, so that their findings are reported even if the steps run out."""
@@ -145,6 +150,7 @@ class ClusterLint:
             other_policies += [other for other in self._policies_in(namespace) if other.compiled.id != checked_id]
         yield from authorities.unavailable_keys(policy)
         yield from self._unavailable_roots(policy)
+        yield from feeds.unknown_names(policy, self._snapshot.feeds)
         yield from matching.check(policy, [policy, *other_policies])
         yield from requirements.check(policy, now)
         yield from authorities.check(policy, now, self._soon)

@@ -9,8 +9,12 @@ with `check_policy`. `finding.RULES` explains the rule names, such as `still-dem
 
 import difflib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 
-from controller.policy.api.files import TRUST_ROOT, Document
+from pydantic import ValidationError
+
+from controller.policy.api.feed import AdvisoryFeedResource
+from controller.policy.api.files import ADVISORY_FEED, TRUST_ROOT, Document
 from controller.policy.compile.compiled import CompiledPolicy, TrustException
 from controller.policy.compile.effect import Effect
 from controller.policy.lint import revocations, wildcards
@@ -59,12 +63,17 @@ def check_policy(policy: LintedPolicy, other_policies: Sequence[LintedPolicy]) -
 
 
 def unused_roots(policies: Iterable[Document], documents: Sequence[Document]) -> Iterator[LintFinding]:
-    """Report the TrustRoots among `documents` to which none of these valid policies refers."""
+    """Report the TrustRoots among `documents` to which none of these valid policies, and no feed among them, refers."""
     root_names: set[str | None] = set()
     for policy in policies:
         for authority in policy.value["spec"].get("authorities") or ():
             settings = authority.get("keyless") or authority  # a keyless authority has `trustRoot` one level deeper
             root_names.add(settings.get("trustRoot"))
+    for document in documents:
+        if document.kind == ADVISORY_FEED:
+            with suppress(ValidationError):  # the rule `invalid` reports it
+                signer = AdvisoryFeedResource.model_validate(document.value).spec.authority
+                root_names.add(signer.keyless.trust_root if signer.keyless else signer.trust_root)
     for document in documents:
         if document.kind == TRUST_ROOT and document.name not in root_names:
             yield finding(document, "unused-trust-root", "metadata.name", document.name)

@@ -352,7 +352,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "same-requirement": LintRule(_WARNING, "two requirements are the same, so one has no effect", "remove one of them"),
         "ignore-ended": LintRule(
             _WARNING,
-            "the time in until is over, so the vulnerability counts again",
+            "the time in until is over, so the vulnerability or advisory counts again",
             "remove the entry, or set a later time",
         ),
         "min-age-never-proved": LintRule(
@@ -420,6 +420,14 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         ),
         "unused-trust-root": LintRule(
             _INFO, "no policy refers to this TrustRoot, so it has no effect", "remove it, or set trustRoot in an authority"
+        ),
+        "unused-feed": LintRule(
+            _INFO, "no policy names this AdvisoryFeed, so it has no effect", "remove it, or add it to advisories in a policy"
+        ),
+        "unknown-feed": LintRule(
+            _WARNING,
+            "there is no AdvisoryFeed of this name, so the requirement cannot pass",
+            "correct the name, or create the feed",
         ),
         "trust-root-without-start": LintRule(
             _ERROR,

@@ -196,3 +196,15 @@ EXCEPTION: Final[Mapping[str, str]] = MappingProxyType(
     }
 )
 """The examples for a TrustException."""
+
+FEED: Final[Mapping[str, str]] = MappingProxyType(
+    {
+        "image": "registry.example.com/security/advisories:latest",
+        "maxAge": "72h",
+        "onStale": "Deny",
+        "ignore[].id": "MAL-2026-1234",
+        "ignore[].until": "2027-02-01T00:00:00Z",
+        "ignore[].reason": "our own package of this name",
+    }
+)
+"""The examples for an AdvisoryFeed."""

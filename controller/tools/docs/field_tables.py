@@ -20,9 +20,10 @@ from controller.base.structs import replace
 from controller.base.units import KIB, MIB, is_size
 from controller.policy.api.base import Part, with_limit
 from controller.policy.api.exception import TrustExceptionSpec
+from controller.policy.api.feed import AdvisoryFeedSpec
 from controller.policy.api.resources import Spec
 from controller.policy.api.trust_root import TrustRootSpec
-from controller.tools.docs.examples import EXCEPTION, POLICY, ROOT
+from controller.tools.docs.examples import EXCEPTION, FEED, POLICY, ROOT
 from controller.tools.docs.hidden_evidence import HIDDEN_EVIDENCE_EFFECTS
 
 HEADING: Final = "## Fields of a policy"
@@ -52,6 +53,7 @@ def tables() -> str:
         f"{HEADING}\n\n{_policy_table()}",
         f"## Fields of a TrustRoot\n\n{_short_table(TrustRootSpec, ROOT)}",
         f"## Fields of a TrustException\n\n{_short_table(TrustExceptionSpec, EXCEPTION)}",
+        f"## Fields of an AdvisoryFeed\n\n{_short_table(AdvisoryFeedSpec, FEED, omitted='authority.')}",
         f"## What a registry that hides evidence gains\n\n{hidden_evidence_table}",
     ]
     return "\n".join(sections)
@@ -105,9 +107,10 @@ def _policy_table() -> str:
     return table(("field", "type", "default", "description", "example"), body)
 
 
-def _short_table(model: type[BaseModel], examples: Mapping[str, str]) -> str:
-    """Return the table of a resource's fields, without types and defaults."""
-    body = [(f"`{row.path}`", row.description, _example(examples, row.path)) for row in rows(model)]
+def _short_table(model: type[BaseModel], examples: Mapping[str, str], omitted: str | None = None) -> str:
+    """Return the table of a resource's fields, without types and defaults. Paths that begin with `omitted` are left out."""
+    shown = [row for row in rows(model) if omitted is None or not row.path.startswith(omitted)]
+    body = [(f"`{row.path}`", row.description, _example(examples, row.path)) for row in shown]
     return table(("field", "description", "example"), body)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any
 
+from tests.support.builders.feeds import feed_resource
 from tests.support.builders.policies import config_map
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers import aws_signer, openpgp
@@ -26,6 +27,18 @@ Documents = dict[str, Any] | list[dict[str, Any]]
 
 def corp(name: str = "corp", **spec: Any) -> dict[str, Any]:
     return policy(name, **{"match": IMAGES, "authorities": [ONE], **spec})
+
+
+def feed(name: str = "daily", **spec: Any) -> dict[str, Any]:
+    return dict(feed_resource(name, **spec).value)
+
+
+def keyless_feed(subject: dict[str, str]) -> dict[str, Any]:
+    return feed(authority={"keyless": {"trustRoot": "public-good", "identities": [{"issuer": GITHUB, "subject": subject}]}})
+
+
+WITH_FEED = corp(require=[{"name": "bill", "sbom": {"advisories": ["daily"]}}])
+UNDER_ROOT = {"keys": ONE["keys"], "trustRoot": "private"}
 
 
 def match(**fields: Any) -> dict[str, Any]:
@@ -219,6 +232,12 @@ CASES: list[tuple[str, Documents, Documents]] = [
     ("exception-names-nothing", [corp(), lint_exception(requirements=["sigend"])], [corp(), lint_exception()]),
     ("exception-names-nothing", [corp(), lint_exception(policies=["crop"])], [corp(), lint_exception()]),
     ("unused-trust-root", [corp(), PRIVATE], [keyless({"exact": MAIN}), corp("two")]),
+    ("unused-trust-root", [feed(), PRIVATE], [feed(authority=UNDER_ROOT), PRIVATE]),
+    ("unused-feed", [corp(), feed()], [WITH_FEED, feed()]),
+    ("unknown-feed", [WITH_FEED, feed("weekly")], [WITH_FEED, feed()]),
+    ("ignore-ended", feed(ignore=[{"id": "MAL-1", "until": "2026-01-01T00:00:00Z", "reason": "ours"}]), feed()),
+    ("trust-unavailable", feed(authority=UNDER_ROOT), feed()),
+    ("wide-subject", keyless_feed({"glob": MAIN.replace("acme", "*")}), keyless_feed({"exact": MAIN})),
     ("trust-root-without-start", without_start(), PRIVATE),
     ("trust-root-without-start", in_config_map(without_start()), in_config_map(PRIVATE)),
 ]  # fmt: skip

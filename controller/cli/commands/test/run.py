@@ -22,6 +22,7 @@ from controller.cli.commands.test.results import CaseResult, RequirementId, Run,
 from controller.cli.evaluation import session
 from controller.cli.evaluation.undated_exceptions import with_creation_time
 from controller.cli.inputs import manifests
+from controller.cli.inputs.compilation import fetch_feeds
 from controller.cli.inputs.files import new_namespaces, read_root_json, read_whole, with_origin
 from controller.cli.inputs.settings_file import load
 from controller.cli.output.messages import note
@@ -35,6 +36,7 @@ from controller.policy.api.files import TRUST_ROOT, Document, read_directory
 from controller.policy.api.trust_root import Tuf
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.feeds import feed_documents
 from controller.policy.compile.kms import kms_documents, kms_key_names
 from controller.policy.compile.requirements import CompiledAllowUnsigned
 from controller.registry.replay.record_file import RecordFile
@@ -206,9 +208,16 @@ class _Runner:
             full_name = f"{document.namespace}/{document.name}" if document.namespace else document.name
             self.invalid[UnusableInput(self._file.path, f"{document.kind} {full_name}", str(error))] = None
         documents += kms_documents(_recorded_kms_keys(documents, source.record))
-        snapshot = compile_policies(
-            list(with_creation_time(documents, time)), _SNAPSHOT_NUMBER, self._limits, read_built_in_root, read_tuf_root
-        )
+        documents = list(with_creation_time(documents, time))
+        snapshot = compile_policies(documents, _SNAPSHOT_NUMBER, self._limits, read_built_in_root, read_tuf_root)
+        if snapshot.named_feeds:  # their files and signatures are in the record
+            fetching = fetch_feeds(snapshot, source, self._settings, time.timestamp, lambda: RecordedStatuses(source.record))
+            answers = asyncio.run(fetching)
+            for name, answer in answers.items():
+                if isinstance(answer, Reason):
+                    note(f"feed {name} cannot be used, so its onStale decides: {answer}")
+            documents += feed_documents(answers)
+            snapshot = compile_policies(documents, _SNAPSHOT_NUMBER, self._limits, read_built_in_root, read_tuf_root)
         for name, reason in snapshot.invalid_exceptions:
             note(f"exception {name} is invalid and has no effect: {reason}")
         return snapshot

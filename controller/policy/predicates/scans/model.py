@@ -62,7 +62,7 @@ class ScanFinding(Struct, frozen=True, array_like=True):
         programs: The package URLs of the programs in the image that contain the package, such as a Go binary that contains
             a module. An empty text stands for an unknown program.
         published: When the vulnerability was published (POSIX seconds); None if the report does not say.
-        exploited: The entry of a feed that lists it as exploited, for messages. Only the decision sets it.
+        exploited: A phrase for messages about the feed that lists it as exploited. Only the decision sets it.
     """
 
     id: str
@@ -88,7 +88,7 @@ class ScanFinding(Struct, frozen=True, array_like=True):
         fix = f", fixed in {self.fixed[:MAX_VALUE_LENGTH]}" if self.fixed else ""
         unknown = ", unknown whether it is fixed" if self.fixable is None else ""
         package = self.package[:MAX_VALUE_LENGTH] or "a package without name"
-        exploited = f", exploited: {self.exploited}" if self.exploited else ""
+        exploited = f", {self.exploited}" if self.exploited else ""
         return f"{self.id[:MAX_VALUE_LENGTH]} ({severity}{exploited}) in {package}{fix}{unknown}"
 
 

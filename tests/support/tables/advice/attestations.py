@@ -10,8 +10,10 @@ from controller.tools.demo import payloads, predicates
 from controller.tools.demo.media_types import CYCLONEDX
 from controller.tools.demo.predicates import DemoComponent
 from controller.tools.demo.signer import Style, cosign_tag
+from tests.support.advisories import feed_bytes, osv_record
 from tests.support.builders import provenances, scans
 from tests.support.builders.evidence import statement
+from tests.support.scenes.feeds import advisory_feed, push_feed
 from tests.support.signers.authorities import T0, Identity
 from tests.support.signers.pki import DAY, NOW, moment
 from tests.support.tables.advice.keyless import Pipeline
@@ -99,6 +101,60 @@ def denied_package(scenario: Scenario) -> Iterator[None]:
     yield
     scenario.rebuild()
     attest_sbom(scenario)
+
+
+def publish_feed(scenario: Scenario, *, hours_old: float = 0) -> None:
+    """Publish a feed that names version 0.9.0 of the package `a`."""
+    record = osv_record("MAL-2026-1", "npm", "a", versions=["0.9.0"])
+    push_feed(scenario.registry, feed_bytes(record, built_at=scenario.now - hours_old * 3600))
+    scenario.documents[:] = [advisory_feed(scenario.registry, onStale="Deny")]
+
+
+@TABLE.row(Code.ADVISORY_MATCH, "pkg:npm/a@0.9.0 (MAL-2026-1 in feed daily)", "with a version that is not affected")
+def affected_package(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"advisories": ["daily"]})
+    publish_feed(scenario)
+    attest_sbom(scenario, DemoComponent("a", "0.9.0"))
+    yield
+    scenario.rebuild()
+    attest_sbom(scenario)
+
+
+@TABLE.row(Code.ADVISORY_UNCERTAIN, "MAL-2026-1 in feed daily", "create SBOMs with exact versions", warns=True)
+def package_without_version(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"advisories": ["daily"]})
+    publish_feed(scenario)
+    attest_sbom(scenario, DemoComponent("a", ""))
+    yield
+    scenario.rebuild()
+    attest_sbom(scenario)
+
+
+@TABLE.row(Code.FEED_UNAVAILABLE, "AdvisoryFeed daily", "create or correct this feed")
+def absent_feed(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"advisories": ["daily"]})
+    attest_sbom(scenario)
+    yield
+    publish_feed(scenario)
+
+
+@TABLE.row(Code.FEED_STALE, "older than its maxAge", "the job that builds it")
+def stale_feed(scenario: Scenario) -> Iterator[None]:
+    scenario.require(sbom={"advisories": ["daily"]})
+    publish_feed(scenario, hours_old=100)
+    attest_sbom(scenario)
+    yield
+    publish_feed(scenario)
+
+
+@TABLE.row(Code.IN_GRACE, "a vulnerability counts from", "before that time", warns=True)
+def new_vulnerability(scenario: Scenario) -> Iterator[None]:
+    scenario.require(vulnerabilities={"grace": "14d"})
+    finding = scans.trivy_vulnerability(PublishedDate=moment(NOW - DAY).isoformat())
+    scenario.attest(ALIASES["vuln"], scans.predicate(scans.trivy(finding, Metadata={})))
+    yield
+    scenario.rebuild()
+    attest_scan(scenario)
 
 
 @TABLE.row(Code.OUTVOTED, "build the image again without the named finding", warns=True)

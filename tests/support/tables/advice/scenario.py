@@ -21,6 +21,7 @@ from tests.support.builders.reviews import pod_spec, review, workload
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook import Response, Webhook
+from tests.support.drivers.webhook_in_cluster import until
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.lookaside import LookasideServer
 from tests.support.servers.registry import FaultyRegistry
@@ -117,6 +118,7 @@ class Scenario:
 
     async def ask_webhook(self, timeout: str = "30s") -> Result:  # noqa: ASYNC109 - the API server's parameter
         async with self.webhook() as webhook:
+            await until(lambda: _has_its_feeds(webhook))
             return result_of(webhook, await webhook.validate(self.review(), timeout=timeout))
 
     def use_command(self, *arguments: object) -> None:
@@ -128,6 +130,12 @@ class Scenario:
             return Result(text.code == 0, words if text.code else "", _codes(document.out))
 
         self.ask = ask
+
+
+def _has_its_feeds(webhook: Webhook) -> bool:
+    """A replica fetches feeds in the background."""
+    snapshot = webhook.app.policies.current
+    return snapshot is None or all(feed.loaded for feed in snapshot.feeds.values())
 
 
 def result_of(webhook: Webhook, answer: Response) -> Result:

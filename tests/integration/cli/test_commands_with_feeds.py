@@ -1,0 +1,97 @@
+"""Commands fetch and verify the feeds that their policies name, and a record holds them."""
+
+import time
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+from controller.policy.api.predicate_types import CYCLONEDX
+from controller.tools.demo.images import ImageBuilder
+from controller.tools.demo.signer import Signer
+from tests.support.builders.evidence import bill
+from tests.support.drivers.commandline import sigward
+from tests.support.drivers.gates import authority, policy
+from tests.support.scenes.feeds import FEED_PATH, advisory_feed, naming, push_feed
+from tests.support.servers import faults
+from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.keys import signing_key
+
+
+class Folder:
+    """A folder with a policy and a feed, and an image whose SBOM lists `express`."""
+
+    def __init__(self, registry: FaultyRegistry, path: Path) -> None:
+        self.registry, self.path = registry, path
+        image = ImageBuilder(registry).image("shop/web", "1")
+        Signer(registry).attest(image, signing_key(), predicate_type=CYCLONEDX, predicate=bill(CYCLONEDX))
+        self.image = str(image.reference)
+        (path / "policies").mkdir()
+        (path / "settings.yaml").write_text(yaml.safe_dump({"registries": {registry.host: {"insecure": True}}}))
+        self.flags = ("--policy", path / "policies", "--config", path / "settings.yaml")
+        self.write()
+
+    def write(self, named: str = "daily", **feed: Any) -> None:
+        require = [{"name": "bill", "sbom": {"advisories": [named]}, "onMissing": "Deny"}]
+        documents = [policy(authorities=[authority("release", signing_key())], require=require)]
+        (self.path / "policies/all.yaml").write_text(yaml.safe_dump_all([*documents, advisory_feed(self.registry, **feed)]))
+
+
+@pytest.fixture
+def folder(faulty_registry: FaultyRegistry, tmp_path: Path) -> Folder:
+    return Folder(faulty_registry, tmp_path)
+
+
+@pytest.mark.parametrize("command", ["verify", "explain"])
+async def test_a_command_judges_by_the_present_feed(folder: Folder, command: str) -> None:
+    push_feed(folder.registry, naming("left-pad"))
+    assert (await sigward(command, folder.image, *folder.flags)).code == 0
+    push_feed(folder.registry, naming("express"))
+    ran = await sigward(command, folder.image, *folder.flags)
+    assert ran.code == 1
+    assert "pkg:npm/express@4.21.2 (MAL-2026-1 in feed daily)" in " ".join(ran.out.replace("│", "").split())
+
+
+@pytest.mark.parametrize(("on_stale", "status"), [("Warn", 0), ("Deny", 3)])
+async def test_a_feed_of_another_signer_counts_as_not_fetched(folder: Folder, on_stale: str, status: int) -> None:
+    push_feed(folder.registry, naming("express"), signing_key("stranger"))
+    folder.write(onStale=on_stale)
+    ran = await sigward("verify", folder.image, *folder.flags, "-o", "json")
+    assert ran.code == status
+    assert "FeedStale" in ran.out
+    assert "is not signed by the feed's authority" in ran.out
+
+
+async def test_a_name_without_a_feed_is_undecided_and_an_unnamed_feed_is_not_fetched(folder: Folder) -> None:
+    folder.write(named="weekly")
+    ran = await sigward("verify", folder.image, *folder.flags, "-o", "json")
+    assert ran.code == 3
+    assert "FeedUnavailable" in ran.out
+    assert not [request for request in folder.registry.requests if FEED_PATH in request.path]
+    assert "unknown-feed" in (await sigward("lint", folder.path / "policies")).out
+
+
+async def test_an_invalid_feed_is_reported_with_its_file_and_field(folder: Folder) -> None:
+    folder.write(authority={"keys": [{"pem": "no key"}]})
+    for ran in (await sigward("verify", folder.image, *folder.flags), await sigward("lint", folder.path / "policies")):
+        assert ran.code in {1, 2}
+        assert "all.yaml:" in ran.out + ran.err
+        assert "spec.authority.keys[0].pem" in ran.out + ran.err
+
+
+async def test_a_record_holds_the_feed_and_its_age(folder: Folder) -> None:
+    push_feed(folder.registry, naming("left-pad"))
+    test_file = folder.path / "web.test.yaml"
+    recorded = await sigward("record", folder.image, *folder.flags, "-o", folder.path / "record", "--test", test_file)
+    assert recorded.code == 0, recorded.err
+    push_feed(folder.registry, naming("express"))
+    folder.registry.inject(faults.status(503))
+    tests = yaml.safe_load(test_file.read_text())
+    assert tests["tests"][0]["expect"]["verdict"] == "Allow"
+    later = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 73 * 3600))
+    stale = {"verdict": "Warn", "because": [{"policy": "corp", "requirement": "bill", "code": "FeedStale"}]}
+    tests["tests"].append({"name": "three days later", "image": folder.image, "time": later, "expect": stale})
+    test_file.write_text(yaml.safe_dump(tests))
+    ran = await sigward("test", test_file)
+    assert ran.code == 0, ran.out + ran.err
