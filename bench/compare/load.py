@@ -33,9 +33,10 @@ class Load:
 
 @dataclass(frozen=True)
 class Burst:
-    """The duration of a burst, and the p99 of the Pods that arrived meanwhile. All are milliseconds."""
+    """The duration of a burst, its processor time per image, and the p99 of Pods that arrive meanwhile, in milliseconds."""
 
     elapsed: float
+    cpu: float
     known_image: float
     new_signature: float
 
@@ -69,7 +70,7 @@ async def burst_with_bystanders(
         result, of_known, of_new = await asyncio.gather(
             load, _bystander(for_known, repeat(known), load), _bystander(for_new, iter(new), load)
         )
-    return Burst(result.elapsed, _p99(of_known), _p99(of_new))
+    return Burst(result.elapsed, result.cpu, _p99(of_known), _p99(of_new))
 
 
 async def _measure(

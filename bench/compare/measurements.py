@@ -126,6 +126,7 @@ class Comparison:
             # The peer would double the time of the command.
             bursts = await self._in_turns([side for side in able if side.webhook.is_sigward], burst, with_bystanders)
             self._add(f"{name}: burst of {count} new images, ms", bursts, lambda each: each.elapsed)
+            self._add(f"{name}: processor time for each of them, ms", bursts, lambda each: each.cpu, baseline_goal=_NO_WORSE)
             self._add(f"{name}: p99 of a known image in this burst, ms", bursts, lambda each: each.known_image)
             self._add(f"{name}: p99 of a new signature in this burst, ms", bursts, lambda each: each.new_signature)
 
