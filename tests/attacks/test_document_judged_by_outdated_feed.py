@@ -304,7 +304,19 @@ async def test_an_exception_turns_the_denial_into_a_warning(site: Site, records:
     assert (await site.result([*documents, exception]))[0] == "Warn"
 
 
+@pytest.mark.parametrize(("count", "expected"), [(2000, ALLOWED), (2001, ("Deny", ["LimitExceeded"]))])
+async def test_a_signer_cannot_cause_endless_lookups_in_a_feed(site: Site, count: int, expected: object) -> None:
+    site.attest_sbom(*(DemoComponent("worm", f"2.0.{number}") for number in range(count)))
+    assert await site.result(feed(MALWARE)) == expected
+
+
 # Scans.
+
+
+async def test_a_signer_cannot_fill_the_memory_with_exploited_findings(site: Site) -> None:
+    site.attest_scan(*(scans.trivy_vulnerability(severity="LOW", PkgName=f"p{number}") for number in range(2001)))
+    assert await site.result(feed(exploited=["CVE-2026-2"])) == ALLOWED
+    assert await site.result(feed(exploited=["CVE-2026-1"])) == ("Deny", ["LimitExceeded"])
 
 
 def published(days_ago: float, **changes: Any) -> dict[str, Any]:

@@ -64,10 +64,17 @@ class PolicyLimits(SettingsPart):
     keyring_bytes: int = Field(default=1 * MIB, description="Size of an OpenPGP key ring.")
     keyring_keys: int = Field(default=256, description="Keys in an OpenPGP key ring.")
     sbom_components: int = Field(default=100_000, description="Components in an SBOM. With more, it fails.")
+    advisory_lookups: int = Field(
+        default=2000,
+        description="Packages of an SBOM, or exploited findings of a scan, whose names are in a feed. With more, it fails.",
+    )
     scan_vulnerabilities: int = Field(default=100_000, description="Vulnerabilities in a scan. With more, it fails.")
     vulnerabilities_kept: int = Field(
         default=1000,
-        description="Vulnerabilities of a scan that OpenVEX statements can suppress. A scan with more that count fails.",
+        description=(
+            "Vulnerabilities of a scan that OpenVEX statements can suppress. A scan with more that count, or are in their "
+            "grace, fails."
+        ),
     )
     vex_statements: int = Field(default=10_000, description="Statements in an OpenVEX document.")
 

@@ -52,13 +52,12 @@ def _judge_sbom(feeds: Sequence[CompiledFeed], sbom: Verified, now: float) -> Ve
     is_other_content = sbom.problem is not None and sbom.problem.code is Code.WRONG_PREDICATE_TYPE
     if not sbom.listed or is_other_content:
         return sbom
-    matches = [
-        (match, feed)
-        for feed in feeds
-        if feed.loaded
-        for match in feed.loaded.matches(sbom.listed)
-        if not feed.ignores(match.names, now)
-    ]
+    matches: list[tuple[Match, CompiledFeed]] = []
+    for feed in feeds:
+        found = feed.loaded.matches(sbom.listed, feed.max_lookups) if feed.loaded else []
+        if isinstance(found, Reason):
+            return replace(sbom, problem=replace(found, trait=Trait.VIOLATION))
+        matches += [(match, feed) for match in found if not feed.ignores(match.names, now)]
     if affected := [_describe(match, feed) for match, feed in matches if match.is_certain]:
         message, expected = "a package in the image has an advisory", "no affected version"
         problem = Reason(Code.ADVISORY_MATCH, message, expected, first_few(affected), trait=Trait.VIOLATION)
@@ -84,7 +83,12 @@ def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, n
             counting.append(exploited)
         else:
             (in_grace if rule.is_in_grace(finding, now) else counting).append(finding)
-    minor_findings = (finding for feed in feeds if feed.loaded for finding in feed.loaded.exploited_among(scan.listed))
+    minor_findings: list[ScanFinding] = []
+    for feed in feeds:
+        found = feed.loaded.exploited_among(scan.listed, feed.max_lookups) if feed.loaded else []
+        if isinstance(found, Reason):
+            return replace(scan, problem=replace(found, trait=Trait.VIOLATION), content=())
+        minor_findings += found
     not_ignored = [finding for finding in dict.fromkeys(minor_findings) if rule.ignored_until(finding) <= now]
     counting += filter(None, (_as_exploited(rule, feeds, finding, now) for finding in not_ignored))
     counting.sort(key=worst_first)

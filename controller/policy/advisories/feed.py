@@ -1,6 +1,7 @@
 """Search a feed of advisories. The file stays compressed in memory, and a search unpacks only the blocks that it needs."""
 
 import hashlib
+import math
 import zlib
 from bisect import bisect_right
 from collections.abc import Iterable
@@ -101,15 +102,25 @@ class Feed:
         """Return the matches of a package. `kind` and `name` are those of its package URL. An empty version is unknown."""
         return self._search(line_of(kind, name, version).encode())
 
-    def matches(self, packages: PackageList) -> list[Match]:
-        """Return the distinct matches of all packages, in the order of the list."""
+    def matches(self, packages: PackageList, max_lookups: float = math.inf) -> list[Match]:
+        """Return the distinct matches of all packages, in the order of the list.
+
+        Raises:
+            Refused: `LimitExceeded` if more than `max_lookups` distinct packages have a name that the feed may list. Each
+                costs a search in the file.
+        """
         text = packages.text()
         if not text:
             return []
         names = _rough(text).replace(b"@", b"\n").split(b"\n")[::2]
         positions = self._filter.candidates(names)
         lines = text.split(b"\n") if positions else []
-        return list(dict.fromkeys(match for position in positions for match in self._search(lines[position])))
+        candidates = dict.fromkeys(lines[position] for position in positions)
+        if len(candidates) > max_lookups:
+            message = "the SBOM has too many packages whose names are in a feed"
+            expected = f"at most {max_lookups} (limits.advisoryLookups)"
+            raise Refused(Code.LIMIT_EXCEEDED, message, expected=expected, found=str(len(candidates)))
+        return list(dict.fromkeys(match for line in candidates for match in self._search(line)))
 
     def _search(self, line: bytes) -> tuple[Match, ...]:
         """Return the matches for a line of a `PackageList`."""

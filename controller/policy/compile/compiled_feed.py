@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Struct
 
 from controller.base import on_demand
-from controller.base.errors import Code, Reason
+from controller.base.errors import Code, Reason, Refused
 from controller.base.model.reference import Reference
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ else:
     package_lists = on_demand.module("controller.policy.predicates.sbom.package_lists")
     scans = on_demand.module("controller.policy.predicates.scans.model")
 
-_REMEMBERED_DOCUMENTS: Final = 128
+_REMEMBERED_DOCUMENTS: Final = 64
 """The evaluation of an image looks at each document several times. So a file keeps its results for the latest documents."""
 
 
@@ -38,22 +38,29 @@ class LoadedFeed:
     content: "Feed" = field(compare=False, repr=False)
 
     @cached_property
-    def matches(self) -> "Callable[[bytes], list[Match]]":
-        """Returns the records that match the packages in `Verified.listed` of an SBOM."""
+    def matches(self) -> "Callable[[bytes, int], list[Match] | Reason]":
+        """Returns the records that match `Verified.listed` of an SBOM, or a reason if it needs more lookups than given."""
         return lru_cache(_REMEMBERED_DOCUMENTS)(partial(_matches, self.content))
 
     @cached_property
-    def exploited_among(self) -> "Callable[[bytes], list[scans.ScanFinding]]":
-        """Returns the exploited findings in `Verified.listed` of a scan."""
+    def exploited_among(self) -> "Callable[[bytes, int], list[scans.ScanFinding] | Reason]":
+        """Returns the exploited findings in `Verified.listed` of a scan, or a reason if there are more than given."""
         return lru_cache(_REMEMBERED_DOCUMENTS)(partial(_exploited_among, self.content))
 
 
-def _matches(feed: "Feed", listed: bytes) -> "list[Match]":
-    return feed.matches(package_lists.PackageList(listed))
+def _matches(feed: "Feed", listed: bytes, max_lookups: int) -> "list[Match] | Reason":
+    try:
+        return feed.matches(package_lists.PackageList(listed), max_lookups)
+    except Refused as error:
+        return error.reason
 
 
-def _exploited_among(feed: "Feed", listed: bytes) -> "list[scans.ScanFinding]":
-    return [finding for finding in scans.unpack_findings(listed) if feed.exploited(finding.names)]
+def _exploited_among(feed: "Feed", listed: bytes, max_lookups: int) -> "list[scans.ScanFinding] | Reason":
+    exploited = [finding for finding in scans.unpack_findings(listed) if feed.exploited(finding.names)]
+    if len(exploited) > max_lookups:
+        expected = f"at most {max_lookups} (limits.advisoryLookups)"
+        return Reason(Code.LIMIT_EXCEEDED, "the scan has too many exploited findings", expected, str(len(exploited)))
+    return exploited
 
 
 class CompiledFeed(Struct, frozen=True):
@@ -68,6 +75,7 @@ class CompiledFeed(Struct, frozen=True):
         max_age: Seconds from the build time after which the file is stale.
         denies_if_stale: Whether `onStale` is `Deny`.
         ignored: The end of each entry of `ignore` (POSIX seconds), by its identifier in lower case.
+        max_lookups: The setting `limits.advisoryLookups`. Documents are judged on the event loop, so the work needs a bound.
         loaded: The file; None if none was fetched.
         fetch_failure: Why no file was fetched; None if one was, or if there was no attempt.
     """
@@ -80,6 +88,7 @@ class CompiledFeed(Struct, frozen=True):
     max_age: float = 0.0
     denies_if_stale: bool = False
     ignored: Mapping[str, float] = msgspec.field(default_factory=dict)
+    max_lookups: int = 0
     loaded: LoadedFeed | None = None
     fetch_failure: Reason | None = None
 

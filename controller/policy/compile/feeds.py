@@ -149,6 +149,7 @@ def _compile(document: Document, limits: Limits, roots: Roots) -> tuple[Compiled
         max_age=spec.max_age,
         denies_if_stale=spec.on_stale is OnUnavailable.DENY,
         ignored=ignored,
+        max_lookups=limits.advisory_lookups,
     )
     return compiled, signer
 

@@ -19,6 +19,7 @@ from controller.policy.api.files import read_directory, read_text
 from controller.policy.api.yaml_file import read
 from controller.policy.compile import Roots, check_root, compile_policies, compile_policy
 from controller.policy.compile.exceptions import compile_exception
+from controller.policy.compile.feeds import check_feed
 from controller.policy.predicates.provenance.check import LEVELS
 from controller.tools.docs import field_tables
 from tests.support.builders.evidence import signature
@@ -105,6 +106,8 @@ def test_each_example_compiles_and_is_explained(folder: Path) -> None:
             assert compile_exception(document, LIMITS).owner
         elif document.kind == "TrustRoot":
             assert check_root(document, LIMITS).spec.inline
+        elif document.kind == "AdvisoryFeed":
+            assert check_feed(document, LIMITS).authorities
         else:
             assert compile_policy(document, LIMITS, Roots.read(documents, LIMITS)).invalid_reason is None
     assert (folder / "README.md").read_text(encoding="utf-8").startswith("# ")

@@ -100,9 +100,8 @@ class ScanRule(Fingerprinted, frozen=True):
             # Return the error with the digests of the scanned image, so that only that platform of an index fails.
             return ReadResult(error.reason, subject_digests=scan.subject_digests)
         problem = None
-        counting = [finding for finding in blocking if not self.is_in_grace(finding, context.now)]
-        if len(counting) > self.max_blocking_findings:
-            problem = vulnerable_reason(counting, self.expected)
+        if len(blocking) > self.max_blocking_findings:
+            problem = vulnerable_reason(blocking, self.expected)
         elif self.max_age is not None and scan.created is None:
             problem = Reason(Code.TOO_OLD, "the scan does not say when it was made", "a time of the scan", "none")
         # With a problem, the scan fails whatever OpenVEX says, so its findings are not passed on.
