@@ -135,8 +135,9 @@ async def test_a_new_feed_in_an_outage_stops_only_the_images_that_it_affects(sit
         {"type": "file", "purl": WORM.purl},
         {"name": "", "purl": WORM.purl},
         {"version": "1.3.0", "purl": "pkg:npm/worm"},
+        {"name": "Worm", "purl": WORM.purl},
     ],
-    ids=["nested", "a file", "beside a defect", "version in the component"],
+    ids=["nested", "a file", "beside a defect", "version in the component", "a title as its name"],
 )
 async def test_the_form_of_a_component_does_not_hide_it(site: Site, component: dict[str, Any]) -> None:
     sbom = predicates.cyclonedx(site.image, moment(START), [HARMLESS])
@@ -363,6 +364,36 @@ async def test_trusted_vex_still_suppresses(site: Site, exploited: list[str]) ->
     site.attest_scan(published(1), grace="14d", vex={"of": ["release"]})
     site.attest(OPENVEX, scans.openvex(scans.vex_statement(products=[{"@id": scans.product(site.image.digest)}])))
     assert await site.result(feed(exploited=exploited)) == ALLOWED
+
+
+@pytest.mark.parametrize(
+    ("severity", "exploited", "expected"),
+    [
+        ("Low", ["CVE-2026-1"], ALLOWED),
+        ("Low", ["CVE-2026-2"], VULNERABLE),
+        ("Low", ["CVE-2026-1", "CVE-2026-2"], VULNERABLE),
+        ("High", ["CVE-2026-1"], VULNERABLE),
+    ],
+)
+async def test_vex_need_cover_only_the_exploited_parts_of_a_minor_advisory(
+    site: Site, severity: str, exploited: list[str], expected: object
+) -> None:
+    site.requirement = {"vulnerabilities": {"advisories": ["daily"], "vex": {"of": ["release"]}}}
+    advisory = scans.grype_match("ALAS-1", severity, related=["CVE-2026-1", "CVE-2026-2"])
+    site.attest(VULN, scans.predicate(scans.grype(advisory)))
+    site.attest(OPENVEX, scans.openvex(scans.vex_statement(products=[{"@id": scans.product(site.image.digest)}])))
+    assert await site.result(feed(exploited=exploited)) == expected
+
+
+@pytest.mark.parametrize(
+    ("identifier", "expected"), [("CVE-2026-2", ALLOWED), ("CVE-2026-1", VULNERABLE), ("DSA-9", VULNERABLE)]
+)
+async def test_a_cve_is_not_exploited_because_one_update_also_fixes_another(
+    site: Site, identifier: str, expected: object
+) -> None:
+    update = osv_record("DSA-9", "Debian:12", "openssl", aliases=["CVE-2026-1", "CVE-2026-2"])
+    site.attest_scan(scans.trivy_vulnerability(identifier, "LOW", VendorIDs=["DSA-9"]))
+    assert await site.result(feed(update, exploited=["CVE-2026-1"])) == expected
 
 
 @pytest.mark.parametrize(

@@ -79,10 +79,12 @@ def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, n
     counting: list[ScanFinding] = []
     in_grace: list[ScanFinding] = []
     for finding in scan.content:
+        if not rule.is_in_grace(finding, now):
+            counting.append(_as_exploited(rule, feeds, finding, now, counts_anyway=True) or finding)
+            continue
+        in_grace.append(finding)  # also if it is exploited: its other parts still warn if OpenVEX covers the exploited ones
         if exploited := _as_exploited(rule, feeds, finding, now):
             counting.append(exploited)
-        else:
-            (in_grace if rule.is_in_grace(finding, now) else counting).append(finding)
     minor_findings: list[ScanFinding] = []
     for feed in feeds:
         found = feed.loaded.exploited_among(scan.listed, feed.max_lookups) if feed.loaded else []
@@ -97,8 +99,28 @@ def _judge_scan(rule: ScanRule, feeds: Sequence[CompiledFeed], scan: Verified, n
     return replace(scan, content=tuple(counting), in_grace=tuple(in_grace))
 
 
-def _as_exploited(rule: ScanRule, feeds: Sequence[CompiledFeed], finding: ScanFinding, now: float) -> ScanFinding | None:
+def _as_exploited(
+    rule: ScanRule, feeds: Sequence[CompiledFeed], finding: ScanFinding, now: float, *, counts_anyway: bool = False
+) -> ScanFinding | None:
     """Return the finding with the feed that lists it as exploited; None if none does, or its entry is ignored.
+
+    An advisory that counts only for its exploited parts keeps only these, so that OpenVEX need not cover the others.
+    """
+    entries = list(_exploited_entries(rule, feeds, finding, now))
+    if not entries:
+        return None
+    cve, feed = entries[0]
+    cves = {cve for cve, _ in entries}
+    if not counts_anyway and cves <= {part.upper() for part in finding.parts}:
+        finding = replace(finding, parts=tuple(part for part in finding.parts if part.upper() in cves))
+    other_name = "" if cve == finding.id else f"as {cve} "
+    return replace(finding, exploited=f"exploited {other_name}according to feed {feed.name}")
+
+
+def _exploited_entries(
+    rule: ScanRule, feeds: Sequence[CompiledFeed], finding: ScanFinding, now: float
+) -> Iterator[tuple[str, CompiledFeed]]:
+    """Yield the exploited vulnerabilities of a finding that are not ignored, each with its feed.
 
     Each name is looked up separately: an advisory may cover two exploited vulnerabilities, of which one is ignored.
     """
@@ -108,6 +130,4 @@ def _as_exploited(rule: ScanRule, feeds: Sequence[CompiledFeed], finding: ScanFi
         for name in finding.names:
             cve = feed.loaded.content.exploited((name,))
             if cve and not feed.ignores((name, cve), now) and rule.ignored.get(cve.lower(), -math.inf) <= now:
-                other_name = "" if cve == finding.id else f"as {cve} "
-                return replace(finding, exploited=f"exploited {other_name}according to feed {feed.name}")
-    return None
+                yield cve, feed

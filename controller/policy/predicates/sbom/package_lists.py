@@ -34,6 +34,8 @@ LISTED_KINDS: Final = frozenset(
     }
 )
 """The types of package URLs that a list keeps. Feeds have no others."""
+_NAMED_BY_PATH: Final = frozenset({"golang", "maven"})
+"""Types whose names cannot be taken for a title. For other types, `Chalk` may be how a generator presents `chalk`."""
 _DISTRIBUTIONS: Final = ("pkg:deb/", "pkg:rpm/", "pkg:apk/")
 _MAX_LENGTH: Final = 512
 """Characters of a name or a version. No registry has a longer name, and a longer version counts as unknown."""
@@ -117,7 +119,7 @@ def _line(purl: str, component_name: str, component_version: str) -> str:
     if package.kind == "golang" and package.subpath and component_name.lower() == f"{name}/{package.subpath}".lower():
         name = component_name
     # Some generators write package URLs in lower case. The component's name then has the true spelling.
-    elif name.islower() and with_slashes(component_name).lower() == name:
+    elif package.kind in _NAMED_BY_PATH and name.islower() and with_slashes(component_name).lower() == name:
         name = with_slashes(component_name)
     return line_of(package.kind, name, package.version or component_version)
 

@@ -80,8 +80,9 @@ class ScanFinding(Struct, frozen=True, array_like=True):
 
     @property
     def names(self) -> tuple[str, ...]:
-        """All identifiers under which the finding may be known."""
-        return (self.id, *self.aliases, *self.advisories, *self.parts)
+        """All identifiers under which the finding may be known. A vendor's update for a CVE may be about others, too."""
+        advisories = filter(_scheme, self.advisories) if is_cve(self.id.lower()) else self.advisories
+        return (self.id, *self.aliases, *advisories, *self.parts)
 
     def __str__(self) -> str:
         severity = "severity unknown" if self.severity is ScanSeverity.UNKNOWN else self.severity.name.capitalize()

@@ -85,7 +85,8 @@ def test_the_component_completes_its_package_url() -> None:
     )
     assert answer(feed, "pkg:npm/jsonstream", version="1.0.0") is True
     assert answer(feed, "pkg:npm/jsonstream@2.0.0", version="1.0.0") is False
-    assert answer(feed, "pkg:npm/jsonstream@1.0.0", name="JSONStream") is False
+    assert answer(feed, "pkg:npm/jsonstream@1.0.0", name="JSONStream") is True, "the name may be a title for people"
+    assert answer(feed, "pkg:golang/example.com/acme/sdk/s3@v1.0.0", name="example.com/Acme/sdk/s3") is False
     assert answer(feed, "pkg:golang/example.com/acme/sdk@v1.0.0#s3", name="example.com/acme/sdk/s3") is True
     assert answer(feed, "pkg:golang/example.com/acme/sdk@v1.0.0#s3", name="example.com/acme/sdk") is False
 
