@@ -244,17 +244,18 @@ class Engine:
         snapshot_before = policies.current
         if not documents or roots_version == recompilation_input.roots_version:
             return
-        self._recompilation_input = _RecompilationInput(documents, roots_version)
         try:
             snapshot = await asyncio.to_thread(self._compile, documents)
         except Exception:  # noqa: BLE001 - the next change must still be noticed
             _LOG.exception("policies could not be compiled with the new trusted roots; the policies in force are unchanged")
-            return
-        # Install the result only if the same policies are still in force. If newer ones were loaded meanwhile, they were
-        # already compiled with the new roots, and must not be overwritten.
-        if policies.current and snapshot_before and policies.current.number == snapshot_before.number:
+        else:
+            # Newer policies that were loaded meanwhile must not be overwritten. The next call checks their roots.
+            if not (policies.current and snapshot_before and policies.current.number == snapshot_before.number):
+                return
             policies.put(snapshot)
             self.use(snapshot)
+        if self._recompilation_input is recompilation_input:
+            self._recompilation_input = _RecompilationInput(documents, roots_version)
 
     def use(self, snapshot: Snapshot) -> None:
         """Announce that a snapshot is in force.

@@ -222,5 +222,4 @@ class PolicyWatch:
 
 
 def _read_document(resource: resources.ApiResource, value: Mapping[str, Any]) -> Document:
-    kept_fields = resources.feed_fields if resource is resources.ADVISORY_FEEDS else resources.policy_fields
-    return Document(kept_fields(resource, value))
+    return Document(resources.kept_fields(resource, value))

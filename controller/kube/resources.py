@@ -101,8 +101,10 @@ def policy_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[st
     return {**rest, "apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}
 
 
-def feed_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the `policy_fields` of an AdvisoryFeed, and the newest build in its status: nothing older is accepted."""
+def kept_fields(resource: ApiResource, value: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the `policy_fields`. An AdvisoryFeed also keeps the newest build in its status: nothing older is accepted."""
+    if resource is not ADVISORY_FEEDS:
+        return policy_fields(resource, value)
     status = value.get("status") or {}
     newest_build = {key: status[key] for key in ("source", "builtAt", "digest") if key in status}
     return {**policy_fields(resource, value), "status": newest_build}

@@ -179,7 +179,7 @@ class RootSettings(SettingsPart):
     timeout: Seconds = Field(default=60.0, description="Maximum time of a refresh.")
     start_wait: Seconds = Field(
         default=20.0,
-        description="Maximum time for which a new replica is not ready because it has never fetched a root of its policies.",
+        description="Maximum time for which a new replica is not ready because it has never fetched a trusted root or feed.",
     )
     max_stale: Seconds | None = Field(
         default=None,

@@ -196,7 +196,7 @@ async def _list(client: ClusterClient, resource: ApiResource, namespace: str, li
         metadata, items = value.get("metadata"), value.get("items") or ()
         if not isinstance(metadata, dict):
             raise unexpected_response(answer.what, "no listing")
-        documents += [Document(resources.policy_fields(resource, item)) for item in items]
+        documents += [Document(resources.kept_fields(resource, item)) for item in items]
         token = str(metadata.get("continue") or "")
         if not token:
             return documents

@@ -15,7 +15,8 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.cli.inputs.docker_logins import command_credentials
 from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.policy.api.files import Document
+from controller.gate.feeds.state import recorded_build
+from controller.policy.api.files import ADVISORY_FEED, Document
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.compiled_feed import LoadedFeed
@@ -38,7 +39,7 @@ def compile_fetching(
     snapshot = compile_policies(documents, number, roots.limits, roots.built_in, roots.mirrored)
     if not fetches_feeds or not _feeds_to_fetch(snapshot):
         return snapshot
-    documents += _fetched_feed_documents(snapshot, roots.settings)
+    documents += _fetched_feed_documents(snapshot, roots.settings, documents)
     return compile_policies(documents, number, roots.limits, roots.built_in, roots.mirrored)
 
 
@@ -53,15 +54,21 @@ async def fetch_feeds(
     settings: Settings,
     clock: Callable[[], float] = time.time,
     statuses: Callable[[], StatusSource | None] = lambda: None,
+    documents: Sequence[Document] = (),
 ) -> dict[str, LoadedFeed | Reason]:
-    """Fetch and verify the feeds that policies name. `statuses` returns a source of certificate statuses for each feed."""
+    """Fetch and verify the feeds that policies name.
+
+    `statuses` returns a source of certificate statuses for each feed. If an AdvisoryFeed among `documents` comes from a
+    cluster, the newest build in its status counts, as in a replica.
+    """
+    recorded = {document.name: recorded_build(document) for document in documents if document.kind == ADVISORY_FEED}
     return {
-        name: await fetch.fetch_feed(snapshot, name, source, settings, clock, statuses())
+        name: await fetch.fetch_feed(snapshot, name, source, settings, clock, statuses, recorded.get(name))
         for name in _feeds_to_fetch(snapshot)
     }
 
 
-def _fetched_feed_documents(snapshot: Snapshot, settings: Settings) -> list[Document]:
+def _fetched_feed_documents(snapshot: Snapshot, settings: Settings, documents: Sequence[Document]) -> list[Document]:
     """Fetch the feeds that policies name from their registries, and return the documents for the next compilation.
 
     The call blocks. A feed that cannot be fetched is no error: its `onStale` decides, as in the webhook.
@@ -69,7 +76,8 @@ def _fetched_feed_documents(snapshot: Snapshot, settings: Settings) -> list[Docu
 
     async def fetch_all() -> dict[str, LoadedFeed | Reason]:
         async with RegistryTransport(settings, private_allowed=snapshot.named_registries.__contains__) as transport:
-            return await fetch_feeds(snapshot, RegistryClient(transport, command_credentials(settings)), settings)
+            source = RegistryClient(transport, command_credentials(settings))
+            return await fetch_feeds(snapshot, source, settings, documents=documents)
 
     # `asyncio.run` fails in a thread that already runs an event loop, as some callers do. So use another thread.
     with ThreadPoolExecutor(1) as thread:

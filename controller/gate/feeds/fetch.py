@@ -11,6 +11,7 @@
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from msgspec import Struct
@@ -22,6 +23,7 @@ from controller.base.model.validity import format_time
 from controller.base.settings import Settings
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Report
+from controller.gate.feeds.state import Build
 from controller.gate.pipeline.gate import Gate
 from controller.policy.advisories.feed import Feed
 from controller.policy.advisories.file_format import ARTIFACT_TYPE, MAX_FILE_BYTES
@@ -51,9 +53,10 @@ async def fetch_feed(
     source: Source,
     settings: Settings,
     clock: Callable[[], float] = time.time,
-    statuses: StatusSource | None = None,
+    statuses: Callable[[], StatusSource | None] = lambda: None,
+    recorded: Build | None = None,
 ) -> LoadedFeed | Reason:
-    """Return the feed of the AdvisoryFeed `name`, or why it cannot be used.
+    """Return the feed that a new replica would use for the AdvisoryFeed `name`, or why there is none.
 
     Args:
         snapshot: Has the compiled AdvisoryFeed.
@@ -61,18 +64,29 @@ async def fetch_feed(
         source: Reads the registry.
         settings: Registries and limits.
         clock: Returns POSIX seconds.
-        statuses: Returns the status of certificates; by default from the servers that the settings allow.
+        statuses: Opens a source for the status of certificates; by default the servers that the settings allow.
+        recorded: The newest build in the status. Nothing older is accepted, and it replaces a bad feed.
     """
     feed = snapshot.feeds[name]
     if feed.image is None or feed.invalid_reason:
         return feed.invalid_reason or Reason(Code.INVALID_POLICY, "the AdvisoryFeed has no image")
-    try:
-        artifact = await resolve_artifact(feed.image, source)
-        await verify_signature(artifact, signer_snapshot(snapshot, name), source, settings, clock, statuses)
+    newest = recorded if recorded and recorded.source == feed.source else None
+
+    async def load(image: Reference) -> LoadedFeed:
+        artifact = await resolve_artifact(image, source)
+        await verify_signature(artifact, signer_snapshot(snapshot, name), source, settings, clock, statuses())
         content = await open_file(await download_file(artifact, source), clock())
-    except (Refused, Undecided) as error:
+        return LoadedFeed(digest=str(artifact.digest), content=unless_older(content, newest))
+
+    try:
+        return await load(feed.image)
+    except Undecided as error:
         return error.reason
-    return LoadedFeed(digest=str(artifact.digest), content=content)
+    except Refused as error:
+        if newest:
+            with suppress(Refused, Undecided):
+                return await load(Reference(feed.image.repository, digest=newest.digest))
+        return error.reason
 
 
 async def resolve_artifact(image: Reference, source: Source) -> Artifact:
@@ -171,4 +185,16 @@ async def open_file(data: bytes, now: float) -> Feed:
             found=format_time(content.built_at),
             until=acceptable_from,
         )
+    return content
+
+
+def unless_older(content: Feed, newest: Build | None) -> Feed:
+    """Return a feed that was not built before `newest`.
+
+    Raises:
+        Refused: It was.
+    """
+    if newest and content.built_at < newest.time:
+        expected, found = f"a build time of {format_time(newest.time)} or later", format_time(content.built_at)
+        raise Refused(Code.TOO_OLD, "the feed is older than an earlier one", expected=expected, found=found)
     return content

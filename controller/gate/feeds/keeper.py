@@ -267,20 +267,13 @@ class _Keeper:
             reason = self._rejected.reason
             raise Refused(reason.code, reason.message, expected=reason.expected, found=reason.found)
         if self._kept and self._kept.artifact == artifact:
-            return self._unless_older(self._kept.feed.content)
+            return fetch.unless_older(self._kept.feed.content, self._newest)
         data = await fetch.download_file(artifact, self._source)
         try:
-            return self._unless_older(await fetch.open_file(data, self._clock()))
+            return fetch.unless_older(await fetch.open_file(data, self._clock()), self._newest)
         except Refused as error:
             self._rejected = _Rejected(artifact, error.reason, error.until)
             raise
-
-    def _unless_older(self, content: Feed) -> Feed:
-        if self._newest and content.built_at < self._newest.time:
-            expected = f"a build time of {format_time(self._newest.time)} or later"
-            found = format_time(content.built_at)
-            raise Refused(Code.TOO_OLD, "the feed is older than an earlier one", expected=expected, found=found)
-        return content
 
     def _publish(self) -> None:
         self.state = FeedState(self._kept.feed if self._kept else None, self._newest, self._failure)

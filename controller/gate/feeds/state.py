@@ -1,4 +1,4 @@
-"""What a process knows about a feed. Unlike the rest of this package, every replica and operator imports it."""
+"""What a process knows about a feed. Unlike the rest of this package, a process without a feed imports it, too."""
 
 from collections.abc import Mapping
 from datetime import datetime

@@ -15,8 +15,10 @@ registries with the credentials of the request. To *pin* a Pod is to add the dig
 """
 
 import asyncio
+import copy
 import time
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from typing import Self
 
 from cachetools import LRUCache
 from msgspec import Struct
@@ -286,6 +288,14 @@ class Gate:
             origin = self._settings.origin(Reference(repository))
             for affected in {repository, origin.repository}:
                 self._store.expire(affected)
+
+    def with_evidence_ttl(self, seconds: float) -> Self:
+        """Return a gate that shares everything but the reports with this one, and has another `cache.evidenceTtl`."""
+        cache = self._settings.cache.model_copy(update={"evidence_ttl": seconds})
+        evaluator = replace(self._evaluator, settings=self._settings.model_copy(update={"cache": cache}))
+        gate = copy.copy(self)
+        gate._evaluator, gate._reports = evaluator, LRUCache(cache.entries)  # noqa: SLF001 - a copy of this object
+        return gate
 
     def has_policy_for(self, subjects: Sequence[Subject], snapshot: Snapshot) -> bool:
         """Whether a policy matches any of the images. If not, nothing needs to be looked up for them."""

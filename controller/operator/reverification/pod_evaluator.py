@@ -45,15 +45,19 @@ class PodEvaluator:
         self._settings = settings
         self._digests = DigestResolver(settings, clock, lambda _cache, _result: None)  # its cache hits are not counted
 
-    async def evaluate(self, pod: Pod, deadline: float) -> tuple[Report, ...]:
-        """Return a report for every image in `pod.subjects`; no reports before the policies are loaded."""
+    async def evaluate(self, pod: Pod, deadline: float, gate: Gate | None = None) -> tuple[Report, ...]:
+        """Return a report for every image in `pod.subjects`; no reports before the policies are loaded.
+
+        `gate` replaces the usual gate.
+        """
+        gate = gate or self._gate
         snapshot, subjects = self._policies.current, pod.subjects
         if snapshot is None or not subjects:
             return ()
         source = self._source
-        if self._gate.has_policy_for(subjects, snapshot):  # otherwise no registry is contacted, and no pull secret is needed
+        if gate.has_policy_for(subjects, snapshot):  # otherwise no registry is contacted, and no pull secret is needed
             source = await self._pull_secret_sources.of(subjects[0].workload, deadline)
-        evaluate = partial(self._gate.evaluate, snapshot=snapshot, source=source, deadline=deadline)
+        evaluate = partial(gate.evaluate, snapshot=snapshot, source=source, deadline=deadline)
         all_reports = await evaluate((*subjects, *self._tags_to_share(pod)))
         reports = all_reports[: len(subjects)]  # the tags are evaluated only to store their lookups
         # The kubelet may report another digest than the spec names, such as that of one platform of a signed index.

@@ -4,6 +4,9 @@ A full round verifies all Pods: after every change of policies, trust roots, exc
 Between rounds, a watch reports new, changed and deleted Pods, and several of them are verified together after a few seconds.
 Images are verified as for an admission request, with the same cache and limits, in small groups with pauses between them.
 
+A round for which only the files of feeds have changed uses the evidence of the last full round, however old that is. So it
+downloads only the SBOMs of images that do not pass, and the next regular round stays due at its time.
+
 The *tally* holds the results of all Pods. A Pod is *undecided* if the result of an image is unknown, as after a timeout.
 The *probes* repeat requests to registries in the background, to notice when an outage begins and ends.
 """
@@ -113,6 +116,7 @@ class Reverification:
         clock: Callable[[], float] = time.time,
     ) -> None:
         self._policies = policies
+        self._gate = gate
         self._reports = reports
         self._settings = settings
         self._telemetry = telemetry
@@ -138,12 +142,14 @@ class Reverification:
         self._retries = PodRetries(settings.limits)
         self._slow_namespaces: set[str] = set()  # had a timeout in this round, so their further Pods get a short timeout
         self._round_due = True  # set by a request, by the schedule or after an error; cleared when a round begins
+        self._is_due_for_feeds = False  # whether changed files of feeds are the only reason for the round that is due
         self._woken = asyncio.Event()  # wakes `_wait_for_work` for a requested round or a changed Pod
         self._awaiting_round: list[Recheck] = []  # requests for the next round
         self._served_by_round: list[Recheck] = []  # requests for the present round; kept if it fails
         self._round_finished = float("-inf")  # monotonic seconds
         self._round_started = float("-inf")  # POSIX seconds
         self._round_fingerprint = ""  # of the policies of the last finished round
+        self._round_policy_fingerprint = ""  # the same without the files of feeds
         self._outages_published_at = float("-inf")  # monotonic seconds
         self.running: RunningCounts | None = None
         self.outages: Mapping[PolicyId, Sequence[str]] = {}
@@ -152,7 +158,9 @@ class Reverification:
         """Verify all Pods soon if the last round used different policies."""
         current = self._policies.current
         if current is not None and current.fingerprint != self._round_fingerprint:
+            has_other_reason = self._round_due and not self._is_due_for_feeds
             self._request_round()
+            self._is_due_for_feeds = not has_other_reason and current.policy_fingerprint == self._round_policy_fingerprint
 
     def next_round(self, request: Recheck) -> None:
         """Verify all Pods soon. The request gets the reports of a round that begins after this call."""
@@ -178,7 +186,7 @@ class Reverification:
             await self._wait_for_work()
             await asyncio.sleep(self._seconds_to_gather_changes())
             if self._seconds_to_round() <= 0:  # checked every time: Pods that change all the time must not delay the round
-                self._round_due = True
+                self._request_round()
             try:
                 if self._round_due:
                     await self._verify_all()
@@ -188,7 +196,7 @@ class Reverification:
                 self._telemetry.rounds.labels("failed").inc()
                 _LOG.warning("running images could not be verified: %s", error.reason)
                 await asyncio.sleep(_RETRY)
-                self._round_due = True
+                self._request_round()
 
     async def _wait_for_work(self) -> None:
         """Wait until a round is due, or a Pod has changed or is due for a retry."""
@@ -226,7 +234,7 @@ class Reverification:
             self._changed_pods.setdefault(key, _PodChange.UPDATED)
 
     def _request_round(self) -> None:
-        self._round_due = True
+        self._round_due, self._is_due_for_feeds = True, False
         self._woken.set()
 
     def _registry_changed(self, pods: Collection[PodKey]) -> None:
@@ -270,20 +278,28 @@ class Reverification:
         if snapshot is None:
             await asyncio.sleep(_POLICY_WAIT)
             return
+        is_for_feeds = self._is_due_for_feeds and snapshot.policy_fingerprint == self._round_policy_fingerprint
         self._round_due = bool(self._awaiting_round)  # a request during the refresh needs the next round
+        self._is_due_for_feeds = False
         started = time.monotonic()
         tally = Tally(snapshot)
         for request in self._served_by_round:
             request.begin()
-        self._round_started = self._clock()
+        gate = self._gate
+        if is_for_feeds:
+            gate = gate.with_evidence_ttl(self._clock() - self._round_started + self._settings.cache.evidence_ttl)
+        else:
+            self._round_started = self._clock()
         self._slow_namespaces.clear()
         self._retries.clear()
 
-        await self._list_and_verify(tally)
+        await self._list_and_verify(tally, gate)
 
-        self._round_fingerprint, self._round_finished = snapshot.fingerprint, time.monotonic()
+        self._round_fingerprint, self._round_policy_fingerprint = snapshot.fingerprint, snapshot.policy_fingerprint
+        if not is_for_feeds:
+            self._round_finished = time.monotonic()
         self._tally = tally
-        seconds = self._round_finished - started
+        seconds = time.monotonic() - started
         self._telemetry.rounds.labels("done").inc()
         self._telemetry.verified_at.set(self._clock())
         self._telemetry.round_seconds.set(seconds)
@@ -294,7 +310,7 @@ class Reverification:
             self._served_by_round.pop().finish(is_complete=tally.is_complete)
         self.policies_changed()  # if they changed during the round, some Pods were verified by the old policies
 
-    async def _list_and_verify(self, tally: Tally) -> None:
+    async def _list_and_verify(self, tally: Tally, gate: Gate) -> None:
         """List all Pods and templates, and verify them in groups."""
         settings = self._settings.reverification
 
@@ -309,9 +325,9 @@ class Reverification:
             group.append(pod)
             # A Pod has a subject for each of its images.
             if sum(len(member.subjects) for member in group) >= self._settings.limits.scanned_images:
-                await self._verify(group, tally)
+                await self._verify(group, tally, gate)
                 group = []
-        await self._verify(group, tally)
+        await self._verify(group, tally, gate)
 
     async def _verify_changed(self) -> None:
         """Verify changed Pods in groups."""
@@ -330,11 +346,12 @@ class Reverification:
             for key, pod in zip(group, pods, strict=True):
                 if pod is None:
                     self._probes.remove(key)
-            undecided = await self._verify([pod for pod in pods if pod is not None], self._tally, short_timeout=True)
+            existing = [pod for pod in pods if pod is not None]
+            undecided = await self._verify(existing, self._tally, self._gate, short_timeout=True)
             self._retries.schedule([pod.key for pod in undecided])
         self._publish({namespace for namespace, _ in changed})
 
-    async def _verify(self, pods: Sequence[Pod], tally: Tally, *, short_timeout: bool = False) -> list[Pod]:
+    async def _verify(self, pods: Sequence[Pod], tally: Tally, gate: Gate, *, short_timeout: bool = False) -> list[Pod]:
         """Verify a group, and return its undecided Pods.
 
         A namespace that was slow in this round always gets the short timeout, so that a registry that never answers causes
@@ -345,7 +362,7 @@ class Reverification:
         evaluations = []
         for pod in pods:
             is_short = short_timeout or pod.namespace in self._slow_namespaces
-            evaluations.append(self._evaluator.evaluate(pod, short_deadline if is_short else long_deadline))
+            evaluations.append(self._evaluator.evaluate(pod, short_deadline if is_short else long_deadline, gate))
         undecided: list[Pod] = []
         for pod, reports in zip(pods, await asyncio.gather(*evaluations), strict=True):
             await self._record(pod, reports, tally)

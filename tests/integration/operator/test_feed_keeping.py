@@ -3,6 +3,7 @@
 import asyncio
 import subprocess
 import sys
+import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
@@ -14,14 +15,21 @@ import pytest
 from controller.base.model.reference import Digest
 from controller.base.settings import RootSettings, Settings
 from controller.base.settings.operator import ReverificationSettings
+from controller.base.telemetry import Telemetry
 from controller.cli.commands import recheck
+from controller.gate.engine import Engine
 from controller.gate.feeds import fetch
 from controller.operator.process import OperatorProcess
 from controller.policy.advisories.feed import Feed
 from controller.policy.advisories.file_format import ARTIFACT_TYPE, MAX_FILE_BYTES
+from controller.policy.api.files import Document
+from controller.policy.compile.compiled import Snapshot
+from controller.tools.demo import payloads
 from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.media_types import COSIGN_SIGN, SIGSTORE_BUNDLE
 from controller.tools.demo.signer import Signer
 from tests.support.builders import policies
+from tests.support.builders.evidence import statement
 from tests.support.builders.reviews import review
 from tests.support.drivers.cluster import CTP, QUICK, condition, operating, put_installation
 from tests.support.drivers.commandline import sigward
@@ -32,7 +40,9 @@ from tests.support.scenes.feeds import FEEDS, SECURITY, advisory_feed, naming, p
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
+from tests.support.signers.keyless import trust_root_of, trusting
 from tests.support.signers.keys import signing_key
+from tests.support.signers.sigstore import PrivateSigstore
 
 RELEASE, NEXT = signing_key("release"), signing_key("next")
 NEVER = 3600.0
@@ -76,6 +86,14 @@ class Site:
 
         before = count()
         await until(lambda: count() >= before + 3)
+
+
+@dataclass
+class InForce:
+    current: Snapshot | None
+
+    def put(self, snapshot: Snapshot) -> None:
+        self.current = snapshot
 
 
 @pytest.fixture
@@ -307,6 +325,39 @@ async def test_without_the_kind_or_its_permission_everything_else_works(site: Si
     site.api.unknown.clear()
     site.api.faults.clear()
     await until(lambda: in_use(replica) == image.digest)
+
+
+async def test_a_keyless_feed_in_a_folder_of_policies_counts_only_with_the_right_identity(site: Site) -> None:
+    sigstore, image = PrivateSigstore(), push_feed(site.registry, naming("a"), None)
+    bundle = sigstore.sign_statement(content=statement(COSIGN_SIGN, None, image.digest))
+    Signer(site.registry).refer(image, SIGSTORE_BUNDLE, payloads.encode(bundle), {})
+
+    def feed(**identity: Any) -> dict[str, Any]:
+        return advisory_feed(site.registry, authority={"keyless": trusting(**identity)["keyless"]})
+
+    documents = {"corp": site.api.all(CTP)[0], "root": trust_root_of(sigstore), "feed": feed()}
+    async with Webhook(site.folder, documents, site.settings()) as replica:
+        await until(lambda: in_use(replica) == image.digest)
+        replica.write_policy("feed", feed(subject={"exact": "other@example.com"}))
+        await until(lambda: in_use(replica) is None and sample(replica, "refresh_failing", code="WrongSubject"))
+
+
+async def test_a_feed_that_arrives_while_changed_policies_are_compiled_is_not_lost(site: Site) -> None:
+    push_feed(site.registry, naming("a"))
+    engine = Engine(site.settings(), Telemetry(), time.time)
+    site.stack.push_async_callback(engine.close)
+    documents = [Document(advisory_feed(site.registry))]
+    in_force = InForce(first := engine.compile(documents))
+    engine.use(first)
+    changed = engine.compile(documents)
+    await engine.refresh_feeds()
+    recompiling = asyncio.create_task(engine.recompile_if_roots_changed(in_force))
+    await asyncio.sleep(0)
+    in_force.put(changed)
+    await recompiling
+    await engine.recompile_if_roots_changed(in_force)
+    assert in_force.current
+    assert in_force.current.feeds["daily"].loaded
 
 
 async def test_an_error_of_the_api_server_is_not_taken_for_an_absence_of_feeds(site: Site) -> None:

@@ -1090,6 +1090,17 @@ spec:
                                 pattern: ^[^\x00-\x08\x0b-\x1f\x7f]*$
                               x-kubernetes-list-type: atomic
                           x-kubernetes-preserve-unknown-fields: true
+                        advisories:
+                          description: Names of AdvisoryFeeds. The SBOM must not list a package that one of their records
+                            affects. At most 8 entries.
+                          type: array
+                          maxItems: 8
+                          items:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                          x-kubernetes-list-type: atomic
                         licenses:
                           description: Rules for licences.
                           type: object
@@ -1143,7 +1154,7 @@ spec:
                           pattern: ^(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|ms|s|m|h|d))+$
                         select:
                           description: 'Which SBOMs must pass if a platform has several: `Any` (at least one), `Newest` or
-                            `All`. The default is Any.'
+                            `All`. The default is Any, and All with `advisories`.'
                           type: string
                           enum:
                           - Any
@@ -1280,6 +1291,25 @@ spec:
                           description: Count only vulnerabilities that have a fix.
                           type: boolean
                           default: false
+                        advisories:
+                          description: Names of AdvisoryFeeds. A vulnerability that one of them lists as exploited counts,
+                            whatever `failOn`, `onlyFixable` and `grace` say. At most 8 entries.
+                          type: array
+                          maxItems: 8
+                          items:
+                            type: string
+                            minLength: 1
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                          x-kubernetes-list-type: atomic
+                        grace:
+                          description: Time after its publication for which a vulnerability only causes a warning, by the
+                            date in the scan. Without a date, or with one in the future, it counts at once. By default there
+                            is no such time.
+                          type: string
+                          minLength: 2
+                          maxLength: 64
+                          pattern: ^(([0-9]+(\.[0-9]*)?|\.[0-9]+)(ns|us|µs|ms|s|m|h|d))+$
                         ignore:
                           description: Vulnerabilities that do not count for a limited time. At most 256 entries.
                           type: array
