@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 import yaml
 
+from controller.policy.api.predicate_types import CYCLONEDX
+from controller.tools.demo.signer import Signer
 from tests.e2e.background import Loop
 from tests.e2e.cluster import Cluster, Own
 from tests.e2e.conftest import settings
@@ -19,10 +21,12 @@ from tests.e2e.report_definitions import OPEN, REPORTS, definition
 from tests.e2e.scenes.operator import QUICK, policy_of, status
 from tests.e2e.scenes.permissions import granted
 from tests.e2e.shop import OTHER, RELEASE, Shop, namespace_shop
+from tests.support.builders.evidence import bill
 from tests.support.builders.policies import at, config_map, secret
 from tests.support.builders.reviews import pod_spec
 from tests.support.builders.signers import known_key
 from tests.support.drivers.commandline import run
+from tests.support.scenes.feeds import advisory_feed, naming, push_feed
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.tables import permissions
 
@@ -212,6 +216,31 @@ def test_running_pods_are_verified_again_and_reported_but_not_stopped(release: O
     assert event["involvedObject"]["name"] == "running"
     assert "would be refused today" in cluster.kubectl("-n", shop.namespace, "describe", "pod", "running").stdout
     assert cluster.get("-n", shop.namespace, "pod", "running")["metadata"].get("deletionTimestamp") is None
+
+
+def test_a_feed_is_checked_when_applied_shows_its_state_and_denies_with_its_next_build(
+    release: Operated, shop: Shop
+) -> None:
+    cluster, registry = release.cluster, shop.registry
+    image = shop.signed("shop/padded")
+    Signer(registry).attest(image, RELEASE, predicate_type=CYCLONEDX, predicate=bill(CYCLONEDX))
+    push_feed(registry, naming("left-pad", hours_old=5))
+    document = policy_of(shop)
+    document["spec"]["require"] = [{"name": "sbom", "onMissing": "Deny", "sbom": {"advisories": ["daily"]}}]
+    shop.enforce(document)
+    refused = cluster.create(advisory_feed(registry, authority={"keys": [{"pem": "no key"}]}))
+    assert ("policies.sigward.dev" in refused.stderr, "spec.authority.keys[0].pem" in refused.stderr) == (True, True)
+
+    cluster.apply(advisory_feed(registry, onStale="Deny"))
+    until(lambda: ready(cluster, "af", "daily").get("status") == "True", "the feed")
+    head, row = (line.split() for line in cluster.kubectl("get", "advisoryfeeds").stdout.splitlines())
+    assert (head[:4], row[:2], row[2][:2], row[3]) == (["NAME", "READY", "BUILT", "ENTRIES"], ["daily", "True"], "5h", "1")
+    shop.settles(image, admitted=True)
+
+    newer = push_feed(registry, naming("express"))
+    run("recheck", "--kubeconfig", cluster.kubeconfig)
+    shop.settles(image, admitted=False, saying="MAL-2026-1")  # the replica learns of the build from the status
+    assert status(cluster, "af", "daily")["digest"] == str(newer.digest)
 
 
 def test_a_failing_running_workload_has_an_event_on_its_owner(release: Operated, shop: Shop) -> None:

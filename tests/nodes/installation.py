@@ -72,11 +72,18 @@ class Installation:
 
     def attempt_status(self, *options: str) -> subprocess.CompletedProcess[str]:
         """Run `sigward status`, and return its result even if it fails."""
+        return self._attempt("status", *options)
+
+    def recheck(self) -> None:
+        """Run `sigward recheck`, which returns after a new round of the operator."""
+        done = self._attempt("recheck")
+        assert "with fresh evidence" in done.stdout, done.stdout + done.stderr
+
+    def _attempt(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         shell, config = self.cluster.shell, self.cluster.folder / "proxy.conf"
         with self.cluster.proxy("--port=0") as address:
             config.write_text(kubeconfig({"server": f"http://{address}"}, {}, current=True))
-            command = ("-m", "controller", "status", f"--kubeconfig={config}", *options)
-            return shell.attempt(sys.executable, *command)
+            return shell.attempt(sys.executable, "-m", "controller", *arguments, f"--kubeconfig={config}")
 
     def failing(self, namespace: str) -> list[Object]:
         """Return the rows of `sigward status --failing`."""

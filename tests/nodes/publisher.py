@@ -1,4 +1,4 @@
-"""Pushes small images with crane, describes them with Syft, and signs them with cosign."""
+"""Pushes small images with crane and files with oras, describes them with Syft, and signs them with cosign."""
 
 import io
 import tarfile
@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.nodes.cluster import Cluster
-from tests.nodes.commands import Shell
+from tests.nodes.commands import Shell, program
 
 _ENVIRONMENT: Final = {"COSIGN_PASSWORD": "", "SYFT_CHECK_FOR_APP_UPDATE": "false"}
 _WITHOUT_PUBLIC_SERVICES: Final = ("--tlog-upload=false", "--use-signing-config=false")
@@ -64,14 +64,21 @@ class Publisher:
         self.key.unlink(missing_ok=True)
         self._shell.run("cosign", "generate-key-pair", f"--output-key-prefix={self._folder / 'cosign'}")
 
-    def push(self, path: str) -> Image:
-        """Push a new, unsigned image as `repository:tag`. An existing tag moves."""
+    def push(self, path: str, files: Mapping[str, bytes] | None = None) -> Image:
+        """Push a new, unsigned image with these further files as `repository:tag`. An existing tag moves."""
         greeting = f"{path} {uuid.uuid4()}"
         script = f"#!/bin/sh\ntrap exit TERM\necho {greeting}\nsleep 86400 &\nwait\n"
-        with layer(self._folder, {"start": script.encode()}) as start:
+        with layer(self._folder, {"start": script.encode(), **(files or {})}) as start:
             change = (f"--append={start}", "--cmd=/start", f"--tag={self._registry.push}/{path}")
             source = self._shell.run("crane", "mutate", self._platform, *change, self._registry.busybox)
         return Image(f"{self._registry.pull}/{path}", source, source.partition("@")[2], greeting)
+
+    def push_file(self, path: str, file: Path, artifact_type: str) -> Image:
+        """Push a file as an unsigned artifact."""
+        options = (f"--artifact-type={artifact_type}", "--format=go-template={{.reference}}")
+        push = (program("oras"), "push", *options, f"{self._registry.push}/{path}", file.name)
+        source = self._shell.run("sh", "-c", 'cd "$0" && exec "$@"', file.parent, *push)  # oras takes a relative path
+        return Image(f"{self._registry.pull}/{path}", source, source.partition("@")[2], greeting="")
 
     def sign(self, image: Image) -> None:
         self._shell.run("cosign", "sign", "--yes", f"--key={self.key}", *_WITHOUT_PUBLIC_SERVICES, image.source)
@@ -84,9 +91,9 @@ class Publisher:
             "cosign", "attest", "--yes", f"--key={self.key}", *_WITHOUT_PUBLIC_SERVICES, *predicate, image.source
         )
 
-    def release(self, path: str) -> Image:
+    def release(self, path: str, files: Mapping[str, bytes] | None = None) -> Image:
         """Push an image with a signature and an SBOM."""
-        image = self.push(path)
+        image = self.push(path, files)
         self.sign(image)
         self.attest_sbom(image)
         return image
