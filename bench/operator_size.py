@@ -7,7 +7,10 @@ import asyncio
 import subprocess
 import sys
 import tempfile
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -16,7 +19,7 @@ from bench.processes import Server, resident
 from bench.serving import realistic_pod
 from bench.table import HEAD, Row
 from controller.policy.api.predicate_types import CYCLONEDX
-from controller.tools.demo.images import ImageBuilder
+from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.e2e.processes import free_port
 from tests.support.builders.documents import syft_components
@@ -26,7 +29,7 @@ from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook_in_cluster import named, put
 from tests.support.servers import faults
 
-_ROUNDS = 'sigward_reverification_rounds_total{outcome="done"}'
+ROUNDS = 'sigward_reverification_rounds_total{outcome="done"}'
 _REQUEST = 256
 """MiB, as the chart requests."""
 
@@ -38,13 +41,9 @@ def _require(cluster: Cluster, sbom: str) -> None:
     put(cluster.api, policy(match=match, authorities=[authority("release", cluster.key)], require=require))
 
 
-def _fill(cluster: Cluster) -> None:
+def put_pods(cluster: Cluster, images: Sequence[Image]) -> None:
+    """Store an installation, and the Pods with their namespaces."""
     put_installation(cluster.api)
-    signer, document = Signer(cluster.registry), bill(CYCLONEDX) | {"components": syft_components(300)}
-    images = [ImageBuilder(cluster.registry).image(f"shop/app{number}", "1") for number in range(300)]
-    for image in images[:200]:
-        signer.sign(image, cluster.key)
-        signer.attest(image, cluster.key, predicate_type=CYCLONEDX, predicate=document)
     put(cluster.api, *(named(f"team-{number}") for number in range(200)))
     for number in range(3000):
         workload = number // 3
@@ -53,11 +52,40 @@ def _fill(cluster: Cluster) -> None:
         pod = running_pod(f"pod-{number}", name, owner=f"app-{workload}", namespace=f"team-{workload % 200}")
         pod["spec"] = {**realistic_pod([name])["spec"], "imagePullSecrets": []}
         cluster.api.put("pods", pod)
+
+
+@asynccontextmanager
+async def running_operator(cluster: Cluster, folder: Path, settings: Mapping[str, Any]) -> AsyncIterator[Server]:
+    """Run `sigward operate` in its own process. The block begins when it leads."""
+    registries = {cluster.registry.host: {"insecure": True, "privateAddress": True}}
+    settings = {"registries": registries, "roots": {"refresh": "0s"}, **settings}
+    (folder / "settings.yaml").write_text(yaml.safe_dump(settings), encoding="utf-8")
+    port, kubeconfig = free_port(), cluster.api.kubeconfig(folder, NAMESPACE)
+    command = [sys.executable, "-m", "controller", "operate", "--config", str(folder / "settings.yaml")]
+    command += ["--kubeconfig", str(kubeconfig), "--namespace", NAMESPACE]
+    command += ["--metrics-host", "127.0.0.1", "--metrics-port", str(port)]
+    process = await asyncio.create_subprocess_exec(*command, stderr=subprocess.DEVNULL)
+    try:
+        while not cluster.api.all("leases"):  # noqa: ASYNC110 - the state of another process
+            await asyncio.sleep(0.25)
+        yield Server(0, process.pid, "", 0.0, port)
+    finally:
+        process.terminate()
+        await process.wait()
+
+
+def _fill(cluster: Cluster) -> None:
+    signer, document = Signer(cluster.registry), bill(CYCLONEDX) | {"components": syft_components(300)}
+    images = [ImageBuilder(cluster.registry).image(f"shop/app{number}", "1") for number in range(300)]
+    for image in images[:200]:
+        signer.sign(image, cluster.key)
+        signer.attest(image, cluster.key, predicate_type=CYCLONEDX, predicate=document)
+    put_pods(cluster, images)
     _require(cluster, "sbom")
 
 
 async def _round(operator: Server, what: str, number: int) -> None:
-    await until_metric(operator, _ROUNDS, number)
+    await until_metric(operator, ROUNDS, number)
     seconds = await metric(operator, "sigward_reverification_duration_seconds")
     memory = resident(operator.pid)
     print(Row(what, f"{seconds:.0f} s, {memory:.0f} MiB", f"<= {_REQUEST} MiB", memory <= _REQUEST), flush=True)
@@ -66,21 +94,8 @@ async def _round(operator: Server, what: str, number: int) -> None:
 async def _measure(folder: Path) -> None:
     async with running_cluster() as cluster:
         _fill(cluster)
-        settings = {
-            "registries": {cluster.registry.host: {"insecure": True, "privateAddress": True}},
-            "roots": {"refresh": "0s"},
-            "cache": {"tagTtl": "15s", "evidenceTtl": "15s"},  # the evidence has expired when the outage begins
-        }
-        (folder / "settings.yaml").write_text(yaml.safe_dump(settings), encoding="utf-8")
-        port, kubeconfig = free_port(), cluster.api.kubeconfig(folder, NAMESPACE)
-        command = [sys.executable, "-m", "controller", "operate", "--config", str(folder / "settings.yaml")]
-        command += ["--kubeconfig", str(kubeconfig), "--namespace", NAMESPACE]
-        command += ["--metrics-host", "127.0.0.1", "--metrics-port", str(port)]
-        process = await asyncio.create_subprocess_exec(*command, stderr=subprocess.DEVNULL)
-        try:
-            operator = Server(0, process.pid, "", 0.0, port)
-            while not cluster.api.all("leases"):  # noqa: ASYNC110 - the state of another process
-                await asyncio.sleep(0.25)
+        cache = {"tagTtl": "15s", "evidenceTtl": "15s"}  # the evidence has expired when the outage begins
+        async with running_operator(cluster, folder, {"cache": cache}) as operator:
             print(HEAD)
             await _round(operator, "first round", 1)
             await asyncio.sleep(15)
@@ -91,9 +106,6 @@ async def _measure(folder: Path) -> None:
             await _round(operator, "round after the outage", 3)
             single = sum("/pods/pod-" in request.path for request in cluster.api.requests)
             print(Row("requests for single Pods", str(single), "0", single == 0))
-        finally:
-            process.terminate()
-            await process.wait()
 
 
 if __name__ == "__main__":
