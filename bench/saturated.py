@@ -33,7 +33,7 @@ _BURST = 100
 _MEASURED_ALONE = 30
 _PAUSE = 0.04
 """Seconds between two Pods of a bystander."""
-_ATTEMPTS = 6
+_ATTEMPTS = 20
 _MODULES_LOADED = 4.0
 """Seconds until a new replica has loaded its unused modules."""
 _NEIGHBOUR = "import os, sys\nwhile os.getppid() == int(sys.argv[1]): sum(range(1_000_000))"
@@ -146,6 +146,8 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
             if count <= _BURST:
                 left = [number for number, is_admitted in enumerate(answers) if not is_admitted]
                 for _ in range(_ATTEMPTS - 1):
+                    if not left:
+                        break
                     left = [number for number, is_admitted in zip(left, await send(left), strict=True) if not is_admitted]
                 ratio = (replica.running.cpu() - before - len(latencies) * answer_cost) / (count * cost)
                 value = f"{ratio:.2f}" + (f", and {len(left)} have no verdict" if left else "")
@@ -168,21 +170,27 @@ async def _bystander(
     return latencies
 
 
-async def _idle_burst(bed: Testbed, source: Path, images: Sequence[str]) -> AsyncIterator[Row]:
-    signed = [str(image.pinned) for image in bed.trusted(Workload.SIGNATURE, _MEASURED_ALONE + _BURST)]
-    async with _replica(bed, source, len(images) + 1) as replica:
-        with _control_group("replica", 10_000, replica.client.server.pid, os.sched_getaffinity(0)):
-            alone = median(await _bystander(replica, signed[:_MEASURED_ALONE], None))
-            started, burst = time.perf_counter(), asyncio.gather(*map(replica.ask, images))
-            bystander = asyncio.create_task(_bystander(replica, signed[_MEASURED_ALONE:], burst))
-            verdicts = (await burst).count(True)
-            seconds, latencies = time.perf_counter() - started, await bystander
-        slowest = max(latencies)
-        what = f"idle node, {len(images)} new images"
-        yield Row(f"{what}: verdicts", f"{verdicts} in {seconds:.1f} s", "all", verdicts == len(images))
-        value = f"{slowest / alone:.1f} x {1000 * alone:.0f} ms; median {median(latencies) / alone:.1f} x"
-        yield Row(f"{what}: slowest new signature of another namespace", value, "<= 3 x alone", slowest <= 3 * alone)
-        yield Row(f"{what}: peak memory", f"{_peak_memory(replica.client.server.pid):.0f} MiB", "", None)
+async def _idle_bursts(bed: Testbed, source: Path, images: Sequence[str]) -> AsyncIterator[Row]:
+    """Send two bursts. The first starts the worker process."""
+
+    def signed(count: int) -> list[str]:
+        return [str(image.pinned) for image in bed.trusted(Workload.SIGNATURE, count)]
+
+    async with _replica(bed, source, _BURST + 1) as replica:
+        pid = replica.client.server.pid
+        with _control_group("replica", 10_000, pid, os.sched_getaffinity(0)):
+            alone = median(await _bystander(replica, signed(_MEASURED_ALONE), None))
+            for name, part in (("first", images[:_BURST]), ("second", images[_BURST : 2 * _BURST])):
+                others, started = signed(_BURST), time.perf_counter()
+                burst = asyncio.gather(*map(replica.ask, part))
+                bystander = asyncio.create_task(_bystander(replica, others, burst))
+                verdicts = (await burst).count(True)
+                seconds, slowest = time.perf_counter() - started, max(await bystander) / alone
+                what = f"idle node, {name} burst of {_BURST}"
+                yield Row(f"{what}: verdicts", f"{verdicts} in {seconds:.1f} s", "all", verdicts == _BURST)
+                value = f"{slowest:.1f} x {1000 * alone:.0f} ms alone"
+                yield Row(f"{what}: slowest new signature of another namespace", value, "<= 3 x", slowest <= 3)
+        yield Row("idle node: peak memory without the worker", f"{_peak_memory(pid):.0f} MiB", "", None)
 
 
 def _peak_memory(pid: int) -> float:
@@ -191,10 +199,10 @@ def _peak_memory(pid: int) -> float:
 
 
 async def _rows(bed: Testbed, options: argparse.Namespace) -> AsyncIterator[Row]:
-    images = [str(image.pinned) for image in bed.trusted(Workload.SBOM_IN_TAGS, max([_BURST, *options.images]))]
+    images = [str(image.pinned) for image in bed.trusted(Workload.SBOM_IN_TAGS, max([2 * _BURST, *options.images]))]
     bed.registry.begin(delay=_DISTANCE)
     if options.idle:
-        async for row in _idle_burst(bed, options.source, images[:_BURST]):
+        async for row in _idle_bursts(bed, options.source, images):
             yield row
     if not options.images:
         return
