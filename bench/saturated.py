@@ -121,21 +121,24 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
     async with _replica(bed, options.source, count + 1) as replica:
         (known,) = (str(image.pinned) for image in bed.trusted(Workload.SIGNATURE, 1))
         await replica.ask(known)
-        before = replica.running.cpu()
-        await asyncio.gather(*(replica.ask(known) for _ in images))
-        answer_cost = (replica.running.cpu() - before) / count
 
         def send(numbers: Sequence[int]) -> asyncio.Future[list[bool | None]]:
             return asyncio.gather(*(replica.ask(images[each], f"team-{each % options.namespaces}") for each in numbers))
 
         with _saturated(replica, options.millicores):
+            before, started = replica.running.cpu(), time.perf_counter()
+            await asyncio.gather(*(replica.ask(known) for _ in images))
+            answer_cost = (replica.running.cpu() - before) / count
+            yield Row(f"{what}: as many requests for a known image", f"{time.perf_counter() - started:.1f} s", "", None)
+            await asyncio.sleep(1)
+
             before, first_attempt = replica.running.cpu(), send(range(count))
             bystander = asyncio.create_task(_bystander(replica, [known] * _BURST, first_attempt, pause=0.25))
             answers = await first_attempt
             latencies = await bystander
             # Every request must be answered, which costs at least as much as for a known image.
             seconds = options.millicores / 1000 * (_TIMEOUT - 0.5) - (count + len(latencies)) * answer_cost
-            possible = min(seconds / (cost - answer_cost), count)
+            possible = min(max(seconds, 0) / (cost - answer_cost), count)
             verdicts, late = answers.count(True), answers.count(None) + latencies.count(math.inf)
             value = f"{verdicts} of {possible:.0f} possible"
             yield Row(f"{what}: verdicts at the first attempt", value, ">= 0.8", verdicts >= 0.8 * possible)

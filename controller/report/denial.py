@@ -216,7 +216,9 @@ def _fit_phrase(finding: Finding, room: int) -> str:
         return _phrase(replace(finding, reason=replace(reason, expected=expected, found=found)))
 
     expected, found = short_digests(reason.expected), short_digests(reason.found)
-    if len(phrase_with(expected, found)) > room and reason.code is not Code.WRONG_ISSUER:
+    if len(whole := phrase_with(expected, found)) <= room:
+        return whole
+    if reason.code is not Code.WRONG_ISSUER:
         expected = _ISSUER.sub("…", expected)
     min_length = room // 4
     excess = len(phrase_with(expected, found)) - room

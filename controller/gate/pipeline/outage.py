@@ -195,7 +195,7 @@ class OutageGate(Gate):
         policies = self.candidates(subject, snapshot)
         if not policies:
             return set()
-        reference = Reference.parse(subject.image)
+        reference, _ = self._index_of(snapshot).match(subject.image, subject.workload.namespace)
         repositories = [reference.repository, self._settings.origin(reference).repository]
         repositories += [repository for policy in policies for repository in policy.repositories]
         return {repository.registry for repository in repositories}

@@ -31,8 +31,10 @@ _SHORTEST_PAUSE: Final = 0.003
 
 The size of its payloads is known only some round trips later. Without a pause, a whole burst would have started by then.
 """
-_LONGEST_PAUSE: Final = 0.5
-"""After so many seconds the next image starts although the loop is not idle, so that known images cannot keep it waiting."""
+_QUIET: Final = 0.5
+"""After so many seconds without such an image, the next starts at once."""
+_MOST_OTHER_WORK: Final = 0.25
+"""After so much processor time an image starts although the loop is not idle, so that known images cannot block it."""
 _IDLE_CHECK: Final = 0.001
 _IDLE_WORK: Final = 0.0004
 """The loop is idle if it uses less processor time than `_IDLE_WORK` within `_IDLE_CHECK` seconds."""
@@ -99,7 +101,8 @@ class StartQueue:
         self._known: LRUCache[int, None] = LRUCache(known_images)  # by the hash of the reference
         self._light = _Line()
         self._heavy = _Line()
-        self._last_heavy_start = -_LONGEST_PAUSE
+        self._last_heavy_start = -_QUIET
+        self._work_at_last_heavy_start = 0.0
         self._next_turn: asyncio.Handle | None = None
         self._idle_check: asyncio.TimerHandle | None = None
         load.on_relief = self._serve_heavy
@@ -117,10 +120,10 @@ class StartQueue:
                 caller = await self._wait_in(self._light, caller, reference)
         else:
             now = asyncio.get_running_loop().time()
-            if self._heavy.length or self._load.backlog or now < self._last_heavy_start + _LONGEST_PAUSE:
+            if self._heavy.length or self._load.backlog or now < self._last_heavy_start + _QUIET:
                 caller = await self._wait_in(self._heavy, caller, reference)
             else:
-                self._last_heavy_start = now
+                self._last_heavy_start, self._work_at_last_heavy_start = now, time.thread_time()
         self._known[hash(reference)] = None
         return caller
 
@@ -167,13 +170,13 @@ class StartQueue:
 
     def _start_if_idle(self, earlier_work: float) -> None:
         self._idle_check = None
-        now = asyncio.get_running_loop().time()
-        is_idle = time.thread_time() - earlier_work < _IDLE_WORK
-        if now >= self._last_heavy_start + (_SHORTEST_PAUSE if is_idle else _LONGEST_PAUSE):
+        now, work = asyncio.get_running_loop().time(), time.thread_time()
+        is_idle = work - earlier_work < _IDLE_WORK and now >= self._last_heavy_start + _SHORTEST_PAUSE
+        if is_idle or work - self._work_at_last_heavy_start > _MOST_OTHER_WORK:
             namespace = self._next_with_room()
             if namespace is not None:
                 self._heavy.start_next(namespace)
-                self._last_heavy_start = now
+                self._last_heavy_start, self._work_at_last_heavy_start = now, work
         self._serve_heavy()
 
     def _next_with_room(self) -> str | None:
