@@ -9,15 +9,23 @@ from pathlib import Path
 
 import pytest
 
+from controller.base.concurrency.load import Load
 from controller.base.settings import Limits
+from controller.gate.decision.report import Verdict
 from controller.tools.demo.images import ImageBuilder
+from controller.tools.demo.registry import EmbeddedRegistry
+from controller.tools.demo.signer import Signer
+from controller.verify.formats import notation
 from tests.support.builders.reviews import pod, review
-from tests.support.drivers.gates import authority, local, policy
+from tests.support.drivers.gates import Clock, RunningGate, authority, codes, local, policy, snapshot
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import until
+from tests.support.scenes.notation import notarize
 from tests.support.servers import faults
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
+from tests.support.signers.pki import NOW, Responder, root
+from tests.support.signers.pki import signer as issue_signer
 
 LENIENT = policy(authorities=[authority("release", signing_key())], onUnavailable="Warn")
 
@@ -39,3 +47,35 @@ async def test_a_timeout_while_the_replica_stands_still_is_busy(
     assert not answer.allowed
     assert "short of processor time" in answer.message
     assert "try again" in answer.message
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("revocation", "awaited"),
+    [("Soft", "/ocsp"), ("Soft", "/list"), ("Strict", "/list")],  # before the list, OCSP has given no usable answer
+)
+async def test_a_status_that_a_slow_replica_has_not_read_is_not_tolerated_as_unknown(
+    registry: EmbeddedRegistry, revocation: str, awaited: str
+) -> None:
+    x509 = {
+        "stores": {"ca": {"pem": root().pem.decode()}},
+        "identities": ["C=DE, ST=Berlin, O=Acme, CN=release"],
+        "revocation": revocation,
+    }
+    policies = snapshot(policy(authorities=[{"name": "pki", "x509": x509}], onUnavailable="Warn"))
+    image, load = ImageBuilder(registry).image("shop/web", "1"), Load()
+    async with Responder() as responder:
+        signer = issue_signer(ocsp=(responder.url("/ocsp"),), lists=(responder.url("/list"),))
+        notarize(Signer(registry), image, notation.JWS, signer)
+        responder.answers[awaited] = 60.0
+        settings = local(registry.host, revocation_hosts=(responder.host,), limits=Limits(ocsp_timeout=1, crl_timeout=1))
+        async with RunningGate(settings, Clock(NOW)) as gate:
+            load.start()
+            load.begin_request()
+            asking = asyncio.create_task(gate.evaluate(image.reference, policies))
+            await until(lambda: awaited in responder.asked or asking.done())
+            time.sleep(1.2)  # noqa: ASYNC251 - the replica gets no processor time
+            report = await asking
+            load.stop()
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, ["Busy"])

@@ -259,6 +259,9 @@ def _check_statuses(result: TrustResult, inquiry: Inquiry, mode: Revocation | No
 
     Mode `Strict` raises for a revoked certificate and for an unknown status. Mode `Soft` raises for a revoked certificate,
     and warns about an unknown status. With `mode` None, both are warnings.
+
+    A status that is unknown because Sigward was too busy to read an answer raises `Busy` in both modes. A tenant can cause
+    that, and the answer may say "revoked".
     """
     try:
         statuses = _examine_chains(result, inquiry)
@@ -275,6 +278,9 @@ def _check_statuses(result: TrustResult, inquiry: Inquiry, mode: Revocation | No
     unknown_status_errors = [error for status in statuses for error in status.unknown]
     if not unknown_status_errors:
         return _RevocationOutcome(until=until)
+    for answer in inquiry.answers.values():
+        if mode is not None and isinstance(answer, Undecided) and answer.reason.code is Code.BUSY:
+            raise answer
     if mode is Revocation.STRICT:
         raise unknown_status_errors[0]
     retry_at = inquiry.now + inquiry.limits.revocation_retry
