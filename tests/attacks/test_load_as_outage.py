@@ -4,14 +4,20 @@ tests/simulation checks the same for earlier evidence, silent hosts and all kind
 """
 
 import asyncio
+import socket
 import time
 from pathlib import Path
 
 import pytest
+from aiohttp.abc import ResolveResult
 
 from controller.base.concurrency.load import Load
-from controller.base.settings import Limits
+from controller.base.errors import Code, Undecided
+from controller.base.settings import Limits, Settings
+from controller.base.settings.registries import ProxySettings
 from controller.gate.decision.report import Verdict
+from controller.registry.ping import ping_call
+from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
@@ -22,6 +28,7 @@ from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.notation import notarize
 from tests.support.servers import faults
+from tests.support.servers.names import Names
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 from tests.support.signers.pki import NOW, Responder, root
@@ -79,3 +86,24 @@ async def test_a_status_that_a_slow_replica_has_not_read_is_not_tolerated_as_unk
             load.stop()
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, ["Busy"])
+
+
+class NamesOfSlowReplica(Names):
+    async def resolve(self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET) -> list[ResolveResult]:
+        time.sleep(0.6)  # noqa: ASYNC251 - the replica gets no processor time
+        await asyncio.sleep(0.01)
+        return await super().resolve(host, port, family)
+
+
+@pytest.mark.slow
+async def test_a_name_that_a_slow_replica_has_not_resolved_for_the_proxy_is_busy() -> None:
+    settings = Settings(proxy=ProxySettings(https_proxy="http://127.0.0.1:1"), limits=Limits(connect_timeout=0.5))
+    load = Load()
+    load.start()
+    load.begin_request()
+    async with RegistryTransport(settings, resolver=NamesOfSlowReplica()) as transport:
+        with pytest.raises(Undecided) as raised:
+            await transport.fetch(ping_call(transport.endpoints.of("registry.example.com")[0], settings.limits))
+    load.stop()
+
+    assert raised.value.reason.code is Code.BUSY

@@ -21,6 +21,7 @@ from tests.simulation.history import (
     Push,
     Revoke,
     Setup,
+    SlowDown,
     Step,
     Wait,
 )
@@ -281,3 +282,11 @@ def test_a_new_feed_judges_the_earlier_evidence_without_its_payload(listed: List
     )
 
     assert report.verdict is verdict
+
+
+def test_in_an_outage_a_replica_that_is_never_idle_admits_all_pods_of_a_running_image() -> None:
+    running = (Apply(Policy("corp", ("sbom",))), Push(Piece("app", "sbom")), Ask(), EXPIRY)
+    trace = cluster.run(History((*running, Fail("refuse"), SlowDown(0.002), *[Ask(overlaps=True)] * 60)))
+
+    assert list(laws.check(trace)) == []
+    assert {admission.report.verdict for admission in trace.admissions} == {Verdict.ALLOW}

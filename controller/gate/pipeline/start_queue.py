@@ -50,7 +50,9 @@ _SHORT_LINE: Final = 8
 """A review keeps twice as many images as could start at the rate so far, and this number in addition."""
 
 _Start = asyncio.Future[None]
-"""Tells a waiting image that it may start."""
+"""Tells a waiting request that its image may start."""
+_Image = tuple[Reference, str]
+"""A name and the scope of the credentials. All requests for it share their lookups, so they start together."""
 
 
 class _Line:
@@ -62,17 +64,22 @@ class _Line:
     """
 
     def __init__(self) -> None:
-        self._by_namespace: dict[str, dict[Hashable, dict[_Start, None]]] = {}  # the innermost dict is an ordered set
+        self._by_namespace: dict[str, dict[Hashable, dict[_Image, list[_Start]]]] = {}
         self.length = 0
         self.started = 0
 
-    def add(self, namespace: str, group: Hashable, start: _Start) -> None:
-        self._by_namespace.setdefault(namespace, {}).setdefault(group, {})[start] = None
-        self.length += 1
+    def add(self, namespace: str, group: Hashable, image: _Image, start: _Start) -> None:
+        starts = self._by_namespace.setdefault(namespace, {}).setdefault(group, {}).setdefault(image, [])
+        if not starts:
+            self.length += 1
+        starts.append(start)
 
-    def remove(self, namespace: str, group: Hashable, start: _Start) -> None:
+    def remove(self, namespace: str, group: Hashable, image: _Image, start: _Start) -> None:
         groups = self._by_namespace[namespace]
-        del groups[group][start]
+        groups[group][image].remove(start)
+        if groups[group][image]:
+            return
+        del groups[group][image]
         self.length -= 1
         if not groups[group]:
             del groups[group]
@@ -86,11 +93,12 @@ class _Line:
         """Start an image of a namespace, and move the namespace and the image's group to the end."""
         groups = self._by_namespace[namespace] = self._by_namespace.pop(namespace)
         group = next(iter(groups))
-        starts = groups[group] = groups.pop(group)
-        start = next(iter(starts))
-        self.remove(namespace, group, start)
+        images = groups[group] = groups.pop(group)
+        image = next(iter(images))
+        for start in tuple(images[image]):
+            self.remove(namespace, group, image, start)
+            start.set_result(None)
         self.started += 1
-        start.set_result(None)
 
 
 class StartQueue:
@@ -133,8 +141,9 @@ class StartQueue:
         seconds = caller.deadline - since
         # An image that runs already, or whose first attempt has run out of time, does not wait behind a burst of new images.
         group = (reference.repository.registry, hash(reference) in self._known)
+        image = (reference, caller.source.scope)
         start: _Start = loop.create_future()
-        line.add(caller.namespace, group, start)
+        line.add(caller.namespace, group, image, start)
         self._load.is_postponing = True
         if line is self._heavy:
             self._serve_heavy()
@@ -148,7 +157,7 @@ class StartQueue:
                     break
         finally:
             if not start.done():
-                line.remove(caller.namespace, group, start)
+                line.remove(caller.namespace, group, image, start)
             self._load.is_postponing = bool(self._light.length or self._heavy.length)
         if not start.done():
             raise Undecided(Code.BUSY, "this replica is short of processor time, and is still verifying earlier images")

@@ -24,6 +24,7 @@ from cachetools import TTLCache
 from msgspec import Struct
 from yarl import URL
 
+from controller.base.concurrency.load import REQUEST_LAG_SHARE, lag_error
 from controller.base.errors import Clue, Code, Undecided
 from controller.base.net.proxies import Proxies, is_listed
 from controller.base.net.tls import client_context
@@ -102,6 +103,7 @@ class ProxyRoutes:
             BlockedAddressError: The host has an address that must not be called.
             ResolverBusyError: For the reasons that `SystemResolver.resolve` lists.
             Undecided: `Unreachable`: Sigward cannot resolve the name, and it is unsafe to leave that to the proxy.
+                `Busy` if its own lag explains that.
         """
         proxy = self._proxies.proxy_for(url)
         if proxy is None:
@@ -125,12 +127,16 @@ class ProxyRoutes:
             return host
         if (cached_address := self._addresses.get((host, trusted))) is not None:
             return cached_address
+        now = asyncio.get_running_loop().time
+        started = now()
         try:
             results = await self._resolver.resolve(host, url.port or 0, socket.AF_UNSPEC)
             address = _choose_address(results)
         except (BlockedAddressError, ResolverBusyError):
             raise
         except (OSError, ValueError):
+            if busy := lag_error(host_and_port(url), now() - started, REQUEST_LAG_SHARE):
+                raise busy from None
             # Sigward cannot resolve the name. Leave that to the proxy only for a trusted registry, and only for a name in
             # the public DNS: the proxy could resolve a name such as `db.shop.svc` to an internal service.
             if not trusted or not await asyncio.to_thread(is_public_name, host):

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import wraps
+from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -36,7 +37,7 @@ class Replica:
         self._thread = asyncio.Lock()
 
     async def start(self, name: str, namespace: str = "shop", *, is_heavy: bool = True) -> Caller:
-        caller = Caller(cast("Any", None), namespace, now() + TIME)
+        caller = Caller(cast("Any", SimpleNamespace(scope="")), namespace, now() + TIME)
         caller = await self.queue.wait(caller, Reference.parse(f"registry.example.com/{name}"), is_heavy=is_heavy)
         self.started.append(name)
         return caller
