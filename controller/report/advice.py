@@ -177,8 +177,7 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "update the named packages, build and scan again; if the image is not affected, ask for a signed OpenVEX statement"
     ),
     Code.ADVISORY_MATCH: Step(
-        "read the advisory, build without this package or with a version that is not affected, and attest the new image's "
-        "SBOM, or ask the platform team to add a wrong record to the feed's ignore",
+        "build without this package, or with an unaffected version, and attest the new image's SBOM",
         ATTEST_NEW_IMAGE,
     ),
     Code.ADVISORY_UNCERTAIN: Step("compare the package's version with the advisory, and create SBOMs with exact versions"),

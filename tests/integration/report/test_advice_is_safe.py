@@ -53,6 +53,8 @@ async def test_no_command_signs_an_image_with_a_rejected_configuration(scenario:
 @pytest.mark.parametrize("code", FAULTS)
 async def test_pasting_the_advice_admits_only_the_next_build(code: Code, mode: str, scenario: Scenario) -> None:
     fault, rebuilt = FAULTS[code], next_build(scenario)
+    if code is Code.ADVISORY_MATCH:
+        attestations.publish_feed(scenario)
     scenario.require(**{fault.kind: fault.rule})
     scenario.attest(fault.predicate_type, fault.bad(scenario.image))
     scenario.spec["mode"] = mode

@@ -55,6 +55,9 @@ FAULTS: Final[Mapping[Code, ImageFault]] = {
     Code.PACKAGE_DENIED: ImageFault(
         "sbom", {"packages": {"deny": ["pkg:npm/a@0.9.0"]}}, CYCLONEDX, _sbom(DemoComponent("a", "0.9.0")), _CLEAN
     ),
+    Code.ADVISORY_MATCH: ImageFault(
+        "sbom", {"advisories": ["daily"]}, CYCLONEDX, _sbom(DemoComponent("a", "0.9.0")), _CLEAN
+    ),
     Code.LICENSE_DENIED: ImageFault(
         "sbom", {"licenses": {"deny": ["SSPL-1.0"]}}, CYCLONEDX, _sbom(DemoComponent("b", "1", license="SSPL-1.0")), _CLEAN
     ),

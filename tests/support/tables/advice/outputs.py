@@ -11,7 +11,7 @@ from controller.tools.demo.images import Image
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import policy
 from tests.support.drivers.webhook_in_cluster import until
-from tests.support.tables.advice.scenario import Scenario
+from tests.support.tables.advice.scenario import Scenario, has_its_feeds
 
 _COMMAND: Final = re.compile(r"(?:cosign (?:sign|attest)|notation sign|skopeo copy) .*?(\S*IMAGE|\S+@sha256:[0-9a-f]{64})")
 _ABOUT_THIS_IMAGE: Final = re.compile(
@@ -40,8 +40,11 @@ async def outputs(scenario: Scenario) -> dict[str, str]:
 async def event(scenario: Scenario) -> str:
     """The note of the Event that a replica in a cluster writes for the refusal."""
     scenario.api.put("clustertrustpolicies", policy(**scenario.spec))
+    for document in scenario.documents:
+        if document["kind"] == "AdvisoryFeed":
+            scenario.api.put("advisoryfeeds", dict(document))
     async with scenario.webhook(within=ClusterOptions(kubeconfig=scenario.api.kubeconfig(scenario.folder))) as webhook:
-        await until(lambda: webhook.app.policies.current)
+        await until(lambda: webhook.app.policies.current and has_its_feeds(webhook))
         await webhook.validate(scenario.review())
         await until(lambda: any(each["reason"] == "ImageRefused" for each in scenario.api.all("events")))
     return str(next(each["note"] for each in scenario.api.all("events") if each["reason"] == "ImageRefused"))

@@ -118,7 +118,7 @@ class Scenario:
 
     async def ask_webhook(self, timeout: str = "30s") -> Result:  # noqa: ASYNC109 - the API server's parameter
         async with self.webhook() as webhook:
-            await until(lambda: _has_its_feeds(webhook))
+            await until(lambda: has_its_feeds(webhook))
             return result_of(webhook, await webhook.validate(self.review(), timeout=timeout))
 
     def use_command(self, *arguments: object) -> None:
@@ -132,7 +132,7 @@ class Scenario:
         self.ask = ask
 
 
-def _has_its_feeds(webhook: Webhook) -> bool:
+def has_its_feeds(webhook: Webhook) -> bool:
     """A replica fetches feeds in the background."""
     snapshot = webhook.app.policies.current
     return snapshot is None or all(feed.loaded for feed in snapshot.feeds.values())
