@@ -88,6 +88,7 @@ class Columns(Struct, frozen=True):
             raises `LookupError` or `TypeError` if a component states its source package in an unexpected form.
         non_packages: The positions of the components that are not packages, such as files.
         must_read: The positions of the components that the columns do not show completely.
+        read_full_names: Returns the names with their groups, on demand; None if the format has no groups.
     """
 
     names: Sequence[str]
@@ -99,6 +100,7 @@ class Columns(Struct, frozen=True):
     read_source_packages: Callable[[], Sequence[str]]
     non_packages: frozenset[int]
     must_read: set[int]
+    read_full_names: Callable[[], Sequence[str]] | None = None
 
 
 class PackageRows:
@@ -114,7 +116,7 @@ class PackageRows:
     def add_columns(self, columns: Columns) -> None:
         """Add the components of a table."""
         self.purls += columns.purls
-        self.names += columns.names
+        self.names += columns.read_full_names() if columns.read_full_names else columns.names
         self.versions += columns.versions
 
     def add_components(self, components: Iterable[Component]) -> None:

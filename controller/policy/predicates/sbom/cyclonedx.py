@@ -153,8 +153,9 @@ def _build_columns(table: ComponentRows) -> Columns:
         # omits the licence of a non-package, and a non-package that has a licence is read instead.
         must_read |= {position for position in non_packages if licences[position]}
         licences = [None if position in non_packages else value for position, value in enumerate(licences)]
+    names = table.texts("name")
     return Columns(
-        names=table.texts("name"),
+        names=names,
         versions=table.texts("version"),
         purls=table.texts("purl"),
         licences=licences,
@@ -163,7 +164,15 @@ def _build_columns(table: ComponentRows) -> Columns:
         read_source_packages=partial(source_names_in_properties, table.column("properties")),
         non_packages=non_packages,
         must_read=must_read,
+        read_full_names=partial(_full_names, table, names),
     )
+
+
+def _full_names(table: ComponentRows, names: list[str]) -> list[str]:
+    """Return the names as `_read_component` writes them."""
+    if "group" not in table.column_names:
+        return names
+    return [f"{group}/{name}" if group else name for group, name in zip(table.texts("group"), names, strict=True)]
 
 
 def other_content(document: Mapping[str, Any]) -> str:

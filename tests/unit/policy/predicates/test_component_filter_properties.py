@@ -179,7 +179,7 @@ def result_of(rule: SbomRule, document: Any) -> Any:
         read = rule.read(document, ReadContext(IMAGE, kind, 0.0))
     except Refused as error:
         return error.reason
-    return read.problem or (read.warnings, read.note), set(PackageList(read.listed).text().lower().split())
+    return read.problem or (read.warnings, read.note), set(PackageList(read.listed).text().split())
 
 
 def assert_same_result_without_filter(rule: SbomRule, document: Any) -> None:
@@ -259,3 +259,9 @@ def test_the_filter_skips_components_that_no_rule_denies(kind: str) -> None:
 def _parts(document: dict[str, Any]) -> list[Any]:
     parts: list[Any] = document.get("components") or document["packages"]
     return parts
+
+
+def test_a_skipped_component_is_listed_with_its_group() -> None:
+    module = {"type": "library", "group": "a/web", "name": "core", "version": "v1", "purl": "pkg:golang/a/web@v1#core"}
+    rule = SbomRule((), LicenseLists(), requires_supplier=False, max_components=10, lists_packages=True)
+    assert result_of(rule, {**bill(CYCLONEDX), "components": [module]})[1] == {b"golang/a/web/core@v1"}
