@@ -13,8 +13,9 @@ from controller.tools.demo.signer import Signer
 from tests.support.builders.evidence import bill
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
-from tests.support.scenes.feeds import FEED_PATH, advisory_feed, naming, push_feed
+from tests.support.scenes.feeds import FEED_PATH, FEEDS, advisory_feed, naming, push_feed
 from tests.support.servers import faults
+from tests.support.servers.apiserver import ApiServer
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
 
@@ -51,6 +52,18 @@ async def test_a_command_judges_by_the_present_feed(folder: Folder, command: str
     ran = await sigward(command, folder.image, *folder.flags)
     assert ran.code == 1
     assert "pkg:npm/express@4.21.2 (MAL-2026-1 in feed daily)" in " ".join(ran.out.replace("│", "").split())
+
+
+async def test_a_command_fetches_the_feed_of_the_cluster(folder: Folder, api: ApiServer) -> None:
+    push_feed(folder.registry, naming("express"))
+    own_policy, feed = yaml.safe_load_all((folder.path / "policies/all.yaml").read_text())
+    api.put("clustertrustpolicies", own_policy)
+    api.put(FEEDS, feed)
+    api.put("namespaces", {"metadata": {"name": "shop"}})
+    flags = ("--kubeconfig", api.kubeconfig(folder.path), "-n", "shop", "--config", folder.path / "settings.yaml")
+    ran = await sigward("explain", folder.image, *flags)
+    assert ran.code == 1, ran.err
+    assert "AdvisoryMatch" in ran.out
 
 
 @pytest.mark.parametrize(("on_stale", "status"), [("Warn", 0), ("Deny", 3)])
