@@ -148,7 +148,7 @@ class Reverification:
         self._served_by_round: list[Recheck] = []  # requests for the present round; kept if it fails
         self._round_finished = float("-inf")  # monotonic seconds
         self._round_started = float("-inf")  # POSIX seconds
-        self._round_fingerprint = ""  # of the policies of the last finished round
+        self._round_fingerprint = ""  # of the policies with which the last round began
         self._round_policy_fingerprint = ""  # the same without the files of feeds
         self._outages_published_at = float("-inf")  # monotonic seconds
         self.running: RunningCounts | None = None
@@ -279,6 +279,7 @@ class Reverification:
             await asyncio.sleep(_POLICY_WAIT)
             return
         is_for_feeds = self._is_due_for_feeds and snapshot.policy_fingerprint == self._round_policy_fingerprint
+        self._round_fingerprint, self._round_policy_fingerprint = snapshot.fingerprint, snapshot.policy_fingerprint
         self._round_due = bool(self._awaiting_round)  # a request during the refresh needs the next round
         self._is_due_for_feeds = False
         started = time.monotonic()
@@ -295,7 +296,6 @@ class Reverification:
 
         await self._list_and_verify(tally, gate)
 
-        self._round_fingerprint, self._round_policy_fingerprint = snapshot.fingerprint, snapshot.policy_fingerprint
         if not is_for_feeds:
             self._round_finished = time.monotonic()
         self._tally = tally

@@ -1,5 +1,6 @@
 """The operator reports the running workloads that a new feed affects, and stops none."""
 
+import asyncio
 import time
 from pathlib import Path
 from typing import Any
@@ -118,14 +119,17 @@ async def test_a_round_for_a_changed_policy_does_not_use_the_evidence_that_a_rou
         await until(lambda: status_of(api).get("failing") == 2)
 
 
-async def test_a_starting_operator_reports_no_workload_because_it_has_no_feed_yet(
+async def test_a_starting_operator_waits_for_its_feed_and_needs_one_round(
     api: ApiServer, faulty_registry: FaultyRegistry, web: Image, tmp_path: Path
 ) -> None:
     push_feed(faulty_registry, naming("right-pad"))
     put(api, advisory_feed(faulty_registry, onStale="Deny"))
     faulty_registry.inject(faults.slow(1), path=FEED_PATH, times=1)
-    async with operating(api, tmp_path, settings(faulty_registry)):
+    faulty_registry.inject(faults.slow(1.5), path="/shop/web/blobs/", times=1)  # the round outlasts the feed's first status
+    async with operating(api, tmp_path, settings(faulty_registry)) as operator:
         await until(lambda: status_of(api).get("images", {}).get("passing") == 2)
+        await asyncio.sleep(0.3)
+        assert operator.telemetry.registry.get_sample_value("sigward_reverification_rounds_total", {"outcome": "done"}) == 1
     assert not failure_events(api)
 
 
