@@ -290,3 +290,16 @@ def test_in_an_outage_a_replica_that_is_never_idle_admits_all_pods_of_a_running_
 
     assert list(laws.check(trace)) == []
     assert {admission.report.verdict for admission in trace.admissions} == {Verdict.ALLOW}
+
+
+@pytest.mark.parametrize("turn_seconds", [0.102, 0.12])
+def test_turns_in_step_with_the_timer_that_measures_the_lag_are_no_outage(turn_seconds: float) -> None:
+    report = answer(
+        Apply(Policy("corp", on_unavailable="Warn", platforms="Each", has_signature_repository=True)),
+        MoveTag("multi"),
+        SlowDown(turn_seconds),
+        Ask(("next", "app", "tag")),
+        setup=Setup(logins="different", mirror="images", has_shared_cache=True),
+    )
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.BUSY})

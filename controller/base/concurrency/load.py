@@ -97,7 +97,7 @@ class Load:
         self._due = self._scheduled + seconds + _TIMER_ACCURACY
         self._timer = loop.call_later(seconds, self._measure, loop)
 
-    def _measure(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _measure(self, loop: asyncio.AbstractEventLoop, *, is_after_tick: bool = True) -> None:
         now = time.monotonic()
         lag = max(now - self._due, 0.0)
         if lag:
@@ -108,6 +108,15 @@ class Load:
         self._recent_sum = sum(self._recent_lags)
         # After a long lag every turn is measured, so that `unread_seconds` ends as soon as the loop has caught up.
         self._schedule(loop, 0 if max(self._recent_lags) > _TICK else _TICK)
+        if is_after_tick and max(self._recent_lags) <= _TICK:
+            loop.call_soon(self._check_turn, loop)
+
+    def _check_turn(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Count a long turn of the loop as lag. A timer is punctual if the turns take just as long as `_TICK`."""
+        if self._timer and self._due < math.inf and time.monotonic() - self._scheduled > _HARMLESS_LAG:
+            self._timer.cancel()
+            self._due = self._scheduled
+            self._measure(loop, is_after_tick=False)
 
     @property
     def lag(self) -> float:
