@@ -5,6 +5,7 @@ tests/simulation checks the same for earlier evidence, silent hosts and all kind
 
 import asyncio
 import socket
+import threading
 import time
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from controller.base.errors import Code, Undecided
 from controller.base.settings import Limits, Settings
 from controller.base.settings.registries import ProxySettings
 from controller.gate.decision.report import Verdict
+from controller.policy.compile.compiled import Snapshot
 from controller.registry.ping import ping_call
 from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import ImageBuilder
@@ -31,10 +33,19 @@ from tests.support.servers import faults
 from tests.support.servers.names import Names
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.signers.keys import signing_key
-from tests.support.signers.pki import NOW, Responder, root
+from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_answer, root
 from tests.support.signers.pki import signer as issue_signer
 
 LENIENT = policy(authorities=[authority("release", signing_key())], onUnavailable="Warn")
+
+
+def lenient_pki(revocation: str) -> Snapshot:
+    x509 = {
+        "stores": {"ca": {"pem": root().pem.decode()}},
+        "identities": ["C=DE, ST=Berlin, O=Acme, CN=release"],
+        "revocation": revocation,
+    }
+    return snapshot(policy(authorities=[{"name": "pki", "x509": x509}], onUnavailable="Warn"))
 
 
 @pytest.mark.slow
@@ -64,12 +75,7 @@ async def test_a_timeout_while_the_replica_stands_still_is_busy(
 async def test_a_status_that_a_slow_replica_has_not_read_is_not_tolerated_as_unknown(
     registry: EmbeddedRegistry, revocation: str, awaited: str
 ) -> None:
-    x509 = {
-        "stores": {"ca": {"pem": root().pem.decode()}},
-        "identities": ["C=DE, ST=Berlin, O=Acme, CN=release"],
-        "revocation": revocation,
-    }
-    policies = snapshot(policy(authorities=[{"name": "pki", "x509": x509}], onUnavailable="Warn"))
+    policies = lenient_pki(revocation)
     image, load = ImageBuilder(registry).image("shop/web", "1"), Load()
     async with Responder() as responder:
         signer = issue_signer(ocsp=(responder.url("/ocsp"),), lists=(responder.url("/list"),))
@@ -84,6 +90,22 @@ async def test_a_status_that_a_slow_replica_has_not_read_is_not_tolerated_as_unk
             time.sleep(1.2)  # noqa: ASYNC251 - the replica gets no processor time
             report = await asking
             load.stop()
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, ["Busy"])
+
+
+@pytest.mark.slow
+async def test_a_status_that_waits_for_a_thread_is_no_outage_of_its_server(registry: EmbeddedRegistry) -> None:
+    image, others_done = ImageBuilder(registry).image("shop/web", "1"), threading.Event()
+    async with Responder() as responder:
+        signer = issue_signer(ocsp=(responder.url("/ocsp"),))
+        notarize(Signer(registry), image, notation.JWS, signer)
+        responder.answers["/ocsp"] = ocsp_answer(signer, StatusSpec("revoked"))
+        async with RunningGate(local(registry.host, revocation_hosts=(responder.host,)), Clock(NOW)) as gate:
+            for _ in range(64):  # the checks of other namespaces
+                gate.gate._verification._signature_pool.threads.submit(others_done.wait, 60)
+            report = await gate.evaluate(image.reference, lenient_pki("Strict"), within=3)
+            others_done.set()
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, ["Busy"])
 

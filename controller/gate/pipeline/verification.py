@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING
 from controller.base import on_demand
 from controller.base.concurrency.cache import LruCache
 from controller.base.concurrency.load import Load, in_backlog
+from controller.base.concurrency.lookup import current_requesters
+from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.evidence import Envelope, Evidence
 from controller.base.model.reference import Digest
@@ -265,7 +267,9 @@ class Verification:
                 break
             new_statuses = await self._statuses.fetch(result.requests)
             statuses = {**statuses, **new_statuses}
-            result = await pool.run(partial(result.resume, new_statuses), authority, key)
+            # A tenant can keep the threads busy, so a timeout in this step must not be blamed on the status server.
+            with current_requesters().waiting(InternalDelay("the status of a certificate is being verified")):
+                result = await pool.run(partial(result.resume, new_statuses), authority, key)
         if isinstance(result, NeedsStatus):
             return Undecided(
                 Code.REVOCATION_UNKNOWN,
