@@ -4,8 +4,10 @@ A function may return, or raise `Invalid` or `Refused`. Its assertions state law
 """
 
 import base64
+import hashlib
 import json
 import re
+import zlib
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -22,7 +24,11 @@ from controller.base.errors import Refused
 from controller.base.model.image_pattern import ImagePattern
 from controller.base.model.reference import Reference
 from controller.base.parsing import der, strict_json
+from controller.policy.advisories import file_format, osv
+from controller.policy.advisories.builder import FeedBuilder
+from controller.policy.advisories.feed import Feed
 from controller.policy.predicates.sbom import go_versions, packaged_versions, versions
+from controller.policy.predicates.sbom.package_lists import PackageList
 from controller.policy.predicates.sbom.package_urls import parse_purl, short_names
 from controller.policy.predicates.sbom.version_ranges import VersionRange, is_empty
 from controller.tools.artifacts import authenticode, ber, cms, gitsign, openpgp, timestamps
@@ -39,6 +45,7 @@ from controller.verify.keys.openpgp import KeyPacket, SignaturePacket
 from controller.verify.keys.public import Message
 from controller.verify.pki import crl, crl_lookup, distribution_points, ocsp
 from controller.verify.transparency import log, timestamp_authority
+from tests.support.advisories import feed_bytes, osv_record
 from tests.support.builders import executables
 from tests.support.builders.evidence import IMAGE, LIMITS, MANIFEST, attachment, statement
 from tests.support.signers import notation as notary
@@ -366,6 +373,52 @@ def read_version_range(data: bytes) -> None:
     go_versions.reaches_major(go_versions.split_path("example.com/name/v2"), found, 3)
 
 
+# Feeds of advisories
+
+_FEED_PURLS: Final = ["pkg:npm/a@1.0.0", "pkg:npm/a", "pkg:pypi/b@2.0rc1", "pkg:golang/c@v0.0.0-20240101000000-0123456789ab"]
+_FEED_PACKAGES: Final = PackageList.of(_FEED_PURLS, [""] * len(_FEED_PURLS), [""] * len(_FEED_PURLS))
+_OSV_RECORDS: Final = (
+    osv_record("MAL-1", "npm", "a", versions=["1.0.0"], aliases=["CVE-2026-1000"], withdrawn="2099-01-01T00:00:00Z"),
+    osv_record("PYSEC-1", "PyPI", "b", events=[{"introduced": "1"}, {"last_affected": "2"}, {"limit": "3"}]),
+    osv_record("GO-1", "Go", "c", events=[{"introduced": "0"}, {"fixed": "1.2.0"}], range_type="SEMVER"),
+)
+
+
+def read_feed(content: bytes) -> None:
+    """Read a file without its checksum. No search fails in an accepted feed."""
+    feed = Feed(content + hashlib.sha256(content).digest())
+    feed.matches(_FEED_PACKAGES)
+    feed.exploited(["MAL-1"])
+
+
+def feed_seeds() -> list[bytes]:
+    return [feed_bytes(*_OSV_RECORDS, exploited=["CVE-2026-1000"])[: -file_format.CHECKSUM_BYTES]]
+
+
+def read_feed_block(block: bytes) -> None:
+    """Read the only block of a feed. In a whole file, the checksum of zlib would stop most changes."""
+    packed = zlib.compress(block)
+    counts = {"records": 1, "packages": len({line.partition(b"\t")[0] for line in block.split(b"\n")}), "exploited": 0}
+    (header,) = _encoded({"builtAt": 0, "counts": counts, "exploited": {}, "blocks": [len(packed)]})
+    read_feed(file_format.PREAMBLE.pack(file_format.MAGIC, file_format.FORMAT_VERSION, len(header)) + header + packed)
+
+
+def feed_block_seeds() -> list[bytes]:
+    (content,) = feed_seeds()
+    _, _, header_bytes = file_format.PREAMBLE.unpack_from(content)
+    return [zlib.decompress(content[file_format.PREAMBLE.size + header_bytes :])]
+
+
+def read_osv_record(data: bytes) -> None:
+    """An accepted record gives a feed that a replica accepts."""
+    builder = FeedBuilder(0)
+    builder.add_record(osv.read_record(data))
+    try:
+        Feed(builder.build()).matches(_FEED_PACKAGES)
+    except Refused as error:
+        raise AssertionError(error) from error
+
+
 TARGETS: Final = {
     "der": Target(read_der, der_seeds),
     "certificate": Target(read_certificate, lambda: [_HOLDER.der, _SIGNER.der, _CA.der, _SIGSTORE.tsa.signer.der]),
@@ -394,6 +447,9 @@ TARGETS: Final = {
             "localhost/a",
         ),
     ),
+    "feed": Target(read_feed, feed_seeds),
+    "feed-block": Target(read_feed_block, feed_block_seeds),
+    "osv": Target(read_osv_record, lambda: _encoded(*_OSV_RECORDS)),
     "image-pattern": Target(
         read_image_pattern, _texts("*/**", "*.example.com/shop/**", "registry.example.com:5000/*/web-*")
     ),

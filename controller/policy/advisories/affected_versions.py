@@ -17,7 +17,7 @@ from controller.policy.predicates.sbom.packages import is_unknown_version
 MAX_VERSION_LENGTH: Final = 256
 SEMANTIC_ORDER: Final = "npm"
 """The type whose order is that of Semantic Versioning."""
-_ORDERED_SEMANTICALLY: Final = frozenset({"cargo", "composer", "golang", "hex", "npm", "nuget", "pub", "swift"})
+_ORDERED_SEMANTICALLY: Final = frozenset({"cargo", "golang", "hex", "npm", "nuget", "pub", "swift"})
 _NOT_A_POSITIVE_DIGIT: Final = bytes(set(range(256)) - set(b"123456789"))
 
 Version = Annotated[str, Meta(max_length=MAX_VERSION_LENGTH)]

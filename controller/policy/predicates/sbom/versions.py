@@ -94,7 +94,7 @@ def _number_before_word(part: str) -> _VersionPart:
     return _VersionPart(rank=1, text=part.lower())
 
 
-_PRE_RELEASE_RANK, _RELEASE_RANK = range(2)
+_PRE_RELEASE_RANK, _RELEASE_RANK, _PATCH_RANK = range(3)
 _SEMANTIC: Final = re.compile(
     r"(?:go|[vV=])?(?P<numbers>\d+(?:\.\d+){0,3})(?:-(?P<pre_release>[0-9A-Za-z.-]+))?(?:\+[0-9A-Za-z.-]*)?"
 )
@@ -109,6 +109,26 @@ def _semver_key(text: str) -> Key | None:
     if match["pre_release"] is None:
         return numbers, _RELEASE_RANK, ()
     return numbers, _PRE_RELEASE_RANK, tuple(map(_number_before_word, match["pre_release"].split(".")))
+
+
+_COMPOSER: Final = re.compile(r"v?(\d+(?:\.\d+){0,3})[._-]?(dev|alpha|a|beta|b|rc|patch|pl|p)((?:[.-]?\d+)*)(?:\+.*)?")
+_COMPOSER_PRE_RELEASES: Final = {"dev": "1", "a": "alpha", "alpha": "alpha", "b": "beta", "beta": "beta", "rc": "rc"}
+"""The equal pre-releases of semantic versions. There, a number is older than every word."""
+
+
+def _composer_key(text: str) -> Key | None:
+    """Read a version of Composer (getcomposer.org/doc/04-schema.md#version).
+
+    Order: `1.0-dev`, `1.0-beta2`, `1.0-beta10`, `1.0-RC1`, `1.0`, `1.0-p1`.
+    """
+    match = _COMPOSER.fullmatch(text.lower())
+    if match is None:
+        return _semver_key(text)
+    release, label, rest = match.groups()
+    numbers = re.findall(r"\d+", rest)
+    if label in _COMPOSER_PRE_RELEASES:
+        return _semver_key(f"{release}-{'.'.join([_COMPOSER_PRE_RELEASES[label], *numbers])}")
+    return _release_numbers(release), _PATCH_RANK, tuple(map(int, numbers))
 
 
 def _go_key(text: str) -> Key | None:
@@ -353,9 +373,10 @@ def _maven_part(separator: str, token: int | str) -> _VersionPart:
 
 _KEY_READERS: Final[Mapping[str, Callable[[str], Key | None]]] = {
     **dict.fromkeys(
-        ("npm", "cargo", "pub", "hex", "swift", "nuget", "composer", "cocoapods", "huggingface"),
+        ("npm", "cargo", "pub", "hex", "swift", "nuget", "cocoapods", "huggingface"),
         _semver_key,
     ),
+    "composer": _composer_key,
     "golang": _go_key,
     "bitnami": _revision_key,
     "luarocks": _revision_key,
@@ -371,6 +392,7 @@ _KEY_READERS: Final[Mapping[str, Callable[[str], Key | None]]] = {
 }
 _FIRST_PRE_RELEASES: Final[Mapping[Callable[[str], Key | None], str]] = {
     _semver_key: "-0",
+    _composer_key: "-0",
     _go_key: "-0",
     _python_key: ".dev0",
     _debian_key: "~~",
