@@ -193,28 +193,27 @@ class Feed:
 
 
 class _NameFilter:
-    """A Bloom filter. It passes every name that was added, and about one in 2,000 other names."""
+    """A Bloom filter. It passes every name that was added, and about one in 2,000 other names.
+
+    The hash of a name selects two slots, and another part of the hash selects the bit to set in both.
+    """
 
     def __init__(self, size: int) -> None:
-        self._slots = bytearray(max(size, 64) * _SLOTS_PER_PACKAGE + 1)
+        self._slots = bytearray(1 << (max(size, 64) * _SLOTS_PER_PACKAGE).bit_length())
 
     def add(self, name: bytes) -> None:
-        for slot, bit in self._places(hash(name)):
-            self._slots[slot] |= bit
+        value, mask = hash(name), len(self._slots) - 1
+        self._slots[value & mask] |= 1 << (value >> 60 & 7)
+        self._slots[value >> 30 & mask] |= 1 << (value >> 60 & 7)
 
     def candidates(self, names: list[bytes]) -> list[int]:
         """Return the positions of the names that pass."""
-        slots, size = self._slots, len(self._slots)
-        hashes = list(map(hash, names))
-        in_used_slots = [position for position, value in enumerate(hashes) if slots[value % size]]  # a quick first choice
+        slots, mask = self._slots, len(self._slots) - 1
         return [
-            position for position in in_used_slots if all(slots[slot] & bit for slot, bit in self._places(hashes[position]))
+            position
+            for position, value in enumerate(map(hash, names))
+            if (first := slots[value & mask]) and first & slots[value >> 30 & mask] & 1 << (value >> 60 & 7)
         ]
-
-    def _places(self, value: int) -> tuple[tuple[int, int], ...]:
-        """Return two slots, each with a bit."""
-        size = len(self._slots)
-        return (value % size, 1 << (value >> 56 & 7)), ((value >> 26) % size, 1 << (value >> 60 & 7))
 
 
 def _rough(text: bytes) -> bytes:
