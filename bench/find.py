@@ -2,16 +2,12 @@
 
 import asyncio
 import json
-import os
-import re
-import resource
 import sys
 import tempfile
-import time
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from pathlib import Path
 
+from bench.processes import run_measured
 from bench.table import HEAD, Row
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.request_log import Kind
@@ -57,27 +53,12 @@ def _push_images(scene: SearchScene) -> None:
 
 async def _search(scene: SearchScene) -> tuple[float, float, float]:
     """Run the command in its own process. Return its seconds, its processor seconds, and its peak memory in MiB."""
-    command = [sys.executable, "-m", "controller", "find", *OLD_LOG4J, *map(str, scene.flags()), "--offline", "-o", "json"]
-    environment = {**os.environ, "XDG_CACHE_HOME": str(scene.folder), "DOCKER_CONFIG": str(scene.folder)}
-    before, started = resource.getrusage(resource.RUSAGE_CHILDREN), time.perf_counter()
-    process = await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE, env=environment)
-    finished = asyncio.create_task(process.communicate())
-    peak = 0.0
-    while not finished.done():  # the peak in `getrusage` would include the memory of this process, which is the registry
-        peak = max(peak, _peak_memory(process.pid))
-        await asyncio.wait([finished], timeout=0.1)
-    seconds, after = time.perf_counter() - started, resource.getrusage(resource.RUSAGE_CHILDREN)
-    summary = json.loads(finished.result()[0])["summary"]
+    folder = str(scene.folder)
+    arguments = (*OLD_LOG4J, *scene.flags(), "--offline", "-o", "json")
+    run = await run_measured("find", *arguments, XDG_CACHE_HOME=folder, DOCKER_CONFIG=folder)
+    summary = json.loads(run.output)["summary"]
     assert (summary["images"], summary["found"], summary["unknown"]) == (_IMAGES, _AFFECTED, 0), summary
-    return seconds, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime, peak
-
-
-def _peak_memory(pid: int) -> float:
-    """Return the highest resident memory of a process so far in MiB; 0 if it has ended."""
-    with suppress(OSError):
-        if found := re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text(encoding="ascii")):
-            return int(found[1]) / 1024
-    return 0.0
+    return run.seconds, run.processor_seconds, run.mebibytes
 
 
 async def _measure() -> bool:

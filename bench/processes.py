@@ -2,13 +2,15 @@
 
 import asyncio
 import json
+import os
 import re
+import resource
 import ssl
 import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -40,6 +42,38 @@ def resident(pid: int) -> float:
     found = re.search(r"VmRSS:\s+(\d+) kB", status)
     assert found
     return int(found.group(1)) / 1024
+
+
+@dataclass(frozen=True)
+class Run:
+    """A finished command: its standard output, its times, and its peak memory."""
+
+    output: bytes
+    seconds: float
+    processor_seconds: float
+    mebibytes: float
+
+
+async def run_measured(*arguments: object, **variables: str) -> Run:
+    """Run a command of Sigward in its own process, with further environment variables."""
+    command = [sys.executable, "-m", "controller", *map(str, arguments)]
+    before, started = resource.getrusage(resource.RUSAGE_CHILDREN), time.perf_counter()
+    process = await asyncio.create_subprocess_exec(*command, stdout=subprocess.PIPE, env={**os.environ, **variables})
+    finished = asyncio.create_task(process.communicate())
+    peak = 0.0
+    while not finished.done():  # the peak in `getrusage` would include the memory of this process
+        peak = max(peak, _peak_memory(process.pid))
+        await asyncio.wait([finished], timeout=0.1)
+    seconds, after = time.perf_counter() - started, resource.getrusage(resource.RUSAGE_CHILDREN)
+    return Run(finished.result()[0], seconds, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime, peak)
+
+
+def _peak_memory(pid: int) -> float:
+    """Return the highest resident memory of a process so far in MiB; 0 if it has ended."""
+    with suppress(OSError):
+        if found := re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text(encoding="ascii")):
+            return int(found[1]) / 1024
+    return 0.0
 
 
 @asynccontextmanager

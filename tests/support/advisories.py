@@ -1,6 +1,8 @@
 """Write OSV records and catalogues of exploited vulnerabilities, and build feeds from them."""
 
+import hashlib
 import json
+import re
 import time
 from collections.abc import Sequence
 from typing import Any
@@ -8,6 +10,7 @@ from typing import Any
 from controller.policy.advisories import osv
 from controller.policy.advisories.builder import FeedBuilder
 from controller.policy.advisories.feed import Feed
+from controller.policy.advisories.file_format import CHECKSUM_BYTES
 
 
 def osv_record(
@@ -50,6 +53,12 @@ def feed_bytes(*records: dict[str, Any], exploited: Sequence[str] = (), built_at
         builder.add_record(osv.read_record(json.dumps(record).encode()))
     builder.add_exploited(exploited)
     return builder.build()
+
+
+def with_build_time(data: bytes, built_at: float) -> bytes:
+    """Return a feed with another build time, without building it again."""
+    content = re.sub(rb'"builtAt":\d{10}', b'"builtAt":%d' % built_at, data[:-CHECKSUM_BYTES], count=1)
+    return content + hashlib.sha256(content).digest()
 
 
 def feed_of(*records: dict[str, Any], exploited: Sequence[str] = (), built_at: float | None = None) -> Feed:
