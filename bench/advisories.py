@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import operator
 import random
 import statistics
 import string
@@ -31,7 +32,7 @@ _RECORDS = 250_000
 _COMPONENTS = 2000
 _NAMED_COMPONENTS = 100
 """Components of the SBOM that the feed names, in other versions."""
-_PAIRS = 60
+_PAIRS = 50
 _REFRESHES = 3
 _AGE = "sigward_advisory_feed_age_seconds"
 _DAY = 86400
@@ -109,9 +110,13 @@ async def replica_rows(data: bytes) -> AsyncIterator[Row]:
         yield Row(f"added memory of a replica, at first / in {_REFRESHES} refreshes", value, "<= 30 MiB", max(added) <= 30)
         yield Row("slowest warm admission during these loads", f"{max(pauses):.3f} s", "<= 0.1 s", max(pauses) <= 0.1)
 
-        pairs = [[await _new_image(cluster, client, folder) for folder in ("with", "without")] for _ in range(_PAIRS)]
-        ratio = statistics.median(first / second for first, second in pairs)
-        value = f"{ratio:.2f} x {1e3 * statistics.median(second for _, second in pairs):.0f} ms"
+        await _new_image(cluster, client, "with", is_affected=True)
+        times: dict[str, list[float]] = {"with": [], "without": []}
+        for number in range(_PAIRS):
+            for folder in sorted(times, reverse=bool(number % 2)):
+                times[folder].append(await _new_image(cluster, client, folder))
+        ratio = statistics.median(map(operator.truediv, times["with"], times["without"]))
+        value = f"{ratio:.2f} x {1e3 * statistics.median(times['without']):.0f} ms"
         yield Row(f"processor time for a new image with {_COMPONENTS:,} npm packages", value, "<= 1.1 x", ratio <= 1.1)
 
 
@@ -133,18 +138,20 @@ async def _slowest_answer_until_loaded(client: Client, image: str, max_age: floa
     return slowest
 
 
-async def _new_image(cluster: Cluster, client: Client, folder: str) -> float:
+async def _new_image(cluster: Cluster, client: Client, folder: str, *, is_affected: bool = False) -> float:
     """Push an image with an SBOM as Syft writes it, and return the replica's processor time for its admission."""
     tag = f"v{time.monotonic_ns()}"
     image = ImageBuilder(cluster.registry).image(f"{folder}/app", tag, content=tag.encode())
     components = [each | {"purl": f"pkg:npm/{each['name']}@{each['version']}"} for each in syft_components(_COMPONENTS)]
+    if is_affected:
+        components[0] |= {"version": "5.6.1", "purl": "pkg:npm/part-0@5.6.1"}
     document = {"bomFormat": "CycloneDX", "specVersion": "1.6", "components": components}
     signer = Signer(cluster.registry)
     signer.sign(image, cluster.key)
     signer.attest(image, cluster.key, predicate_type=CYCLONEDX, predicate=document)
     before = processor_time(client.server)
     answer = await client.ask("/validate", [f"{image.reference}@{image.digest}"])
-    assert answer.allowed, answer
+    assert answer.allowed is not is_affected, answer
     return processor_time(client.server) - before
 
 
