@@ -74,18 +74,18 @@ class Running:
         if not self.pid:
             return float("nan")
         # The clock of clock_getcpuclockid(3) on Linux, which Python does not offer. /proc counts in steps of 10 ms.
-        return sum(time.clock_gettime(~pid << 3 | 2) for pid in _with_children(self.pid)) + _ended_children_cpu(self.pid)
+        return sum(time.clock_gettime(~pid << 3 | 2) for pid in with_children(self.pid)) + _ended_children_cpu(self.pid)
 
 
 def memory(pid: int | None) -> float:
     """Return the resident memory of a process and its child processes in MiB; NaN if the process is unknown."""
     if not pid:
         return float("nan")
-    alive = [member for member in _with_children(pid) if _status_fields(Path(f"/proc/{member}/stat"))[0] != "Z"]
+    alive = [member for member in with_children(pid) if _status_fields(Path(f"/proc/{member}/stat"))[0] != "Z"]
     return sum(map(resident, alive))
 
 
-def _with_children(pid: int) -> list[int]:
+def with_children(pid: int) -> list[int]:
     """Return a process and its children, such as Sigward's worker for long statements."""
     family = [pid]
     for status in Path("/proc").glob("[0-9]*/stat"):
