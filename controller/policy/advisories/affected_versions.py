@@ -5,7 +5,7 @@
 
 from collections.abc import Iterable, Sequence
 from functools import cmp_to_key
-from itertools import groupby
+from itertools import groupby, zip_longest
 from typing import Annotated, Final, Literal, NamedTuple
 
 from msgspec import Meta, Struct
@@ -63,12 +63,9 @@ def intervals_of(kind: str, events: Sequence[Event], *, is_semantic: bool) -> li
     limit: tuple[Bound, ...] = (("<", max(limits, key=position).version),) if limits else ()
     intervals = []
     start: tuple[Bound, ...] | None = () if from_start in events else None  # None: outside of an interval
-    for _, group in groupby(sorted(changes, key=position), key=position):
-        simultaneous = list(group)
-        if start is None and any(event.name == "last_affected" for event in simultaneous):
-            # A single affected version. In the other order, its events would affect all later versions.
-            simultaneous.sort(key=lambda event: event.name != "introduced")
-        for event in simultaneous:
+    groups = [list(group) for _, group in groupby(sorted(changes, key=position), key=position)]
+    for simultaneous, following in zip_longest(groups, groups[1:], fillvalue=[]):
+        for event in _in_order(simultaneous, following, is_inside=start is not None):
             if event.name == "introduced":
                 start = ((">=", event.version),) if start is None else start
             elif start is not None:
@@ -78,6 +75,20 @@ def intervals_of(kind: str, events: Sequence[Event], *, is_semantic: bool) -> li
     if start is not None:
         intervals.append((*start, *limit))
     return [Interval(bounds, is_semantic) if bounds else EVERY_VERSION for bounds in intervals]
+
+
+def _in_order(simultaneous: Sequence[Event], following: Sequence[Event], *, is_inside: bool) -> list[Event]:
+    """Sort the events of one version, whose order the schema leaves open. `following` are those of the next version.
+
+    One interval may end where the next begins. Or an interval has only this version: then it must end here, or it would
+    affect all later versions.
+    """
+    starts = [event for event in simultaneous if event.name == "introduced"]
+    ends = [event for event in simultaneous if event.name != "introduced"]
+    if any(event.name == "last_affected" for event in ends):
+        continues = len(starts) + is_inside > len(ends) and any(event.name != "introduced" for event in following)
+        return [*starts, *ends, *starts] if continues else [*starts, *ends]
+    return [*ends, *starts] if is_inside else list(simultaneous)
 
 
 def is_affected(kind: str, name: str, version: str, listed: Sequence[str], intervals: Sequence[Interval]) -> bool | None:

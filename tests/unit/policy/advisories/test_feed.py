@@ -112,6 +112,8 @@ def test_lists_can_be_joined_and_a_package_matches_once() -> None:
         ("npm", {"events": [{"last_affected": "1.0.0"}, {"introduced": "1.0.0"}]}, "1.0.1", False),
         ("npm", {"events": [{"introduced": "0"}, {"fixed": "next"}]}, "1.0.0", None),
         ("npm", {"events": [{"introduced": "0"}, {"fixed": "next"}], "versions": ["1.0.0"]}, "1.0.0", True),
+        ("npm", {"events": [{"introduced": "2.0.0"}, {"introduced": "1.0.0"}, {"fixed": "2.0.0"}]}, "2.5.0", True),
+        ("npm", {"events": [{"introduced": "0"}, {"introduced": "2.0.0"}, {"last_affected": "2.0.0"}]}, "2.5.0", False),
         ("npm", {"versions": ["1.0.0"]}, "", None),
         ("npm", {"versions": ["1.0.0", "odd"]}, "1.0.1", False),
         ("npm", {"versions": ["0.0.0"]}, "0.0.0", True),

@@ -58,11 +58,11 @@ def is_in_range(version: str, events: Sequence[Mapping[str, str]], position: Cal
 
 
 def random_events(source: random.Random, versions: Sequence[str]) -> list[dict[str, str]]:
-    """Return events in any order. At one version, the end of an interval follows its start."""
+    """Return events in any order. The schema does not sort the events of one version, so these are in order."""
     end = source.choice(["fixed", "last_affected"])
     groups = [[{"introduced": source.choice(["0", versions[0]])}]]
     for version in source.sample(versions[1:], source.randrange(5)):
-        names = source.choice([["introduced"], [end], [end], ["introduced", end], ["fixed", "introduced"], ["limit"]])
+        names = source.choice([["introduced"], [end], [end], ["fixed", "introduced"], ["limit"]])
         groups.append([{name: version} for name in names])
     if source.random() < 0.1:
         groups.append([{"limit": "*"}])
@@ -106,6 +106,22 @@ def test_a_feed_agrees_with_the_algorithm_of_the_schema(ecosystem: str) -> None:
     assert {(str(match), match.id, match.is_certain) for match in matches} == expected
     assert 0 < len(expected) < len(records) * len(versions)
     assert feed_bytes(*records, built_at=NOW) == feed_bytes(*reversed(records), built_at=NOW)
+
+
+@pytest.mark.parametrize("end", ["fixed", "last_affected"])
+def test_adjacent_intervals_may_be_written_in_any_order(end: str) -> None:
+    source, versions = random.Random(end), [f"{number}.0.0" for number in range(1, 12)]
+    for _ in range(200):
+        # The ends are at every second version, and neighbouring intervals may share one.
+        ends = sorted(source.choices(range(0, len(versions), 2), k=2 * source.randrange(1, 4)))
+        pairs = sorted({pair for pair in zip(ends[::2], ends[1::2], strict=True) if end != "fixed" or pair[0] < pair[1]})
+        events = [event for first, last in pairs for event in ({"introduced": versions[first]}, {end: versions[last]})]
+        if not events:
+            continue
+        source.shuffle(events)
+        feed = feed_of(osv_record("TEST-1", "npm", "a", events=events))
+        expected = {version for first, last in pairs for version in versions[first : last + (end != "fixed")]}
+        assert {version for version in versions if feed.lookup("npm", "a", version)} == expected, events
 
 
 _WORDS: Final = st.lists(st.sampled_from(["a", "B", "-", "_", ".", "/", "%40", "@", "%2F", "+", "std", "é"]), max_size=5)
