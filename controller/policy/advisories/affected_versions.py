@@ -5,7 +5,7 @@
 
 from collections.abc import Iterable, Sequence
 from functools import cmp_to_key
-from itertools import groupby, zip_longest
+from itertools import groupby, pairwise
 from typing import Annotated, Final, Literal, NamedTuple
 
 from msgspec import Meta, Struct
@@ -64,7 +64,7 @@ def intervals_of(kind: str, events: Sequence[Event], *, is_semantic: bool) -> li
     intervals = []
     start: tuple[Bound, ...] | None = () if from_start in events else None  # None: outside of an interval
     groups = [list(group) for _, group in groupby(sorted(changes, key=position), key=position)]
-    for simultaneous, following in zip_longest(groups, groups[1:], fillvalue=[]):
+    for simultaneous, following in pairwise([*groups, []]):
         for event in _in_order(simultaneous, following, is_inside=start is not None):
             if event.name == "introduced":
                 start = ((">=", event.version),) if start is None else start
