@@ -110,6 +110,24 @@ async def test_a_status_that_waits_for_a_thread_is_no_outage_of_its_server(regis
     assert (report.verdict, codes(report)) == (Verdict.DENY, ["Busy"])
 
 
+@pytest.mark.slow
+async def test_a_status_server_that_is_asked_late_has_no_outage(faulty_registry: FaultyRegistry) -> None:
+    """A tenant can use up the time with a slow rule. Here the registry does it."""
+    image = ImageBuilder(faulty_registry).image("shop/web", "1")
+    async with Responder() as responder:
+        notarize(Signer(faulty_registry), image, notation.JWS, issue_signer(ocsp=(responder.url("/ocsp"),)))
+        responder.answers["/ocsp"] = 60.0
+        settings = local(faulty_registry.host, revocation_hosts=(responder.host,), limits=Limits(ocsp_timeout=30))
+        async with RunningGate(settings, Clock(NOW)) as gate:
+            in_time = await gate.evaluate(image.pinned, lenient_pki("Strict"), within=4)
+        faulty_registry.inject(faults.slow(3.1), path="/blobs/")
+        async with RunningGate(settings, Clock(NOW)) as gate:
+            late = await gate.evaluate(image.pinned, lenient_pki("Strict"), within=6)
+
+    assert (in_time.verdict, codes(in_time)) == (Verdict.WARN, ["Deadline"])
+    assert (late.verdict, codes(late)) == (Verdict.DENY, ["Busy"])
+
+
 class NamesOfSlowReplica(Names):
     async def resolve(self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET) -> list[ResolveResult]:
         time.sleep(0.6)  # noqa: ASYNC251 - the replica gets no processor time

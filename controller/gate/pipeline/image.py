@@ -241,6 +241,7 @@ class _Evaluation:
         All authorities take part, so that a statement is parsed once. The rules come last, because they may be slow.
         """
         started, known, evaluator = time.perf_counter(), self._known, self._evaluator
+        half_time = (known.requested + self._caller.deadline) / 2
         sources = [pair for view in self._views.values() for pair in view.evidence.items() if pair[1].pieces]
         # Slow evidence in a signature repository must not use up the time of the policies that do not name it.
         for location, evidence in sorted(sources, key=lambda pair: pair[0].is_signature_repository):
@@ -249,7 +250,7 @@ class _Evaluation:
                 results = known.results.get((piece.id, location.digest))
                 if results is None or (has_payload and any(isinstance(each, PayloadDropped) for each in results.values())):
                     known.results[piece.id, location.digest] = await evaluator.verification.verify_piece(
-                        piece, location.digest, self._authorities, self._caller, has_payload=has_payload
+                        piece, location.digest, self._authorities, self._caller, has_payload=has_payload, late_from=half_time
                     )
         configs = {
             digest: config

@@ -9,6 +9,7 @@ needs the revocation status of a certificate, it raises `NeedsStatus`, and is re
 """
 
 import asyncio
+import math
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from functools import partial
@@ -106,11 +107,14 @@ class Verification:
         caller: Caller,
         *,
         has_payload: bool = True,
+        late_from: float = math.inf,
     ) -> Mapping[str, VerificationResult]:
         """Verify a piece that is attached to `digest`, or stored in the index with this digest."""
         # A document is verified for the digest that it describes, which may be a platform of the index.
         subject = piece.holder.subject if piece.holder else digest
-        return await self.verify(piece, subject, authorities, caller.deadline, caller.namespace, has_payload=has_payload)
+        return await self.verify(
+            piece, subject, authorities, caller.deadline, caller.namespace, has_payload=has_payload, late_from=late_from
+        )
 
     async def verify(
         self,
@@ -121,8 +125,13 @@ class Verification:
         namespace: str = "",
         *,
         has_payload: bool = True,
+        late_from: float = math.inf,
     ) -> Mapping[str, VerificationResult]:
-        """Verify a piece of evidence under all authorities, and return the results by authority fingerprint."""
+        """Verify a piece of evidence under all authorities, and return the results by authority fingerprint.
+
+        A status server that is asked after `late_from` (event loop time) is not blamed for a missed deadline. Otherwise a
+        tenant could use up the time with a slow rule, and `onUnavailable: Warn` would admit a revoked signer.
+        """
         results: dict[str, VerificationResult] = {}
         # Several authorities may check the same signature of a statement, and differ only in the content that they require.
         # The first of them (the leader) verifies and parses it once, and computes the facts for the others (its followers),
@@ -146,7 +155,10 @@ class Verification:
             group_verifier = None
             if not facts and fingerprint in followers:
                 group_verifier = self._create_group_verifier(evidence, digest, authority, followers[fingerprint])
+            is_late = asyncio.get_running_loop().time() > late_from
             result = await self._verify_uncached(key, evidence, group_verifier or authority, deadline, namespace, facts)
+            if is_late and isinstance(result, Undecided) and result.reason.code is Code.DEADLINE:
+                result = Undecided(Code.BUSY, "no time was left for the status of a certificate", source=result.source)
             results[fingerprint] = result
             if group_verifier and isinstance(result, tuple):  # a tuple is `Facts`: the verification succeeded
                 precomputed_facts |= group_verifier.follower_facts
