@@ -72,8 +72,8 @@ class PolicyLimits(SettingsPart):
     vulnerabilities_kept: int = Field(
         default=1000,
         description=(
-            "Vulnerabilities of a scan that OpenVEX statements can suppress. A scan with more that count, or are in their "
-            "grace, fails."
+            "Vulnerabilities of a scan that OpenVEX statements can suppress. A scan fails if more vulnerabilities "
+            "count or are within `grace`."
         ),
     )
     vex_statements: int = Field(default=10_000, description="Statements in an OpenVEX document.")

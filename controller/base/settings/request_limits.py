@@ -45,7 +45,7 @@ class RequestLimits(SettingsPart):
     )
     deadline_margin: Seconds = Field(
         default=0.5,
-        description="Least part of the API server's timeout reserved for sending the answer. It grows while a replica lags.",
+        description="Minimum part of the API server's timeout reserved for sending the answer. It grows under load.",
     )
     requests_in_flight: int = Field(default=2048, description="Simultaneous admission requests. Further ones get `Busy`.")
     audit_wait: Seconds = Field(

@@ -97,7 +97,7 @@ def _doubt(policy: CompiledPolicy, requirement: CompiledRequirement, feed: Compi
 def _stale_reason(feed: CompiledFeed) -> Reason:
     if feed.loaded is None:
         return Reason(Code.FEED_STALE, f"feed {feed.name} has not been fetched", found=str(feed.fetch_failure or ""))
-    message = f"feed {feed.name} is of {format_time(feed.loaded.content.built_at)}, and older than its maxAge"
+    message = f"feed {feed.name} was built at {format_time(feed.loaded.content.built_at)}, and is older than its maxAge"
     return Reason(Code.FEED_STALE, message)
 
 

@@ -93,16 +93,18 @@ async def resolve_artifact(image: Reference, source: Source) -> Artifact:
     """Step 1.
 
     Raises:
-        Refused: The image does not exist, is no feed, or is too large.
+        Refused: The image does not exist, is not a feed, or is too large.
         Undecided: The registry did not answer.
     """
     manifest = await source.resolve(image)
     if (found := _artifact_type(manifest)) != ARTIFACT_TYPE:
         raise Refused(
-            Code.WRONG_FORMAT, f"{image} is no feed", expected=f"the artifact type {ARTIFACT_TYPE}", found=found[:120]
+            Code.WRONG_FORMAT, f"{image} is not a feed", expected=f"the artifact type {ARTIFACT_TYPE}", found=found[:120]
         )
     if len(manifest.layers) != 1:
-        raise Refused(Code.WRONG_FORMAT, f"{image} is no feed", expected="one file", found=f"{len(manifest.layers)} files")
+        raise Refused(
+            Code.WRONG_FORMAT, f"{image} is not a feed", expected="one file", found=f"{len(manifest.layers)} files"
+        )
     (file,) = manifest.layers
     if file.size > MAX_FILE_BYTES:
         expected = f"at most {MAX_FILE_BYTES} bytes"

@@ -69,7 +69,7 @@ class AdvisoryFeedResource(Part):
     api_version: Literal["sigward.dev/v1alpha1"] = Field(description="`sigward.dev/v1alpha1`.")
     kind: Literal["AdvisoryFeed"] = Field(description="`AdvisoryFeed`.")
     metadata: Metadata = Field(description="Name, to which `advisories` in policies refers.")
-    spec: AdvisoryFeedSpec = Field(description="Place and signer of the feed.")
+    spec: AdvisoryFeedSpec = Field(description="Location and signer of the feed.")
     status: Any = Field(default=None, description="Written by the operator.")
 
 

@@ -111,7 +111,7 @@ RULES: Final[Mapping[str, LintRule]] = MappingProxyType(
         "invalid": LintRule(
             _ERROR,
             "the resource is invalid: a policy refuses all images that it matches, an exception has no effect, and "
-            "authorities with this trusted root are undecided",
+            "requirements that need this trusted root or feed are undecided",
             "correct the field",
         ),
         "matches-nothing": LintRule(
