@@ -74,14 +74,15 @@ async def _measure(folder: Path) -> None:
             await until_metric(operator, ROUNDS, rounds + 1)
             seconds, used = time.monotonic() - started, processor_time(operator) - used
             denied = await metric(operator, 'sigward_running_images{verdict="Deny"}')
-            blobs = sum("/shop/" in request.path and "/blobs/" in request.path for request in cluster.registry.requests)
+            paths = [request.path for request in cluster.registry.requests]
+            blobs = sum(f"/shop/app{number}/blobs/" in path for number in range(_AFFECTED, _IMAGES) for path in paths)
             print(HEAD)
             print(Row("from the push to the end of the round", f"{seconds:.0f} s", "<= 60 s", seconds <= 60))
             print(
                 Row("the operator's processor time and memory", f"{used:.0f} s, {resident(operator.pid):.0f} MiB", "", None)
             )
             print(Row("images that fail", f"{denied:.0f}", str(_AFFECTED), denied == _AFFECTED))
-            print(Row("SBOMs and signatures downloaded again", str(blobs), f"<= {_AFFECTED}", blobs <= _AFFECTED))
+            print(Row("SBOMs of unaffected images that are downloaded again", str(blobs), "0", blobs == 0))
 
 
 if __name__ == "__main__":
