@@ -20,6 +20,7 @@ MAX_ALIASES: Final = 1000
 _MAX_NAME_LENGTH: Final = 512
 _MAX_EVENTS: Final = 10_000
 _IDENTIFIER: Final = re.compile(IDENTIFIER)
+_RANGE: Final = re.compile(r"^[<>=^~]|\*")
 _EVENT_NAMES: Final = ("introduced", "fixed", "last_affected", "limit")
 
 
@@ -107,11 +108,13 @@ def _read_affected(identifier: str, affected: dict[str, Any], field: str) -> tup
     if not kind:
         return LeftOut(Omission.UNSUPPORTED_ECOSYSTEM, ecosystem.partition(":")[0])
     name = ecosystems.purl_name(kind, _text(package.get("name"), f"{field}.package.name", _MAX_NAME_LENGTH))
+    if name.startswith(("pkg:", "pkg/")):  # it would match nothing
+        raise _wrong(f"{field}.package.name", "the name, without the rest of a package URL", package["name"])
     key = key_of(kind, name)
     if len(key) > MAX_KEY_BYTES or (kind == "maven" and "/" not in name.strip("/")):
         raise _wrong(f"{field}.package.name", "GROUP:ARTIFACT" if kind == "maven" else "a shorter name", name)
 
-    listed = [_text(version, place) for place, version in _items(affected.get("versions"), f"{field}.versions")]
+    listed = [_exact_version(version, place) for place, version in _items(affected.get("versions"), f"{field}.versions")]
     intervals = [interval for place, item in ranges for interval in _read_range(kind, item, place)]
     if EVERY_VERSION in intervals:
         intervals, listed = [EVERY_VERSION], []
@@ -161,6 +164,13 @@ def _text(value: Any, field: str, limit: int = MAX_VERSION_LENGTH) -> str:
     if not 0 < len(text) <= limit or not text.isprintable():
         raise _wrong(field, f"a string of 1 to {limit} printable characters", value)
     return text
+
+
+def _exact_version(value: Any, field: str) -> str:
+    version = _text(value, field)
+    if _RANGE.search(version):  # it would match nothing
+        raise _wrong(field, "an exact version; a range belongs in `ranges`", value)
+    return version
 
 
 def _identifier(value: Any, field: str) -> str:

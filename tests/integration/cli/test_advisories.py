@@ -130,6 +130,21 @@ async def test_a_damaged_record_names_its_file_unless_it_is_skipped(content: byt
         assert written().counts.records == 1
 
 
+@pytest.mark.parametrize(
+    ("name", "version", "field"),
+    [
+        ("a", "*", "versions[0]"),
+        ("a", ">=4.1.1", "versions[0]"),
+        ("a", "^4", "versions[0]"),
+        ("pkg:npm/a", "1", "package.name"),
+    ],
+)
+async def test_a_record_that_could_match_nothing_is_an_error(name: str, version: str, field: str) -> None:
+    record = file("a.json", osv_record("ACME-1", "npm", name, versions=[version]))
+
+    assert f"a.json: affected[0].{field}" in await error("--osv", record)
+
+
 async def test_a_damaged_catalogue() -> None:
     catalogue = file("kev.json", kev_catalogue("CVE-2026-1000", "2026-2000"))
     assert "kev.json: vulnerabilities[1].cveID" in await error("--kev", catalogue)
