@@ -23,6 +23,7 @@ from controller.base.settings import Settings
 from controller.cli import exit_codes
 from controller.cli.evaluation import session
 from controller.cli.inputs import flag_policy, options
+from controller.cli.inputs.docker_logins import command_credentials
 from controller.cli.inputs.trusted_roots import CommandRoots
 from controller.cli.output import json as json_output
 from controller.policy.api.field_types import API_VERSION, Mode
@@ -95,7 +96,7 @@ async def check(publisher: Publisher, roots: Sequence[Document], settings: Setti
     snapshot = session.compile_all([*roots, policy], settings.limits, roots=CommandRoots(settings))
     checks = []
     async with RegistryTransport(settings) as transport, session.open_session(settings, seconds, frozenset()) as opened:
-        finder = VersionFinder(transport, session.credentials(settings))
+        finder = VersionFinder(transport, command_credentials(settings))
         for image in publisher.checked_images:
             try:
                 name = await _with_tag(image, finder)
