@@ -234,11 +234,19 @@ class _Judge:
             if 401 in faults:
                 return False
             if faults & _SLOW:
-                return served.delivered + READ_TIMEOUT < admission.started
+                return served.delivered + READ_TIMEOUT < admission.started and not self._may_end_its_lookup(served)
         # The tag is replaced by `/mutate`, which may end before `/validate` receives a late answer.
         ended = min(admission.ended, admission.pinned) if served.location == THE_TAG else admission.ended
         is_for_this_request = self._is_alone and admission.started <= served.read and served.delivered < ended
         return served.delivered < admission.started or is_for_this_request
+
+    def _may_end_its_lookup(self, served: Served) -> bool:
+        """Whether a slow request before this one may have left the lookup less time than the read timeout."""
+        return any(
+            sent.process == served.process and sent.fault is not None and sent.fault.how in _SLOW
+            for sent in self._trace.requests
+            if served.read - LOOKUP_TIMEOUT < sent.at < served.read - 1
+        )
 
     def _faults_of_the_api_beside(self, served: Served) -> set[str | int]:
         """How the referrers API has failed at the time when the fallback tag was served."""
@@ -338,7 +346,7 @@ class _Judge:
 
     def _check_under_load(self, turn_seconds: float) -> Iterator[_Finding]:
         """A slow processor is no outage (law 4), and does not hide a real one (law 3). It may make any result `Busy`."""
-        report = self._admission.report
+        report, image = self._admission.report, self._admission.image
         if report.stale and not self._outages:
             yield "law 4: load brings earlier evidence", "the report is stale"
         for policy in self._admission.policies:
@@ -348,6 +356,11 @@ class _Judge:
                     yield "law 4: load counts as an outage", f"{policy.name}/{name} is {result}"
                 if result.is_undecided and not self._faults and result.effect < Effect.DENY:
                     yield "law 4: load helps", f"{policy.name}/{name} is {result}"
+                if image and not result.is_undecided and result.effect < Effect.DENY:
+                    # A slow process reads an answer some time after its delivery, so it is unknown what it has seen.
+                    locations = _locations(policy, name, image)
+                    if not self._is_explained(policy, name, result, locations, even_if_replaced=True):
+                        yield "law 4: load helps", f"{policy.name}/{name} is {result}, and no usable answers explain that"
             if turn_seconds <= _BEARABLE_TURN:
                 yield from self._check_bridging(policy, results)
 
@@ -386,29 +399,30 @@ class _Judge:
         self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location]
     ) -> Iterator[_Finding]:
         """Laws 2, 4 and 5: a result that admits rests on views that the process may use."""
-
-        def is_explained(*, even_if_replaced: bool) -> bool:
-            is_stale = self._admission.report.stale  # earlier evidence needs a warning
-            choices = [
-                self._usable(location, may_be_stale=is_stale, even_if_replaced=even_if_replaced) for location in locations
-            ]
-            references = (_reference(self._admission, policy, name, views) for views in itertools.product(*choices))
-            return any(
-                # Exception: the warning about an outvoted document is missing if that document cannot be read.
-                (reference.effect <= result.effect or (bool(self._faults) and result.outcome is Outcome.PASS))
-                and (reference.outcome is Outcome.PASS or result.outcome is not Outcome.PASS)
-                for reference in references
-            )
-
-        if is_explained(even_if_replaced=False):
+        if self._is_explained(policy, name, result, locations, even_if_replaced=False):
             return
-        if is_explained(even_if_replaced=True):
+        if self._is_explained(policy, name, result, locations, even_if_replaced=True):
             when = "in an outage" if self._admission.report.stale else "from a cache"
             yield f"law 2: what was seen removed or replaced counts {when}", "but the process has seen newer answers"
         elif self._faults:
             yield "law 4: a fault helps", "and no usable answers explain that"
         else:
             yield "law 5: a cache helps", "and no usable answers explain that"
+
+    def _is_explained(
+        self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location], *, even_if_replaced: bool
+    ) -> bool:
+        is_stale = self._admission.report.stale  # earlier evidence needs a warning
+        choices = [
+            self._usable(location, may_be_stale=is_stale, even_if_replaced=even_if_replaced) for location in locations
+        ]
+        references = (_reference(self._admission, policy, name, views) for views in itertools.product(*choices))
+        return any(
+            # Exception: the warning about an outvoted document is missing if that document cannot be read.
+            (reference.effect <= result.effect or (bool(self._faults) and result.outcome is Outcome.PASS))
+            and (reference.outcome is Outcome.PASS or result.outcome is not Outcome.PASS)
+            for reference in references
+        )
 
     def _check_like_a_new_gate(
         self, policy: Policy, name: Requirement, result: Result, locations: Sequence[Location]
