@@ -11,7 +11,6 @@ from controller.base.settings import CacheSettings, Limits
 from controller.gate.admission.subject import Subject, Workload
 from controller.gate.decision.report import Verdict
 from controller.tools.demo.images import ImageBuilder
-from controller.tools.demo.request_log import Kind
 from controller.tools.demo.signer import Signer, Style
 from tests.support.builders.nightly import ADMITTED, TYPE, nightly, review_requirement
 from tests.support.drivers.gates import RunningGate, authority, codes, local, policy, snapshot
@@ -98,20 +97,6 @@ async def test_an_outage_after_a_rejected_login_brings_no_evidence_back() -> Non
             night.registry.inject(faults.status(status))
             report = await night.running_gate.evaluate(night.image.pinned, policies)
             assert (report.verdict, codes(report)) == (Verdict.DENY, [code])
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
-async def test_hanging_evidence_of_an_index_is_an_outage_despite_a_hint(style: Style) -> None:
-    async with FaultyRegistry() as registry, RunningGate(local(registry.host), uses_hints=True) as gate:
-        builder, policies = ImageBuilder(registry), snapshot(lenient(platforms="IndexOrEach"))
-        signed, index = builder.image("shop/web", "0"), builder.index("shop/web", "1", content=b"1")
-        Signer(registry).sign(signed, signing_key(), style=style)
-        assert (await gate.evaluate(signed.pinned, policies)).verdict is Verdict.ALLOW
-        registry.inject(faults.hang(), path="sha256-")
-        registry.inject(faults.hang(), Kind.REFERRERS)
-        report = await gate.evaluate(index.pinned, policies, within=6)
-        assert (report.verdict, set(codes(report))) == (Verdict.WARN, {"Deadline"})
 
 
 @pytest.mark.slow

@@ -17,6 +17,7 @@ from tests.simulation.history import (
     MoveTag,
     Path,
     Piece,
+    Place,
     Policy,
     Push,
     Revoke,
@@ -25,6 +26,7 @@ from tests.simulation.history import (
     Step,
     Wait,
 )
+from tests.simulation.registry import PLACES
 
 SIGNATURE = Piece("app")
 EXPIRY = Wait(EVIDENCE_TTL + 1)
@@ -303,3 +305,12 @@ def test_turns_in_step_with_the_timer_that_measures_the_lag_are_no_outage(turn_s
     )
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.BUSY})
+
+
+@pytest.mark.parametrize("place", ["tag", "referrers"])
+def test_hanging_evidence_of_an_index_is_an_outage_despite_a_hint(place: Place) -> None:
+    policy = Policy("corp", on_unavailable="Warn", platforms="IndexOrEach")
+    hangs = [Fail("hang", Path(part)) for part in PLACES]
+    report = answer(Apply(policy), Push(Piece("app", place=place)), Ask(), *hangs, Ask(("multi",)))
+
+    assert (report.verdict, codes(report)) == (Verdict.WARN, {Code.DEADLINE})
