@@ -545,6 +545,9 @@ class _Judge:
             if at.part in {"referrers", "fallback"}
         ):
             return False
+        # Law 2: an entry that was deleted between its listing and its download does not count.
+        if any(sent.is_gone and oldest <= sent.at <= admission.ended for sent in self._trace.requests):
+            return False
         # Exception: a replica reads a Secret at most every five seconds.
         if earlier.process != admission.process and admission.started - earlier.ended < 6:
             return False

@@ -58,12 +58,13 @@ class Served(Struct, frozen=True):
 
 
 class Sent(Struct, frozen=True):
-    """A request, and the fault that it met."""
+    """A request, and the fault that it met. `is_gone` says that the registry lacks the content that was asked for."""
 
     process: str
     path: Path
     at: float
     fault: Fail | None
+    is_gone: bool
 
 
 class _Response:
@@ -173,7 +174,8 @@ class Registry:
         fault = next((fault for fault in reversed(self.faults) if fault.path.covers(path)), None)
         how = fault.how if fault else None
         read = now()
-        self.requests.append(Sent(process, path, read, fault))
+        is_gone = path.part == "content" and how in {None, "late"} and not self._content(digest, path.repository)
+        self.requests.append(Sent(process, path, read, fault, is_gone))
         login = _login(headers.get("Authorization", ""))
         if how == "refuse":
             await asyncio.sleep(ROUND_TRIP)

@@ -26,7 +26,7 @@ from tests.simulation.history import (
     Step,
     Wait,
 )
-from tests.simulation.registry import PLACES
+from tests.simulation.registry import PLACES, ROUND_TRIP
 
 SIGNATURE = Piece("app")
 EXPIRY = Wait(EVIDENCE_TTL + 1)
@@ -314,3 +314,11 @@ def test_hanging_evidence_of_an_index_is_an_outage_despite_a_hint(place: Place) 
     report = answer(Apply(policy), Push(Piece("app", place=place)), Ask(), *hangs, Ask(("multi",)))
 
     assert (report.verdict, codes(report)) == (Verdict.WARN, {Code.DEADLINE})
+
+
+def test_an_outage_does_not_bring_back_a_signature_that_was_deleted_during_a_lookup() -> None:
+    signature = Piece("app", place="referrers")
+    renewal = (EXPIRY, Ask(overlaps=True), Wait(ROUND_TRIP / 2), Delete(signature))
+    report = answer(Apply(Policy("corp")), Push(signature), Ask(), *renewal, EXPIRY, Fail(), Ask())
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
