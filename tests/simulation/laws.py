@@ -510,7 +510,7 @@ class _Judge:
                 yield f"law 3: {store} does not bridge {extent} after {beside}", message
                 return
 
-    def _bridges(self, earlier: Admission, policy: Policy) -> bool:  # noqa: PLR0911 - a list of conditions
+    def _bridges(self, earlier: Admission, policy: Policy) -> bool:  # noqa: C901, PLR0911 - a list of conditions
         """Whether the evidence of an earlier admission is still there, and does not deny."""
         admission = self._admission
         is_stored = self._trace.setup.has_operator and earlier.ask.process == "operator"
