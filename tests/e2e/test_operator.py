@@ -238,7 +238,8 @@ def test_a_feed_is_checked_when_applied_shows_its_state_and_denies_with_its_next
     shop.settles(image, admitted=True)
 
     newer = push_feed(registry, naming("express"))
-    run("recheck", "--kubeconfig", cluster.kubeconfig)
+    rechecked = run("recheck", "--kubeconfig", cluster.kubeconfig, "--namespace", NAME)
+    assert rechecked.code == 0, rechecked.err
     shop.settles(image, admitted=False, saying="MAL-2026-1")  # the replica learns of the build from the status
     assert status(cluster, "af", "daily")["digest"] == str(newer.digest)
 
