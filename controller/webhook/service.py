@@ -31,6 +31,11 @@ _LINGER: Final = 1.0
 """Seconds during which the rest of a rejected body is read and dropped, so that the answer is not lost."""
 _AGE_SPREAD: Final = 0.2
 """The maximum age of a connection varies by this part, so that connections that opened together do not close together."""
+_ASK_AGAIN: Final = b"HTTP/1.1 503 Service Unavailable\r\nRetry-After: 0\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+"""Written to an idle connection before it is closed, because a request may be on its way (ADR 0073).
+
+The API server fails a request whose connection closes, but repeats it after this answer.
+"""
 
 
 class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
@@ -51,6 +56,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         # The keys are connections: aiohttp has one `RequestHandler` per connection. The values are event loop times.
         self._close_at: dict[RequestHandler, float] = {}  # the first answer after this time closes the connection
         self._first_request_deadlines: dict[RequestHandler, float] = {}  # only connections without any request so far
+        self._idle: set[RequestHandler] = set()  # connections that wait for a request
         self._listener: asyncio.Server | None = None
         self._draining = False
         # Raises the garbage collector's threshold for every open connection, so that a burst starts no useless collections.
@@ -85,6 +91,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         now = self._now()
         self._close_at[handler] = now + self._limits.connection_age * random.uniform(1 - _AGE_SPREAD, 1 + _AGE_SPREAD)
         self._first_request_deadlines[handler] = now + _FIRST_REQUEST
+        self._idle.add(handler)
         self._collection_allowance.set_open_connections(len(self._close_at))
 
     def connection_lost(self, handler: RequestHandler, exc: BaseException | None = None) -> None:
@@ -92,14 +99,18 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         super().connection_lost(handler, exc)
         self._close_at.pop(handler, None)
         self._first_request_deadlines.pop(handler, None)
+        self._idle.discard(handler)
         self._collection_allowance.set_open_connections(len(self._close_at))
 
     async def _answer(self, request: web.BaseRequest) -> web.Response:
         self._first_request_deadlines.pop(request.protocol, None)
+        self._idle.discard(request.protocol)
         response = await self._handler(request)
         # A connection that is already lost has no entry in `_close_at`, and counts as too old.
         if self._draining or self._now() >= self._close_at.get(request.protocol, 0.0):
             response.force_close()
+        else:
+            self._idle.add(request.protocol)
         return response
 
     def close_unused_connections(self) -> None:
@@ -125,7 +136,11 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         if self._listener is None:
             return
         self._listener.close()
-        self.pre_shutdown()  # close idle connections now, and the others after their answer
+        for handler in tuple(self._idle):
+            if handler.transport and not handler.transport.is_closing():
+                handler.transport.write(_ASK_AGAIN)
+            handler.force_close()
+        self.pre_shutdown()  # close the other connections after their answer
         await self.shutdown(self._limits.drain)
         await self._handler.close()
 

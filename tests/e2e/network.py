@@ -30,6 +30,7 @@ class Network:
     Attributes:
         place: The address of the proxy.
         opened: The number of connections so far.
+        sent: The number of bytes that clients have sent so far.
     """
 
     def __init__(self, loop: Loop, listen: Address, targets: Callable[[], Sequence[Address]]) -> None:
@@ -39,7 +40,9 @@ class Network:
         self._writers: set[asyncio.StreamWriter] = set()
         self._server: asyncio.Server | None = None
         self.place = listen
-        self.opened = 0
+        self.opened = self.sent = 0
+        self._answers_pass = asyncio.Event()
+        self._answers_pass.set()
 
     def __enter__(self) -> Self:
         self._loop.run(self._listen())
@@ -56,6 +59,15 @@ class Network:
             yield
         finally:
             self._loop.run(self._listen())
+
+    @contextmanager
+    def delaying_answers(self) -> Iterator[None]:
+        """What the targets send while the block runs, also the end of a connection, arrives after the block."""
+        self._loop.run(_call(self._answers_pass.clear))
+        try:
+            yield
+        finally:
+            self._loop.run(_call(self._answers_pass.set))
 
     async def _listen(self) -> None:
         self._server = await asyncio.start_server(self._pass_on, *self.place)
@@ -82,14 +94,23 @@ class Network:
         self._writers |= {writer, back}
         if self._server is None:  # the cut began while this connection was being opened
             await self._break()
-        await asyncio.gather(_copy(reader, back), _copy(there, writer))
+        await asyncio.gather(self._copy(reader, back, is_answer=False), self._copy(there, writer, is_answer=True))
         self._writers -= {writer, back}
 
+    async def _copy(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, is_answer: bool) -> None:
+        with contextlib.suppress(OSError):
+            while piece := await reader.read(_PIECE):
+                if is_answer:
+                    await self._answers_pass.wait()
+                else:
+                    self.sent += len(piece)
+                writer.write(piece)
+                await writer.drain()
+        if is_answer:
+            await self._answers_pass.wait()
+        with contextlib.suppress(OSError):
+            writer.close()  # HTTP needs no half-closed connections
 
-async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    with contextlib.suppress(OSError):
-        while piece := await reader.read(_PIECE):
-            writer.write(piece)
-            await writer.drain()
-    with contextlib.suppress(OSError):
-        writer.close()  # HTTP needs no half-closed connections
+
+async def _call(function: Callable[[], None]) -> None:
+    function()

@@ -2,6 +2,7 @@
 
 import signal
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
@@ -22,9 +23,9 @@ pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture(scope="module")
-def pair(
+def service(
     cluster: Cluster, loop: Loop, open_registry: FaultyRegistry, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator["Pair"]:
+) -> Iterator[tuple[Pair, Network]]:
     """Two replicas behind the address of a Service, which forwards to the ready replicas."""
     folder = tmp_path_factory.mktemp("pair")
     made = Installation(cluster, folder, "sigward-pair", settings(open_registry.host, limits={"connectionAge": "2s"}))
@@ -33,10 +34,15 @@ def pair(
         two = Pair(made, stack)
         two.start()
         two.start()
-        stack.enter_context(Network(loop, (made.address, 443), two.ready))
+        network = stack.enter_context(Network(loop, (made.address, 443), two.ready))
         made.configure()
-        yield two
+        yield two, network
         made.uninstall()
+
+
+@pytest.fixture
+def pair(service: tuple[Pair, Network]) -> Pair:
+    return service[0]
 
 
 @pytest.fixture
@@ -73,8 +79,30 @@ def test_stopping_a_replica_fails_no_admission(shop: Shop, loop: Loop, own: Own,
     pair.replicas.remove(leaving)
 
 
+def test_a_request_that_crosses_the_end_of_an_idle_connection_is_repeated(shop: Shop, service: tuple[Pair, Network]) -> None:
+    pair, network = service
+    image = shop.signed("shop/busy")
+    shop.enforce()
+    shop.settles(image, admitted=True)
+    staying, leaving = list(pair.replicas), pair.start()
+    until(lambda: not leaving.ready(), "a ready replica", leaving.log)
+    with network.cut():
+        pair.replicas = [leaving]
+    shop.settles(image, admitted=True)  # the API server keeps the connections
+    pair.replicas = staying
+
+    with ThreadPoolExecutor(1) as pool:
+        with network.delaying_answers():
+            leaving.process.send_signal(signal.SIGTERM)
+            assert leaving.process.wait(PATIENCE) == 0
+            before = network.sent
+            admitting = pool.submit(shop.admit, "crossing", str(image.reference))
+            until(lambda: network.sent > before or admitting.done(), "the request")
+        admitting.result()
+
+
 def test_a_killed_replica_fails_only_its_open_requests(shop: Shop, loop: Loop, own: Own, pair: Pair) -> None:
-    """The API server does not retry a webhook call. The user gets an error, and the next attempt is admitted."""
+    """The API server does not repeat a broken call. The user gets an error, and the next attempt is admitted."""
     doomed = pair.start()
 
     def kill() -> None:
