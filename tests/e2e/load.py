@@ -2,6 +2,7 @@
 
 import asyncio
 import ssl
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -16,6 +17,7 @@ class Load:
 
     Attributes:
         pause: Seconds that a worker waits before each Pod.
+        turn: If loads share this lock, only one of their requests is open at a time.
         admitted: The number of admitted Pods.
         failed: The error messages of the remaining Pods.
     """
@@ -24,6 +26,7 @@ class Load:
     pod: dict[str, Any]
     workers: int = 4
     pause: float = 0.0
+    turn: asyncio.Lock | None = None
     admitted: int = 0
     failed: list[str] = field(default_factory=list)
 
@@ -45,7 +48,7 @@ class Load:
         while True:
             await asyncio.sleep(self.pause)
             try:
-                async with session.post(url, json=document) as answer:
+                async with self.turn or nullcontext(), session.post(url, json=document) as answer:
                     status = await answer.json()
             except (ClientError, TimeoutError) as error:
                 self.failed.append(f"{type(error).__name__}: {error}")

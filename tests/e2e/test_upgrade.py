@@ -1,5 +1,6 @@
 """An upgrade from the released commits and a rollback, under load, with policies that use every field of the release."""
 
+import asyncio
 import base64
 import io
 import json
@@ -13,6 +14,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -269,7 +271,9 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
     cluster, shop, earlier = release.cluster, Shop(release.cluster, registry, namespace), release.code
     good, running, later = (every_field.honest(shop, f"shop/{name}") for name in ("signed", "running", "later"))
     bad, excepted = shop.unsigned(), shop.unsigned("shop/excepted")
-    traffic = Traffic(*(Load(own, pod("load", namespace, image), workers=1, pause=0.1) for image in (good, bad, excepted)))
+    # Parallel requests would leave spare connections, and a released replica may lose a request when it closes them.
+    one_by_one = partial(Load, own, workers=1, pause=0.1, turn=asyncio.Lock())
+    traffic = Traffic(*(one_by_one(pod("load", namespace, image)) for image in (good, bad, excepted)))
     with ExitStack() as stack:
         processes = Processes(release, stack, loop)
         cluster.apply(*every_field.documents(shop, release.chart, release.folder))
