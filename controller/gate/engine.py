@@ -137,7 +137,7 @@ class Engine:
             clock,
             count=telemetry.count_cache_lookup,
             observe=telemetry.observe_stage,
-            pings=RegistryPings(settings, self._is_policy_registry),
+            pings=RegistryPings(settings, self._is_policy_registry, silent_hosts.is_silent),
             shared=self._shared,
             hosts=silent_hosts,
             is_replica=is_replica,

@@ -27,9 +27,11 @@ class RegistryPings:
     """Sends `GET /v2/` (distribution specification, "Determining Support").
 
     No tenant can make this request fail: it has no login, names no image, and has connections and queues of its own.
+    But it may prove nothing while the replica lags. So a registry that `is_silent` (`silence.py`) is down without a ping.
     """
 
-    def __init__(self, settings: Settings, private_allowed: Callable[[str], bool]) -> None:
+    def __init__(self, settings: Settings, private_allowed: Callable[[str], bool], is_silent: Callable[[str], bool]) -> None:
+        self._is_silent = is_silent
         timeout = settings.limits.connect_timeout
         limits = settings.limits.model_copy(update={"retries": 0, "lookup_timeout": timeout})
         self._transport = RegistryTransport(settings.model_copy(update={"limits": limits}), private_allowed=private_allowed)
@@ -37,8 +39,12 @@ class RegistryPings:
         interval = max(_MIN_PING_INTERVAL, timeout)
         self._pings: TTLCache[str, asyncio.Task[bool]] = TTLCache(maxsize=limits.lookups_in_flight, ttl=interval)
 
-    def start(self, registry: str) -> asyncio.Task[bool]:
+    def start(self, registry: str) -> asyncio.Future[bool]:
         """Return a recent ping, or start one. Its result is whether the registry is down."""
+        if self._is_silent(registry):
+            is_down: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+            is_down.set_result(True)
+            return is_down
         ping = self._pings.get(registry)
         if ping is None:
             ping = self._pings[registry] = asyncio.create_task(self._is_down(registry))
@@ -68,7 +74,7 @@ def ping_call(endpoint: Endpoint, limits: Limits) -> Call:
     return Call(endpoint=endpoint, url=url, what="ping", limit=limits.error_body_bytes, limit_name="limits.errorBodyBytes")
 
 
-async def all_fail(pings: Sequence[asyncio.Task[bool]], deadline: float) -> bool:
+async def all_fail(pings: Sequence[asyncio.Future[bool]], deadline: float) -> bool:
     """Whether there are pings, and each has found its registry down before `deadline` (event loop time)."""
     if not pings:
         return False

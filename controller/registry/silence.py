@@ -6,16 +6,21 @@ connections and queues, so that a tenant (a namespace) cannot make a host look s
 A host is *silent* after two probes in a row without any answer. The pipeline (`outage.py`) calls `start_probing`
 for a slow registry, and asks `is_silent` later. If the registry is silent, an image whose earlier evidence passed is
 admitted without waiting for a timeout.
+
+A probe that times out while the replica lags proves nothing. It is repeated as a *patient* probe, whose time passes only
+while the event loop turns (ADR 0068). So lag delays the proof of an outage, and can neither fake nor prevent it.
 """
 
 import asyncio
 import logging
 import time
 from collections.abc import Callable
+from enum import Enum, auto
 from typing import Final
 
+from controller.base.concurrency.cache import wait_for_all
 from controller.base.concurrency.lookup import begin_shared_lookup
-from controller.base.errors import SigwardError
+from controller.base.errors import Code, SigwardError
 from controller.base.settings import Settings
 from controller.registry.http.calls import NoAnswer
 from controller.registry.http.endpoints import Endpoint, host_and_port
@@ -30,7 +35,22 @@ _IDLE_SECONDS: Final = 600.0
 """Seconds after which the probes end if no request has needed the host."""
 _LOOKUPS_PER_HOST: Final = 32
 """A tenant can name any number of hosts. At most `limits.lookupsInFlight / 32` hosts of tenants are probed at once."""
+_PATIENT_WAITS: Final = 32
+"""A patient probe divides its time into so many waits. Each takes two turns of the event loop, however long these are.
+
+A request needs up to 20 turns, so the replica's own work uses up at most half of the waits. The rest belongs to the host.
+"""
 _LOG: Final = logging.getLogger("sigward.registry")
+
+
+class _Outcome(Enum):
+    """The result of a probe."""
+
+    NO_ANSWER = auto()
+    REACTION = auto()
+    """An answer, or an error that is no silence, such as a TLS alert or the refusal of a proxy."""
+    UNKNOWN = auto()
+    """The replica itself was too slow."""
 
 
 class _ProbedHost:
@@ -65,9 +85,17 @@ class SilentHosts:
     """
 
     def __init__(self, settings: Settings, is_in_cluster_policy: Callable[[str], bool]) -> None:
-        limits = settings.limits.model_copy(update={"retries": 0, "read_timeout": settings.limits.read_timeout / 2})
-        probe_settings = settings.model_copy(update={"limits": limits})
-        self._transport = RegistryTransport(probe_settings, private_allowed=is_in_cluster_policy, on_answer=self.note_answer)
+
+        def transport(**timeouts: float) -> RegistryTransport:
+            own = settings.model_copy(update={"limits": settings.limits.model_copy(update={"retries": 0, **timeouts})})
+            return RegistryTransport(own, private_allowed=is_in_cluster_policy, on_answer=self.note_answer)
+
+        limits = settings.limits
+        self._transport = transport(read_timeout=limits.read_timeout / 2)
+        self._patient_transport = transport(
+            connect_timeout=_IDLE_SECONDS, read_timeout=_IDLE_SECONDS, lookup_timeout=_IDLE_SECONDS
+        )
+        self._patient_seconds = limits.connect_timeout + limits.read_timeout / 2
         self._registries_in_settings = frozenset(settings.registries)
         self._is_in_cluster_policy = is_in_cluster_policy
         self._max_tenant_hosts = max(limits.lookups_in_flight // _LOOKUPS_PER_HOST, 1)
@@ -139,15 +167,27 @@ class SilentHosts:
 
     async def _probe(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
         """Send a probe. The transport reports an answer to `note_answer`."""
-        try:
-            with begin_shared_lookup(self._transport.limits.lookup_timeout):
-                await self._transport.fetch(ping_call(endpoint, self._transport.limits))
-        except NoAnswer:
-            host.failures += 1
-            if host.is_silent and host.failures == _FAILURES_UNTIL_SILENT:  # log only when the silence begins
-                _LOG.info("host %s does not answer; earlier evidence is used without waiting for it", name)
-        except SigwardError:  # such as a TLS alert or the refusal of a proxy: no proof of silence, so the count starts again
+        outcome = await _ping(self._transport, endpoint)
+        if outcome is _Outcome.UNKNOWN:
+            outcome = await self._ping_patiently(endpoint)
+        if outcome is not _Outcome.NO_ANSWER:  # no proof of silence, so the count starts again
             host.failures = 0
+            return
+        host.failures += 1
+        if host.is_silent and host.failures == _FAILURES_UNTIL_SILENT:  # log only when the silence begins
+            _LOG.info("host %s does not answer; earlier evidence is used without waiting for it", name)
+
+    async def _ping_patiently(self, endpoint: Endpoint) -> _Outcome:
+        ping = asyncio.create_task(_ping(self._patient_transport, endpoint))
+        try:
+            for _ in range(_PATIENT_WAITS):
+                await wait_for_all([ping], self._patient_seconds / _PATIENT_WAITS)
+                if ping.done():
+                    return ping.result()
+            return _Outcome.NO_ANSWER
+        finally:
+            ping.cancel()
+            await asyncio.wait([ping])
 
     async def close(self) -> None:
         """End all probes, and close their connections."""
@@ -156,3 +196,15 @@ class SilentHosts:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         await self._transport.close()
+        await self._patient_transport.close()
+
+
+async def _ping(transport: RegistryTransport, endpoint: Endpoint) -> _Outcome:
+    try:
+        with begin_shared_lookup(transport.limits.lookup_timeout):
+            await transport.fetch(ping_call(endpoint, transport.limits))
+    except NoAnswer:
+        return _Outcome.NO_ANSWER
+    except SigwardError as error:
+        return _Outcome.UNKNOWN if error.reason.code is Code.BUSY else _Outcome.REACTION
+    return _Outcome.REACTION

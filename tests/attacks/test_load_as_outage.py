@@ -14,11 +14,12 @@ from aiohttp.abc import ResolveResult
 
 from controller.base.concurrency.load import Load
 from controller.base.errors import Code, Undecided
-from controller.base.settings import Limits, Settings
+from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.base.settings.registries import ProxySettings
 from controller.gate.decision.report import Verdict
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.ping import ping_call
+from controller.registry.silence import SilentHosts
 from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
@@ -32,6 +33,7 @@ from tests.support.scenes.notation import notarize
 from tests.support.servers import faults
 from tests.support.servers.names import Names
 from tests.support.servers.registry import FaultyRegistry
+from tests.support.servers.tls import Authority
 from tests.support.signers.keys import signing_key
 from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_answer, root
 from tests.support.signers.pki import signer as issue_signer
@@ -147,3 +149,31 @@ async def test_a_name_that_a_slow_replica_has_not_resolved_for_the_proxy_is_busy
     load.stop()
 
     assert raised.value.reason.code is Code.BUSY
+
+
+@pytest.mark.slow
+async def test_a_registry_with_tls_answers_a_patient_probe_however_long_the_turns_are(tmp_path: Path) -> None:
+    """The simulation has no handshakes. Here the server needs turns of the same loop, too."""
+    ca, load, loop = Authority.create(tmp_path), Load(), asyncio.get_running_loop()
+
+    def lag() -> None:
+        nonlocal turn
+        time.sleep(0.15)
+        turn = loop.call_soon(lag)
+
+    async with EmbeddedRegistry(tls=ca.issue("127.0.0.1").context()) as registry:
+        registries = {registry.host: RegistrySettings(private_address=True, ca_file=str(ca.certificate))}
+        settings = Settings(registries=registries, limits=Limits(connect_timeout=0.3, read_timeout=0.6))
+        hosts = SilentHosts(settings, lambda _: False)
+        load.start()
+        load.begin_request()
+        turn = loop.call_soon(lag)
+        hosts.start_probing(registry.host)
+        while hosts.is_probing and not hosts.is_silent(registry.host):  # noqa: ASYNC110 - it looks in every turn
+            await asyncio.sleep(0)
+        is_silent = hosts.is_silent(registry.host)
+        turn.cancel()
+        load.stop()
+        await hosts.close()
+
+    assert not is_silent

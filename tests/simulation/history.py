@@ -15,6 +15,8 @@ READ_TIMEOUT: Final = 10.0
 """The default of `limits.readTimeout`."""
 REQUEST_TIME: Final = 9.5
 """The API server's default timeout, less `limits.deadlineMargin`."""
+PROOF_UNDER_LAG: Final = 30.0
+"""Seconds in which a replica with a tenth of a second for each turn of its event loop finds a host silent."""
 
 Namespace = Literal["shop", "bank"]
 Key = Literal["a", "b", "stranger"]

@@ -25,6 +25,7 @@ from tests.simulation.history import (
     EVIDENCE_TTL,
     LOOKUP_TIMEOUT,
     MAX_STALE,
+    PROOF_UNDER_LAG,
     READ_TIMEOUT,
     REFUSAL_TTL,
     REQUEST_TIME,
@@ -52,6 +53,8 @@ _SIGNATURES: Final = frozenset({"signature", "two-signatures"})
 _SLOW: Final = frozenset({"hang", "late"})
 _BEARABLE_TURN: Final = 0.03
 """Seconds for each turn of the event loop up to which earlier evidence must bridge an outage."""
+_BEARABLE_TURN_WITH_RETRY: Final = 0.1
+"""The same for a request that is repeated after `PROOF_UNDER_LAG`. With longer turns, an evaluation may not fit."""
 _OUTCOMES: Final = (Outcome.PASS, Outcome.UNDECIDED, Outcome.MISSING, Outcome.FAILED)
 """From the best to the worst."""
 
@@ -361,8 +364,17 @@ class _Judge:
                     locations = _locations(policy, name, image)
                     if not self._is_explained(policy, name, result, locations, even_if_replaced=True):
                         yield "law 4: load helps", f"{policy.name}/{name} is {result}, and no usable answers explain that"
-            if turn_seconds <= _BEARABLE_TURN:
+            if turn_seconds <= (_BEARABLE_TURN_WITH_RETRY if self._is_retry() else _BEARABLE_TURN):
                 yield from self._check_bridging(policy, results)
+
+    def _is_retry(self) -> bool:
+        """Whether the same request has met the same faults so long ago that the replica has had time to prove them."""
+        admission, since = self._admission, self._states(0)[0].since
+        return any(
+            (earlier.process, earlier.ask) == (admission.process, admission.ask)
+            and since <= earlier.started <= admission.started - PROOF_UNDER_LAG
+            for earlier in self._trace.admissions
+        )
 
     def _check_tag(self) -> Iterator[_Finding]:
         image = self._admission.image

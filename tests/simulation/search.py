@@ -10,7 +10,19 @@ from msgspec.structs import fields, replace
 from tests.simulation import cluster, laws
 from tests.simulation.cluster import Trace
 from tests.simulation.generate import HOWS, generate
-from tests.simulation.history import EVIDENCE_TTL, LOOKUP_TIMEOUT, Ask, Fail, Heal, History, SlowDown, Step, Value, Wait
+from tests.simulation.history import (
+    EVIDENCE_TTL,
+    LOOKUP_TIMEOUT,
+    PROOF_UNDER_LAG,
+    Ask,
+    Fail,
+    Heal,
+    History,
+    SlowDown,
+    Step,
+    Value,
+    Wait,
+)
 from tests.simulation.laws import Violation
 
 _DISSECTED: Final = 0.1
@@ -70,7 +82,7 @@ def _on_a_slow_processor(history: History, chance: random.Random) -> Iterator[Hi
     # The last request would find a host silent that has only seemed so.
     yield replace(history, steps=(*before, SlowDown(chance.choice(_TURNS)), ask, ask, SlowDown(0), ask))
     outage = Fail(chance.choice(("hang", "hang", "refuse", 503)))
-    yield replace(history, steps=(*before, outage, SlowDown(chance.choice(_TURNS[:2])), ask, ask))
+    yield replace(history, steps=(*before, outage, SlowDown(chance.choice(_TURNS[:3])), ask, Wait(PROOF_UNDER_LAG), ask))
 
 
 def shortest(failure: Failure) -> Failure:

@@ -35,7 +35,7 @@ class _Fallback(Struct, Generic[T], frozen=True):
 
     digest: EarlierDigest[T]
     is_valid: Callable[[], bool]
-    ping: asyncio.Task[bool] | None
+    ping: asyncio.Future[bool] | None
 
 
 async def resolve_or_fall_back(
