@@ -65,7 +65,6 @@ class IdentityServices:
         # The resolver limits its DNS threads per domain, but per host for a configured host. No tenant chooses the hosts
         # of this module, so all of them count as configured.
         self._resolver = SystemResolver(self._limits, lambda _host: True)
-        self._session: ClientSession | None = None
         self._tls_contexts: dict[tuple[bool, str | None], ssl.SSLContext] = {}
 
     async def call(
@@ -148,8 +147,10 @@ class IdentityServices:
         max_bytes: int,
     ) -> Answer | _NoAnswer:
         """Return the answer, or the reason why the connection failed."""
-        self._session = self._session or ClientSession(
-            connector=TCPConnector(resolver=self._resolver, force_close=True),
+        # These requests are rare, so each has its own connection. The end of a session closes it at once. With aiohttp's
+        # `force_close` it would stay open until the server has confirmed the end of TLS, even after `close`.
+        session = ClientSession(
+            connector=TCPConnector(resolver=self._resolver),
             headers={"User-Agent": f"sigward/{__version__}", "Accept-Encoding": "identity"},
             timeout=ClientTimeout(sock_connect=self._limits.connect_timeout),
             cookie_jar=DummyCookieJar(),
@@ -159,7 +160,7 @@ class IdentityServices:
             tls: ssl.SSLContext | bool = True  # aiohttp's default, which plain HTTP does not use
             if url.scheme == "https" or proxy:
                 tls = self._tls_context(ca_bundle, proxied=bool(proxy))
-            async with self._session.request(
+            async with session.request(
                 "POST" if body else "GET", url, headers=headers, data=body, proxy=proxy, ssl=tls, allow_redirects=False
             ) as response:
                 return Answer(response.status, response.headers, await read_body(response, max_bytes), url)
@@ -171,6 +172,8 @@ class IdentityServices:
             return _NoAnswer(str(error)[:200])
         except (ClientError, ValueError) as error:  # their texts may quote a header
             return _NoAnswer(type(error).__name__)
+        finally:
+            await session.close()
 
     def _tls_context(self, ca_bundle: str | None, *, proxied: bool) -> ssl.SSLContext:
         """Return a cached TLS context that trusts `ca_bundle` or else the system's CAs; with `proxied`, also the proxy's."""
@@ -180,9 +183,7 @@ class IdentityServices:
         return self._tls_contexts[proxied, ca_bundle]
 
     async def close(self) -> None:
-        """Close all connections."""
-        if self._session:
-            await self._session.close()
+        """Stop resolving names."""
         await self._resolver.close()
 
 
