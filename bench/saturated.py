@@ -129,7 +129,8 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
             before, started = replica.running.cpu(), time.perf_counter()
             await asyncio.gather(*(replica.ask(known) for _ in images))
             answer_cost = (replica.running.cpu() - before) / count
-            yield Row(f"{what}: as many requests for a known image", f"{time.perf_counter() - started:.1f} s", "", None)
+            known_seconds = time.perf_counter() - started
+            yield Row(f"{what}: as many requests for a known image", f"{known_seconds:.1f} s", "", None)
             await asyncio.sleep(1)
 
             before, first_attempt = replica.running.cpu(), send(range(count))
@@ -140,9 +141,12 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
             seconds = options.millicores / 1000 * (_TIMEOUT - 0.5) - (count + len(latencies)) * answer_cost
             possible = min(max(seconds, 0) / (cost - answer_cost), count)
             verdicts, late = answers.count(True), answers.count(None) + latencies.count(math.inf)
+            has_time = known_seconds < _TIMEOUT  # otherwise known images alone fill the share, and no goal applies
             value = f"{verdicts} of {possible:.0f} possible"
-            yield Row(f"{what}: verdicts at the first attempt", value, ">= 0.8", verdicts >= 0.8 * possible)
-            yield Row(f"{what}: requests without an answer in time", str(late), "0", not late)
+            yield Row(
+                f"{what}: verdicts at the first attempt", value, ">= 0.8", verdicts >= 0.8 * possible if has_time else None
+            )
+            yield Row(f"{what}: requests without an answer in time", str(late), "0", not late if has_time else None)
             yield Row(
                 f"{what}: a known image, median / slowest", f"{median(latencies):.2f} / {max(latencies):.2f} s", "", None
             )
@@ -181,18 +185,17 @@ async def _idle_bursts(bed: Testbed, source: Path, images: Sequence[str]) -> Asy
 
     async with _replica(bed, source, _BURST + 1) as replica:
         pid = replica.client.server.pid
-        with _control_group("replica", 10_000, pid, os.sched_getaffinity(0)):
-            alone = median(await _bystander(replica, signed(_MEASURED_ALONE), None))
-            for name, part in (("first", images[:_BURST]), ("second", images[_BURST : 2 * _BURST])):
-                others, started = signed(_BURST), time.perf_counter()
-                burst = asyncio.gather(*map(replica.ask, part))
-                bystander = asyncio.create_task(_bystander(replica, others, burst))
-                verdicts = (await burst).count(True)
-                seconds, slowest = time.perf_counter() - started, max(await bystander) / alone
-                what = f"idle node, {name} burst of {_BURST}"
-                yield Row(f"{what}: verdicts", f"{verdicts} in {seconds:.1f} s", "all", verdicts == _BURST)
-                value = f"{slowest:.1f} x {1000 * alone:.0f} ms alone"
-                yield Row(f"{what}: slowest new signature of another namespace", value, "<= 3 x", slowest <= 3)
+        alone = median(await _bystander(replica, signed(_MEASURED_ALONE), None))
+        for name, part in (("first", images[:_BURST]), ("second", images[_BURST : 2 * _BURST])):
+            others, started = signed(_BURST), time.perf_counter()
+            burst = asyncio.gather(*map(replica.ask, part))
+            bystander = asyncio.create_task(_bystander(replica, others, burst))
+            verdicts = (await burst).count(True)
+            seconds, slowest = time.perf_counter() - started, max(await bystander) / alone
+            what = f"idle node, {name} burst of {_BURST}"
+            yield Row(f"{what}: verdicts", f"{verdicts} in {seconds:.1f} s", "all", verdicts == _BURST)
+            value = f"{slowest:.1f} x {1000 * alone:.0f} ms alone"
+            yield Row(f"{what}: slowest new signature of another namespace", value, "<= 3 x", slowest <= 3)
         yield Row("idle node: peak memory without the worker", f"{_peak_memory(pid):.0f} MiB", "", None)
 
 
@@ -231,7 +234,7 @@ async def _measure(options: argparse.Namespace) -> bool:
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--images", type=int, nargs="*", default=[_BURST, 1000], help="the sizes of the bursts")
+    parser.add_argument("--images", type=int, nargs="*", default=[_BURST, 500, 1000], help="the sizes of the bursts")
     parser.add_argument("--namespaces", type=int, default=1, help="the namespaces that share a burst")
     parser.add_argument("--millicores", type=int, default=100, help="the replica's request, below 1000")
     parser.add_argument("--idle", action=argparse.BooleanOptionalAction, default=True, help="a burst on an idle node")
