@@ -133,7 +133,7 @@ def only_names_outcome(reason: Reason) -> bool:
 
 def short_digests(text: str) -> str:
     """Shorten every digest in a text to 12 digits."""
-    return _LONG_DIGEST.sub(r"\1…", text)
+    return _LONG_DIGEST.sub(lambda digest: f"{digest[1]}…", text)
 
 
 def shown_outcome(result: RequirementResult) -> Outcome:

@@ -36,14 +36,16 @@ class RefusalRise:
         self._namespaces.move_to_end(namespace)
         if len(self._namespaces) > self._max_namespaces:
             self._namespaces.popitem(last=False)
-        refusals.by_minute = Counter(
-            {past: count for past, count in refusals.by_minute.items() if minute - past < _WINDOW_MINUTES + _HOUR_MINUTES}
-        )
+        if minute not in refusals.by_minute:
+            oldest = minute - _WINDOW_MINUTES - _HOUR_MINUTES
+            refusals.by_minute = Counter({past: count for past, count in refusals.by_minute.items() if past > oldest})
         refusals.by_minute[minute] += 1
+        if minute < refusals.quiet_until:
+            return ""
         recent = sum(count for past, count in refusals.by_minute.items() if minute - past < _WINDOW_MINUTES)
         in_hour_before = refusals.by_minute.total() - recent
         threshold = max(_MIN_REFUSALS, _MIN_FACTOR * in_hour_before * _WINDOW_MINUTES / _HOUR_MINUTES)
-        if minute < refusals.quiet_until or recent < threshold:
+        if recent < threshold:
             return ""
         refusals.quiet_until = minute + _HOUR_MINUTES
         return (

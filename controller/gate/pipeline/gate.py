@@ -17,8 +17,8 @@ registries with the credentials of the request. To *pin* a Pod is to add the dig
 import asyncio
 import copy
 import time
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
-from typing import Self
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
+from typing import Self, TypeVar
 
 from cachetools import LRUCache
 from msgspec import Struct
@@ -52,6 +52,8 @@ from controller.gate.pipeline.verification import Verification
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.certificate_status import StatusSource
 from controller.registry.ping import RegistryPings
+
+T = TypeVar("T")
 
 
 class _ReportKey(Struct, frozen=True, gc=False):
@@ -188,9 +190,13 @@ class Gate:
         # 3. to 6. Digest, evidence, verification and verdict, for all references at the same time.
         if pending_by_reference:
             evaluations = [self._evaluate_reference(images, source, deadline) for images in pending_by_reference.values()]
-            for new_reports in await gather(evaluations):
+            for new_reports in await self._gather(evaluations):
                 reports |= new_reports
         return tuple([explain_copy(reports[position], self._settings, index) for position in range(len(subjects))])
+
+    async def _gather(self, work: Sequence[Awaitable[T]]) -> list[T]:
+        """Run all work at once. A replica's answer does not wait for a further turn of the loop, which can take seconds."""
+        return [await work[0]] if self._starts and len(work) == 1 else await gather(work)
 
     def _find_cached_report(
         self, key: _ReportKey, named_image: ContainerImage, policies: MatchedPolicies, source: Source
@@ -337,7 +343,7 @@ class Gate:
         for position, reference in unresolved.items():
             caller = Caller(source, subjects[position].workload.namespace, deadline)
             lookups.append(self._try_resolve_for_pinning(caller, reference))
-        for position, digest in zip(unresolved, await gather(lookups), strict=True):
+        for position, digest in zip(unresolved, await self._gather(lookups), strict=True):
             digests[position] = digest
         return tuple(digests)
 

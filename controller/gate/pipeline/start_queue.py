@@ -48,6 +48,11 @@ _WAIT_SHARE: Final = 0.85
 _OPTIMISM: Final = 2
 _SHORT_LINE: Final = 8
 """A review keeps twice as many images as could start at the rate so far, and this number in addition."""
+_LEAST_TIME_IN_LAGS: Final = 2
+"""An image does not join a longer line if less time is left than this multiple of the time for which it lay unread.
+
+Waiting would cost as much processor time as its answer, and the replica needs that time for the other answers.
+"""
 
 _Start = asyncio.Future[None]
 """Tells a waiting request that its image may start."""
@@ -85,6 +90,11 @@ class _Line:
             del groups[group]
         if not groups:
             del self._by_namespace[namespace]
+
+    def count_ahead(self, namespace: str, group: Hashable, image: _Image) -> int:
+        """Return how many images of the same group would start before this one; 0 if it waits already."""
+        images = self._by_namespace.get(namespace, {}).get(group, {})
+        return 0 if image in images else len(images)
 
     def next_namespace(self, has_room: Callable[[str], bool] = lambda _: True) -> str | None:
         return next(filter(has_room, self._by_namespace), None)
@@ -142,6 +152,9 @@ class StartQueue:
         # An image that runs already, or whose first attempt has run out of time, does not wait behind a burst of new images.
         group = (reference.repository.registry, hash(reference) in self._known)
         image = (reference, caller.source.scope)
+        is_behind_many = line.count_ahead(caller.namespace, group, image) > _SHORT_LINE
+        if is_behind_many and seconds < _LEAST_TIME_IN_LAGS * self._load.unread_seconds:
+            raise _busy()
         start: _Start = loop.create_future()
         line.add(caller.namespace, group, image, start)
         self._load.is_postponing = True
@@ -160,7 +173,7 @@ class StartQueue:
                 line.remove(caller.namespace, group, image, start)
             self._load.is_postponing = bool(self._light.length or self._heavy.length)
         if not start.done():
-            raise Undecided(Code.BUSY, "this replica is short of processor time, and is still verifying earlier images")
+            raise _busy()
         now = loop.time()
         margin = min(self._load.answer_delay, max(caller.deadline - now, 0) / 2)
         note_lost_time(now - since + margin)
@@ -193,3 +206,7 @@ class StartQueue:
         if sum([min(count, _BACKLOG_OF_NAMESPACE) for count in backlog.values()]) >= _BACKLOG:
             return None
         return self._heavy.next_namespace(lambda namespace: backlog[namespace] < _BACKLOG_OF_NAMESPACE)
+
+
+def _busy() -> Undecided:
+    return Undecided(Code.BUSY, "this replica is short of processor time, and is still verifying earlier images")

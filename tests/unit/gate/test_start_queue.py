@@ -14,9 +14,14 @@ from controller.base.concurrency.lookup import begin_shared_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Reference
+from controller.base.settings import Settings
+from controller.gate.admission.subject import Subject, Workload
+from controller.gate.pipeline.gate import Gate
 from controller.gate.pipeline.lookups import Caller
 from controller.gate.pipeline.start_queue import StartQueue
 from tests.simulation import virtual_time
+from tests.support.drivers.gates import authority, policy, snapshot
+from tests.support.signers.keys import signing_key
 
 TIME = 9.5
 
@@ -127,3 +132,42 @@ async def test_a_timeout_after_a_long_wait_for_the_start_is_busy() -> None:
         await lookups.join("tag", lambda: asyncio.sleep(30), caller.deadline, "registry.example.com")
     assert raised.value.reason.code is Code.BUSY
     await burst
+
+
+@in_virtual_time
+async def test_after_a_long_lag_only_those_images_wait_that_may_still_start() -> None:
+    replica = Replica()
+    virtual_time.slow_down(3)
+    await asyncio.sleep(1)
+    burst = asyncio.gather(
+        replica.burst(100), replica.evaluate("new-1"), replica.evaluate("new-99"), replica.evaluate("neighbour", "bank")
+    )
+    virtual_time.slow_down(0)
+    started = now()
+
+    answers, same_as_waiting, same_as_last, neighbour = await burst
+
+    assert [code for code, _ in answers[:9]] == [None] * 9
+    assert answers[20:] == [(Code.BUSY, started)] * 80
+    assert (same_as_waiting[0], same_as_last[0], neighbour[0]) == (None, Code.BUSY, None)
+
+
+@in_virtual_time
+async def test_busy_is_answered_before_the_next_request_of_the_same_turn_is_read() -> None:
+    load = Replica().load
+    gate, events = Gate(Settings(), load=load), []
+    policies = snapshot(policy(authorities=[authority("release", signing_key())], require=[{"name": "bill", "sbom": {}}]))
+    load.backlog["shop"] = 100  # no image starts
+
+    async def request(number: int) -> None:
+        events.append(("read", number))
+        subject = Subject(f"registry.example.com/new-{number}:1", "/spec/containers/0/image", Workload(namespace="shop"))
+        await gate.evaluate([subject], policies, cast("Any", SimpleNamespace(scope="")), now() + 1)
+        events.append(("answered", number))
+
+    virtual_time.slow_down(3)
+    await asyncio.sleep(1)
+    await asyncio.gather(*map(request, range(20)))
+    await gate.close()
+
+    assert events.index(("answered", 18)) < events.index(("read", 19))
