@@ -154,25 +154,18 @@ async def test_a_name_that_a_slow_replica_has_not_resolved_for_the_proxy_is_busy
 @pytest.mark.slow
 async def test_a_registry_with_tls_answers_a_patient_probe_however_long_the_turns_are(tmp_path: Path) -> None:
     """The simulation has no handshakes. Here the server needs turns of the same loop, too."""
-    ca, load, loop = Authority.create(tmp_path), Load(), asyncio.get_running_loop()
-
-    def lag() -> None:
-        nonlocal turn
-        time.sleep(0.15)
-        turn = loop.call_soon(lag)
-
+    ca, load = Authority.create(tmp_path), Load()
     async with EmbeddedRegistry(tls=ca.issue("127.0.0.1").context()) as registry:
         registries = {registry.host: RegistrySettings(private_address=True, ca_file=str(ca.certificate))}
         settings = Settings(registries=registries, limits=Limits(connect_timeout=0.3, read_timeout=0.6))
         hosts = SilentHosts(settings, lambda _: False)
         load.start()
         load.begin_request()
-        turn = loop.call_soon(lag)
         hosts.start_probing(registry.host)
-        while hosts.is_probing and not hosts.is_silent(registry.host):  # noqa: ASYNC110 - it looks in every turn
+        while hosts.is_probing and not hosts.is_silent(registry.host):
+            time.sleep(0.15)  # noqa: ASYNC251 - each turn of the loop takes so long
             await asyncio.sleep(0)
         is_silent = hosts.is_silent(registry.host)
-        turn.cancel()
         load.stop()
         await hosts.close()
 

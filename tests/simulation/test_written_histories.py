@@ -299,7 +299,7 @@ def test_in_an_outage_a_replica_that_is_never_idle_admits_all_pods_of_a_running_
 @pytest.mark.parametrize("ask", [Ask(), Ask(("tag",)), Ask(process="second")], ids=["digest", "tag", "stored evidence"])
 def test_a_replica_that_keeps_lagging_proves_that_a_registry_hangs(ask: Ask, turn_seconds: float) -> None:
     running = (Apply(Policy("corp")), Push(SIGNATURE), Ask(ask.images), Ask(ask.images, process="operator"), EXPIRY)
-    retries = (ask, Wait(2 * PROOF_UNDER_LAG), *[ask, Wait(3)] * 5)
+    retries = (ask, Wait(2 * PROOF_UNDER_LAG), *(ask, Wait(3)) * 5)
     trace = cluster.run(History((*running, Fail("hang"), SlowDown(turn_seconds), *retries), Setup(has_operator=True)))
 
     assert list(laws.check(trace)) == []
@@ -311,7 +311,7 @@ def test_a_replica_that_keeps_lagging_proves_that_a_registry_hangs(ask: Ask, tur
 def test_lag_neither_makes_nor_keeps_a_registry_silent(turn_seconds: float, *, has_hung: bool) -> None:
     running = (Apply(Policy("corp")), Push(SIGNATURE), Ask(), Delete(SIGNATURE), EXPIRY)
     outage = (Fail("hang"), Ask()) if has_hung else ()
-    lagging = (SlowDown(turn_seconds), Heal(), Wait(15 * turn_seconds), *[Ask(), Wait(20)] * 5)
+    lagging = (SlowDown(turn_seconds), Heal(), Wait(15 * turn_seconds), *(Ask(), Wait(20)) * 5)
     trace = cluster.run(History((*running, *outage, *lagging)))
 
     assert {each.report.verdict for each in trace.admissions[-5:]} == {Verdict.DENY}
