@@ -8,11 +8,12 @@ for a slow registry, and asks `is_silent` later. If the registry is silent, an i
 admitted without waiting for a timeout.
 
 A probe that times out while the replica lags proves nothing. It is repeated as a *patient* probe, whose time passes only
-while the event loop turns (ADR 0068). So lag delays the proof of an outage, and can neither fake nor prevent it.
+while the event loop turns (ADR 0068). So lag delays the proof that a host hangs, and cannot fake it.
 """
 
 import asyncio
 import logging
+import math
 import time
 from collections.abc import Callable
 from enum import Enum, auto
@@ -20,6 +21,7 @@ from typing import Final
 
 from controller.base.concurrency.cache import wait_for_all
 from controller.base.concurrency.lookup import begin_shared_lookup
+from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, SigwardError
 from controller.base.settings import Settings
 from controller.registry.http.calls import NoAnswer
@@ -167,7 +169,7 @@ class SilentHosts:
 
     async def _probe(self, name: str, host: _ProbedHost, endpoint: Endpoint) -> None:
         """Send a probe. The transport reports an answer to `note_answer`."""
-        outcome = await _ping(self._transport, endpoint)
+        outcome = await _ping(self._transport, endpoint, Requesters())
         if outcome is _Outcome.UNKNOWN:
             outcome = await self._ping_patiently(endpoint)
         if outcome is not _Outcome.NO_ANSWER:  # no proof of silence, so the count starts again
@@ -178,13 +180,15 @@ class SilentHosts:
             _LOG.info("host %s does not answer; earlier evidence is used without waiting for it", name)
 
     async def _ping_patiently(self, endpoint: Endpoint) -> _Outcome:
-        ping = asyncio.create_task(_ping(self._patient_transport, endpoint))
+        requesters = Requesters()
+        ping = asyncio.create_task(_ping(self._patient_transport, endpoint, requesters))
         try:
             for _ in range(_PATIENT_WAITS):
                 await wait_for_all([ping], self._patient_seconds / _PATIENT_WAITS)
                 if ping.done():
                     return ping.result()
-            return _Outcome.NO_ANSWER
+            # The hosts of tenants can keep a probe waiting inside Sigward, such as for a thread that resolves its name.
+            return _Outcome.UNKNOWN if requesters.delay_within(math.inf) else _Outcome.NO_ANSWER
         finally:
             ping.cancel()
             await asyncio.wait([ping])
@@ -199,9 +203,9 @@ class SilentHosts:
         await self._patient_transport.close()
 
 
-async def _ping(transport: RegistryTransport, endpoint: Endpoint) -> _Outcome:
+async def _ping(transport: RegistryTransport, endpoint: Endpoint, requesters: Requesters) -> _Outcome:
     try:
-        with begin_shared_lookup(transport.limits.lookup_timeout):
+        with begin_shared_lookup(transport.limits.lookup_timeout, requesters):
             await transport.fetch(ping_call(endpoint, transport.limits))
     except NoAnswer:
         return _Outcome.NO_ANSWER

@@ -170,3 +170,35 @@ async def test_a_registry_with_tls_answers_a_patient_probe_however_long_the_turn
         await hosts.close()
 
     assert not is_silent
+
+
+@pytest.mark.slow
+async def test_a_probe_that_waits_for_a_resolver_thread_is_no_silence(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The name of a tenant's host does not resolve, and holds the threads of a domain that it shares with a registry."""
+    resolving, is_over = [], threading.Event()
+
+    def hang(host: str, *_: object) -> list[ResolveResult]:
+        resolving.append(host)
+        is_over.wait(60)
+        raise OSError("no answer")
+
+    monkeypatch.setattr("controller.registry.http.addresses._call_getaddrinfo", hang)
+    monkeypatch.setattr("controller.registry.silence._PROBE_INTERVAL", 0.1)
+    hosts = SilentHosts(Settings(limits=Limits(names_resolved=2, connect_timeout=0.3, read_timeout=0.6)), lambda _: False)
+    load = Load()
+    load.start()
+    load.begin_request()
+    try:
+        hosts.start_probing("tenant.example.test")
+        while len(resolving) < 2:  # once for the usual probes, and once for the patient ones
+            time.sleep(0.15)  # noqa: ASYNC251 - each turn of the loop takes so long
+            await asyncio.sleep(0)
+        hosts.start_probing("registry.example.test")
+        for _ in range(200):
+            await asyncio.sleep(0.01)
+            assert not hosts.is_silent("registry.example.test")
+    finally:
+        is_over.set()
+        load.stop()
+        await hosts.close()
+    assert "registry.example.test" not in resolving

@@ -95,9 +95,10 @@ def test_a_request_that_crosses_the_end_of_an_idle_connection_is_repeated(shop: 
         with network.delaying_answers():
             leaving.process.send_signal(signal.SIGTERM)
             assert leaving.process.wait(PATIENCE) == 0
-            before = network.sent
+            before, opened = network.sent, network.opened
             admitting = pool.submit(shop.admit, "crossing", str(image.reference))
             until(lambda: network.sent > before or admitting.done(), "the request")
+            assert network.opened == opened, "the request has used the idle connection"
         admitting.result()
 
 
