@@ -38,9 +38,9 @@ _IDLE_SECONDS: Final = 600.0
 _LOOKUPS_PER_HOST: Final = 32
 """A tenant can name any number of hosts. At most `limits.lookupsInFlight / 32` hosts of tenants are probed at once."""
 _PATIENT_WAITS: Final = 32
-"""A patient probe divides its time into so many waits. Each takes two turns of the event loop, however long these are.
+"""A patient probe divides its time into so many waits. Each takes at least two turns of the event loop.
 
-A request needs up to 20 turns, so the replica's own work uses up at most half of the waits. The rest belongs to the host.
+A request needs up to 20 turns, so the replica's own work uses up at most half of the waits. The host has the rest.
 """
 _LOG: Final = logging.getLogger("sigward.registry")
 

@@ -271,7 +271,7 @@ def test_an_upgrade_and_a_rollback_change_no_admission_and_no_object(
     cluster, shop, earlier = release.cluster, Shop(release.cluster, registry, namespace), release.code
     good, running, later = (every_field.honest(shop, f"shop/{name}") for name in ("signed", "running", "later"))
     bad, excepted = shop.unsigned(), shop.unsigned("shop/excepted")
-    # Parallel requests would leave spare connections, and a released replica may lose a request when it closes them.
+    # Parallel requests would leave spare connections, and an earlier release may lose a request when it closes them.
     one_by_one = partial(Load, own, workers=1, pause=0.1, turn=asyncio.Lock())
     traffic = Traffic(*(one_by_one(pod("load", namespace, image)) for image in (good, bad, excepted)))
     with ExitStack() as stack:

@@ -195,7 +195,7 @@ class Gate:
         return tuple([explain_copy(reports[position], self._settings, index) for position in range(len(subjects))])
 
     async def _gather(self, work: Sequence[Awaitable[T]]) -> list[T]:
-        """Run all work at once. A replica's answer does not wait for a further turn of the loop, which can take seconds."""
+        """Run all work at once. A replica awaits a single item directly: a further turn of its loop can take seconds."""
         return [await work[0]] if self._starts and len(work) == 1 else await gather(work)
 
     def _find_cached_report(

@@ -49,7 +49,7 @@ _OPTIMISM: Final = 2
 _SHORT_LINE: Final = 8
 """A review keeps twice as many images as could start at the rate so far, and this number in addition."""
 _LEAST_TIME_IN_LAGS: Final = 2
-"""An image does not join a longer line if less time is left than this multiple of the time for which it lay unread.
+"""An image behind more than `_SHORT_LINE` others gets `Busy` at once if its time is below so many `Load.unread_seconds`.
 
 Waiting would cost as much processor time as its answer, and the replica needs that time for the other answers.
 """

@@ -147,7 +147,7 @@ class IdentityServices:
         max_bytes: int,
     ) -> Answer | _NoAnswer:
         """Return the answer, or the reason why the connection failed."""
-        # These requests are rare, so each has its own connection. The end of a session closes it at once. With aiohttp's
+        # These requests are rare, so each has its own connection. Closing the session closes it at once. With aiohttp's
         # `force_close` it would stay open until the server has confirmed the end of TLS, even after `close`.
         session = ClientSession(
             connector=TCPConnector(resolver=self._resolver),
