@@ -29,17 +29,31 @@ def document(value: Any) -> Mapping[str, Any]:
 
 def components(sbom: Mapping[str, Any]) -> Iterator[Component]:
     """Yield the packages of an SBOM, with names, versions, package URLs and licences."""
+    return (component(name, entry) for name, entry in named_entries(sbom))
+
+
+def named_entries(sbom: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    """Yield the name and the unread entry of each package. That is several times as fast as `components`."""
     holders = [sbom]
     while holders:
         holder = holders.pop()
         for entry in (entry for name in _PACKAGE_LISTS for entry in _objects(holder, name)):
-            holders.append(entry)  # CycloneDX nests components
-            locators = texts_under(entry.get("externalRefs"), "referenceLocator")
-            candidates = (text(entry.get("purl")), text(entry.get("software_packageUrl")), *locators)
-            purls = tuple(purl for purl in candidates if purl.startswith("pkg:"))
-            version = _first_text(entry, "version", "versionInfo", "software_packageVersion")
-            if name := text(entry.get("name")) or "".join(purls[:1]):
-                yield Component(name, version, purls, tuple(_licences(entry)))
+            if not entry.keys().isdisjoint(_PACKAGE_LISTS):  # CycloneDX nests components
+                holders.append(entry)
+            if name := text(entry.get("name")) or "".join(_purls(entry)[:1]):
+                yield name, entry
+
+
+def component(name: str, entry: Mapping[str, Any]) -> Component:
+    """Read a result of `named_entries`."""
+    version = _first_text(entry, "version", "versionInfo", "software_packageVersion")
+    return Component(name, version, _purls(entry), tuple(_licences(entry)))
+
+
+def _purls(entry: Mapping[str, Any]) -> tuple[str, ...]:
+    locators = texts_under(entry.get("externalRefs"), "referenceLocator")
+    candidates = (text(entry.get("purl")), text(entry.get("software_packageUrl")), *locators)
+    return tuple(purl for purl in candidates if purl.startswith("pkg:"))
 
 
 def _licences(entry: Mapping[str, Any]) -> Iterator[str]:

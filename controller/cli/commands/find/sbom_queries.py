@@ -9,6 +9,7 @@ import shlex
 from abc import abstractmethod
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import chain
 from typing import Any, ClassVar, Final
 
@@ -41,6 +42,10 @@ _MAX_SIMILAR: Final = 20
 """Similar names per document."""
 _MIN_SIMILARITY: Final = 0.8
 _MIN_CONTAINED_LENGTH: Final = 3
+_REMEMBERED_NAMES: Final = 100_000
+"""The images of a cluster share most packages, so the work on a name is cached."""
+_MAX_NAME_LENGTH: Final = 256
+"""Only so many characters at the end of a name are compared for similarity. That bounds the memory of the caches."""
 
 
 class SbomQuery(PredicateQuery):
@@ -182,17 +187,28 @@ class PackageQuery(SbomQuery):
 
     def _similar(self, document: Mapping[str, Any]) -> tuple[str, ...]:
         """Return the packages with the same name in another version or type, and then those with a similar name."""
-        by_name: dict[str, Component] = {}
-        for component in listed.components(document):
-            short_name = go_versions.split_path(package_urls.with_slashes(component.name)).base.rpartition("/")[2]
-            if not component.name.startswith(("/", ".")):  # a file
-                by_name.setdefault(without_separators(short_name), component)
+        by_name: dict[str, tuple[str, Mapping[str, Any]]] = {}
+        for name, entry in listed.named_entries(document):
+            if not name.startswith(("/", ".")):  # a file
+                by_name.setdefault(_short_name(name[-_MAX_NAME_LENGTH:]), (name, entry))
         names = sorted(by_name.keys() & self._short_names)
         for wanted in sorted(self._short_names) if len(self._packages) <= _FEW_VALUES else ():
             if len(wanted) >= _MIN_CONTAINED_LENGTH:
                 names += sorted((name for name in by_name if wanted in name), key=len)
-            names += difflib.get_close_matches(wanted, by_name, cutoff=_MIN_SIMILARITY)
-        return tuple(str(by_name[name]).partition("?")[0] for name in dict.fromkeys(names))[:_MAX_SIMILAR]
+            close_names = [name for name in by_name if _is_close(wanted, name)]
+            names += difflib.get_close_matches(wanted, close_names, cutoff=_MIN_SIMILARITY)
+        chosen = list(dict.fromkeys(names))[:_MAX_SIMILAR]
+        return tuple(str(listed.component(*by_name[name])).partition("?")[0] for name in chosen)
+
+
+@lru_cache(maxsize=_REMEMBERED_NAMES)
+def _short_name(name: str) -> str:
+    return without_separators(go_versions.split_path(package_urls.with_slashes(name)).base.rpartition("/")[2])
+
+
+@lru_cache(maxsize=_REMEMBERED_NAMES)
+def _is_close(wanted: str, name: str) -> bool:
+    return bool(difflib.get_close_matches(wanted, [name], cutoff=_MIN_SIMILARITY))
 
 
 class LicenseQuery(SbomQuery):
