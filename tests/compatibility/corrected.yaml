@@ -272,3 +272,5 @@
   test: tests/integration/cli/test_verify_file.py::test_a_hardware_key_signs_its_application_and_counter
 - reason: status --failing exited with 0 for a namespace that the operator does not evaluate.
   test: tests/integration/operator/test_failing_workloads.py::test_an_excluded_namespace_gets_no_all_clear
+- reason: Composer's patch releases, such as 2.4.3-p1, were ordered before their release.
+  test: tests/unit/policy/predicates/test_version_ranges.py::test_a_notation_has_the_meaning_of_its_ecosystem
