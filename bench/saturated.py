@@ -141,11 +141,10 @@ async def _burst(bed: Testbed, options: argparse.Namespace, images: Sequence[str
             seconds = options.millicores / 1000 * (_TIMEOUT - 0.5) - (count + len(latencies)) * answer_cost
             possible = min(max(seconds, 0) / (cost - answer_cost), count)
             verdicts, late = answers.count(True), answers.count(None) + latencies.count(math.inf)
-            has_time = known_seconds < _TIMEOUT  # otherwise known images alone fill the share, and no goal applies
+            is_enough = verdicts >= 0.8 * possible if possible >= 1 else None  # "0 of 0" meets no goal
+            has_time = known_seconds < _TIMEOUT  # otherwise known images alone fill the share, and answers may be late
             value = f"{verdicts} of {possible:.0f} possible"
-            yield Row(
-                f"{what}: verdicts at the first attempt", value, ">= 0.8", verdicts >= 0.8 * possible if has_time else None
-            )
+            yield Row(f"{what}: verdicts at the first attempt", value, ">= 0.8", is_enough)
             yield Row(f"{what}: requests without an answer in time", str(late), "0", not late if has_time else None)
             yield Row(
                 f"{what}: a known image, median / slowest", f"{median(latencies):.2f} / {max(latencies):.2f} s", "", None
