@@ -1,6 +1,7 @@
 """The setup of all tests: the restriction to loopback, the garbage collector, and common fixtures."""
 
 import gc
+import itertools
 import os
 import re
 import sys
@@ -35,6 +36,7 @@ _WITHOUT_NETWORK = frozenset({"unit"})
 _WITH_REAL_PROGRAMS = frozenset({"e2e", "image", "interop", "nodes"})
 _GC_THRESHOLD = 50_000
 """New objects between two garbage collections. With Python's default, collections take 8 % of the time."""
+_FOLDER_NUMBERS = itertools.count()
 _MEMORY_DISK = Path("/dev/shm")
 _MEMORY_DISK_FREE_BYTES = 4 * 2**30
 _ROOT = Path(__file__).parent
@@ -101,8 +103,11 @@ def pytest_collection_finish() -> None:
 
 @pytest.fixture
 def tmp_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """An empty folder. Pytest's own fixture lists the folders of all earlier tests to number the next one."""
-    return Path(tempfile.mkdtemp(prefix="test-", dir=tmp_path_factory.getbasetemp()))
+    """An empty folder, whose name is also valid in the name of a repository.
+
+    Pytest's own fixture lists the folders of all earlier tests to number the next one.
+    """
+    return tmp_path_factory.mktemp(f"test-{next(_FOLDER_NUMBERS)}", numbered=False)
 
 
 @pytest.fixture

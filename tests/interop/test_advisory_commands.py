@@ -24,7 +24,7 @@ class Publisher:
 
     def __init__(self, folder: Path, host: str) -> None:
         self.folder, self.host = folder, host
-        self.repository = f"{host}/security/{folder.name.lower().replace('_', '')}"
+        self.repository = f"{host}/security/{folder.name}"
         with zipfile.ZipFile(folder / "malicious.zip", "w") as archive:
             archive.writestr("osv/malicious/npm/a/MAL-1.json", json.dumps(osv_record("MAL-1", "npm", "a")))
         (folder / "kev.json").write_text(json.dumps(kev_catalogue("CVE-2026-1000")))
