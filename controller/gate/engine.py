@@ -220,7 +220,15 @@ class Engine:
 
     def missing_feeds(self) -> frozenset[str]:
         """Return `feed NAME` for each feed that is not fetched yet, unless its registry has only a bad feed."""
-        return frozenset(f"feed {name}" for name, state in self.feed_states().items() if state.is_awaited)
+        return frozenset(
+            f"feed {name}"
+            for name, state in self.feed_states().items()
+            if state.is_awaited or (state.feed is None and self._expects_new_roots())
+        )
+
+    def _expects_new_roots(self) -> bool:
+        """Whether a root is still to be fetched or compiled. The outdated built-in copy may refuse a good feed."""
+        return bool(self._roots.missing()) or self._roots_version() != self._recompilation_input.roots_version
 
     def feed_states(self) -> dict[str, FeedState]:
         """Return the states of the valid AdvisoryFeeds by name. Any thread may call this."""

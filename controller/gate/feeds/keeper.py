@@ -155,6 +155,8 @@ class _Keeper:
             self._newest = recorded
             self._is_due.set()
         if definition != previous:
+            if self._failure and self._failure.is_final:  # a changed key or trusted root may accept the feed
+                self._failure = None
             if self._task:
                 self._task.cancel()
             work = run_with_restarts(f"feed {self._name}", lambda: self._run(definition, signer))
