@@ -1,6 +1,7 @@
 """`cosign attest` appends, so under `select: Any` a clean SBOM or scan outvotes a failing one. That is never silent."""
 
 import json
+import time
 from pathlib import Path
 from typing import Any, Final
 
@@ -9,6 +10,7 @@ import pytest
 from controller.base.errors import Code
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
+from controller.base.model.validity import format_time
 from controller.base.settings import Limits
 from controller.cli.commands.report.states import reported_image
 from controller.gate.decision.report import Outcome, Report, Verdict
@@ -52,9 +54,9 @@ def sbom(document: dict[str, Any], predicate_type: str = SPDX) -> Evidence:
     return attestation(statement(predicate_type, document), RELEASE)
 
 
-def scan(*identifiers: str, at: float | None) -> Evidence:
-    """A scan with a log entry at the time `T0 + at`, or without one."""
-    report = scans.predicate(scans.trivy(*map(scans.trivy_vulnerability, identifiers)))
+def scan(*identifiers: str, at: float | None, **members: Any) -> Evidence:
+    """A scan with a log entry at the time `T0 + at`, or without one. `members` are those of its findings."""
+    report = scans.predicate(scans.trivy(*(scans.trivy_vulnerability(each, **members) for each in identifiers)))
     by = SigningParties(RELEASE, T0 + (at or 0), None if at is None else SIGSTORE.rekor1)
     return single_evidence(attachment(SIGSTORE_BUNDLE, bundled(by, statement(VULN, report)), artifact_type=SIGSTORE_BUNDLE))
 
@@ -103,6 +105,18 @@ def test_an_outvoted_sbom_is_named_in_any_order(rule: dict[str, Any], failing: d
 )
 def test_an_sbom_that_shows_nothing_forbidden_in_this_image_causes_no_warning(other: Evidence) -> None:
     assert warning(evaluate({"sbom": DENY}, sbom(WITHOUT_EXPRESS), other)) == ""
+
+
+@pytest.mark.parametrize(
+    ("clean_at", "in_grace_at", "warns"), [(1, 2, True), (1, 1, True), (None, 1, True), (2, None, True), (2, 1, False)]
+)
+def test_only_a_provably_newer_scan_ends_the_warning_about_a_finding_in_its_grace(
+    clean_at: float | None, in_grace_at: float | None, *, warns: bool
+) -> None:
+    documents = [scan(at=clean_at), scan("CVE-2026-1", at=in_grace_at, PublishedDate=format_time(time.time() - 86400))]
+    for evidence in (documents, documents[::-1]):
+        report = evaluate({"vulnerabilities": {"grace": "14d"}}, *evidence)
+        assert (report.verdict, reason_codes(report)) == (("Warn", {"VulnerableInGrace"}) if warns else ("Allow", set()))
 
 
 def test_the_warning_is_no_stricter_than_a_failure() -> None:

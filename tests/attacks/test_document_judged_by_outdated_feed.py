@@ -406,6 +406,17 @@ async def test_a_finding_without_a_date_in_the_past_has_no_grace(site: Site, fin
     assert await site.result([]) == VULNERABLE
 
 
+@pytest.mark.parametrize("clean_style", [Style.TAG, Style.BUNDLE])
+async def test_a_clean_scan_in_any_place_does_not_hide_a_finding_in_its_grace(site: Site, clean_style: Style) -> None:
+    site.requirement = {"vulnerabilities": {"grace": "14d"}}
+    for style in (Style.TAG, Style.BUNDLE):
+        report = scans.trivy(*([] if style is clean_style else [published(1)]), Metadata={})
+        site.signer.attest(site.image, KEY, predicate_type=VULN, predicate=scans.predicate(report), style=style)
+    assert await site.result([]) == ("Warn", ["VulnerableInGrace"])
+    site.gate.clock.pass_(13 * DAY)
+    assert await site.result() == ("Warn", ["FailingDocumentOutvoted"])
+
+
 @pytest.mark.parametrize("writer", ["Trivy", "CycloneDX"])
 async def test_a_cached_warning_ends_with_the_grace(site: Site, writer: str) -> None:
     date = format_time(START - 14 * DAY + 60)

@@ -56,7 +56,7 @@ def select_statements(rule: CompiledAttestation, facts: Sequence[Verified]) -> S
         case Select.ANY:
             if is_sbom and _only_empty_sboms_pass(facts):
                 return _select_all([fact for fact in facts if fact.problem is None or _has_component_problem(fact)])
-            return _select_any(facts)
+            return _select_any(_ordered_by_grace(facts))
         case Select.ALL:
             return _select_all(facts)
         case Select.NEWEST:
@@ -105,9 +105,34 @@ def outvoted_statements(rule: CompiledAttestation, facts: Sequence[Verified]) ->
     violating = [fact for fact in facts if fact.problem and fact.problem.trait is Trait.VIOLATION]
     if not violating or isinstance(rule, CompiledSbom):
         return violating
-    passing_times = [fact.signed_at for fact in _backdate_passing_statements(facts) if fact.problem is None]
-    newest_pass = max((time for time in passing_times if time is not None), default=-math.inf)
-    return [fact for fact in violating if fact.signed_at is None or fact.signed_at >= newest_pass]
+    newest_pass = _time_of_newest_pass(facts)
+    return [fact for fact in violating if not _is_provably_older(fact, newest_pass)]
+
+
+def _ordered_by_grace(facts: Sequence[Verified]) -> Sequence[Verified]:
+    """Put the scans with a finding in its grace first, so that a clean scan does not hide their warning.
+
+    Such a scan comes last if a passing scan is provably newer: it causes no warning after the grace either.
+    """
+    if not any(fact.in_grace for fact in facts):
+        return facts
+    newest_pass = _time_of_newest_pass(facts)
+
+    def rank(fact: Verified) -> int:
+        if fact.problem or not any(warning.code is Code.IN_GRACE for warning in fact.warnings):
+            return 0
+        return 1 if _is_provably_older(fact, newest_pass) else -1
+
+    return sorted(facts, key=rank)
+
+
+def _time_of_newest_pass(facts: Sequence[Verified]) -> float:
+    times = [fact.signed_at for fact in _backdate_passing_statements(facts) if fact.problem is None]
+    return max((time for time in times if time is not None), default=-math.inf)
+
+
+def _is_provably_older(fact: Verified, time: float) -> bool:
+    return fact.signed_at is not None and fact.signed_at < time
 
 
 def refusing_select(rule: CompiledAttestation, facts: Sequence[Verified]) -> Select:
