@@ -9,17 +9,20 @@ The cached result of a verification depends on no feed. It has a compact list of
 
 import math
 from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from controller.base.errors import Code, Reason, Trait
 from controller.base.model.verified import Verified
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings
-from controller.policy.advisories.feed import Match
 from controller.policy.compile.compiled_feed import CompiledFeed
 from controller.policy.compile.requirements import CompiledAttestation, CompiledVulnerabilities
 from controller.policy.predicates.fields import first_few
 from controller.policy.predicates.scans.check import ScanRule, vulnerable_reason, worst_first
 from controller.policy.predicates.scans.model import ScanFinding
+
+if TYPE_CHECKING:  # every replica imports this module, and only one with a feed needs the reader of its file
+    from controller.policy.advisories.feed import Match
 
 
 def judge(rule: CompiledAttestation, fact: Verified, now: float) -> Verified:
@@ -70,7 +73,7 @@ def _judge_sbom(feeds: Sequence[CompiledFeed], sbom: Verified, now: float) -> Ve
     return sbom
 
 
-def _describe(match: Match, feed: CompiledFeed) -> str:
+def _describe(match: "Match", feed: CompiledFeed) -> str:
     return f"{match} ({match.id} in feed {feed.name})"
 
 

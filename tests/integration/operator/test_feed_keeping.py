@@ -383,6 +383,8 @@ async def test_the_webhook_checks_a_feed_when_it_is_applied(site: Site) -> None:
 
 @pytest.mark.slow
 def test_a_process_without_a_feed_does_not_load_the_code_that_fetches_and_reads_one() -> None:
-    code = "import sys, controller.webhook.process, controller.operator.process; print(*sys.modules)"
+    """A replica imports all modules of `on_demand` a few seconds after its start."""
+    imports = "sys, controller.cli.commands.serve, controller.webhook.process, controller.operator.process"
+    code = f"import {imports}; controller.base.on_demand.load_all(); print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     assert not {fetch.__name__, Feed.__module__}.intersection(modules)
