@@ -20,6 +20,14 @@ _VARIABLE_STEPS: Final[Mapping[str, Step]] = {
 }
 _RAISE_TIMEOUT: Final = Step("raise --timeout, or check that the registry answers")
 """Unlike in a replica, no lookup continues after a command has ended."""
+_FEED_STEPS: Final[Mapping[Code, Step]] = {
+    Code.FEED_STALE: Step("check this AdvisoryFeed, the job that builds it, and that you can pull its image"),
+    Code.FEED_UNAVAILABLE: Step(
+        "correct advisories in the policy, or create or correct this feed; with --policy, add its AdvisoryFeed to the "
+        "policy files"
+    ),
+}
+"""A command fetches feeds itself, with the user's login, and its policies may come from files."""
 _REGISTRY_FLAGS: Final[Mapping[Clue, str]] = {
     Clue.NEEDS_PLAIN_HTTP: "if {host} has no TLS, add --insecure-registry {host}",
     Clue.NEEDS_CA_FILE: (
@@ -39,8 +47,8 @@ def command_line_step(reason: Reason, kind: str = "", demand: Demand = NO_DEMAND
                 return Step(_REGISTRY_FLAGS[clue].format(host=host))
     if code in {Code.UNMATCHED, Code.NAMESPACE_UNKNOWN}:
         return _unmatched_step(reason)
-    if variable_step := _VARIABLE_STEPS.get(reason.value_of(Clue.UNKNOWN_VARIABLE)):
-        return variable_step
+    if step := _VARIABLE_STEPS.get(reason.value_of(Clue.UNKNOWN_VARIABLE)) or _FEED_STEPS.get(code):
+        return step
     # If the registry's token service is not allowed, no login would help.
     if code is Code.UNAUTHORIZED and not reason.has(Clue.NEEDS_TOKEN_REALM):
         return Step("log in to this registry with an account that may pull the image", "docker login")

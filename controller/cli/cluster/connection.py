@@ -96,10 +96,12 @@ class LiveCluster(Struct, frozen=True):
         """The namespace of the kubeconfig's context."""
         return self.client.namespace
 
-    async def policies(self, namespaces: Collection[str], added: Collection[Document] = ()) -> Snapshot:
+    async def policies(
+        self, namespaces: Collection[str], added: Collection[Document] = (), *, fetches_feeds: bool = True
+    ) -> Snapshot:
         """Return the policies for images in `namespaces`. `added` are Namespaces that the cluster may not have yet.
 
-        An invalid policy denies the images that it matches, as in the webhook.
+        An invalid policy denies the images that it matches, as in the webhook. Only a verdict needs `fetches_feeds`.
 
         Raises:
             SigwardError: The policies could not be read. The message names the flags that replace them.
@@ -110,7 +112,7 @@ class LiveCluster(Struct, frozen=True):
             cluster_objects = await read_policies(self.client, namespaces, self.settings.limits)
         self.note_left_out(cluster_objects.left_out)
         documents = [*cluster_objects.documents, *new_namespaces(added, cluster_objects.documents)]
-        return compile_fetching(documents, _SNAPSHOT_NUMBER, CommandRoots(self.settings))
+        return compile_fetching(documents, _SNAPSHOT_NUMBER, CommandRoots(self.settings), fetches_feeds=fetches_feeds)
 
     async def enforcement(self, policies: Snapshot) -> "Enforcement":
         """Return which Pods the API server sends to the webhook. `policies` has the labels of their namespaces."""

@@ -77,12 +77,12 @@ def add_inventory(parser: argparse.ArgumentParser) -> None:
 
 
 async def read_inventory(
-    arguments: argparse.Namespace, *, with_excluded: bool = False, needs_policies: bool = True
+    arguments: argparse.Namespace, *, with_excluded: bool = False, needs_policies: bool = True, fetches_feeds: bool = True
 ) -> Inventory:
     """Read the workloads and policies that the flags name. The cluster supplies the part that no flag names.
 
     `with_excluded` adds the namespaces that the settings exclude from re-verification. Without `needs_policies`, files
-    need no cluster, and a cluster needs no Sigward.
+    need no cluster, and a cluster needs no Sigward. Only a verdict needs `fetches_feeds`.
 
     Raises:
         SigwardError: A file or the cluster cannot be used, or there is no workload.
@@ -94,14 +94,17 @@ async def read_inventory(
         workloads = _read_given(arguments, arguments.namespace, settings)
         policies = _no_policies(settings)
         if arguments.policy:
-            policies = session.compile_files(arguments.policy, CommandRoots(settings), workloads.namespaces)
+            roots = CommandRoots(settings)
+            policies = session.compile_files(arguments.policy, roots, workloads.namespaces, fetches_feeds=fetches_feeds)
         return _inventory(arguments, workloads, policies, settings)
     if not has_cluster:
         expected = "a kubeconfig (--kubeconfig, $KUBECONFIG, ~/.kube/config), or both -f MANIFESTS and --policy DIR"
         raise Invalid(Code.INVALID_USAGE, "there is no cluster to read", expected=expected)
     if has_files:
-        return await _read_files_with_cluster_policies(arguments, needs_policies=needs_policies)
-    return await _read_running_workloads(arguments, with_excluded=with_excluded, needs_policies=needs_policies)
+        return await _read_files_with_cluster_policies(arguments, needs_policies=needs_policies, fetches_feeds=fetches_feeds)
+    return await _read_running_workloads(
+        arguments, with_excluded=with_excluded, needs_policies=needs_policies, fetches_feeds=fetches_feeds
+    )
 
 
 def _read_given(arguments: argparse.Namespace, namespace: str, settings: Settings, effects: str = "") -> Workloads:
@@ -114,34 +117,41 @@ def _no_policies(settings: Settings) -> Snapshot:
     return compile_policies((), 1, settings.limits)
 
 
-async def _cluster_policies(cluster: live_cluster.LiveCluster, workloads: Workloads, *, is_needed: bool) -> Snapshot:
+async def _cluster_policies(
+    cluster: live_cluster.LiveCluster, workloads: Workloads, *, is_needed: bool, fetches_feeds: bool
+) -> Snapshot:
     """Return the policies of the cluster. Unless they are needed, there are none if Sigward is not installed."""
+    namespaces = {workload.namespace for workload in workloads.items} - {""}
     try:
-        return await cluster.policies({workload.namespace for workload in workloads.items} - {""}, workloads.namespaces)
+        return await cluster.policies(namespaces, workloads.namespaces, fetches_feeds=fetches_feeds)
     except Invalid:
         if is_needed:
             raise
         return _no_policies(cluster.settings)
 
 
-async def _read_files_with_cluster_policies(arguments: argparse.Namespace, *, needs_policies: bool) -> Inventory:
+async def _read_files_with_cluster_policies(
+    arguments: argparse.Namespace, *, needs_policies: bool, fetches_feeds: bool
+) -> Inventory:
     """Combine the workloads in the files of `-f` with the policies of the cluster."""
     async with live_cluster.open_configured(arguments) as cluster:
         effects = options.settings_file_effects(arguments, has_installed=True) if cluster.has_settings else ""
         workloads = _read_given(arguments, arguments.namespace or cluster.namespace, cluster.settings, effects)
-        policies = await _cluster_policies(cluster, workloads, is_needed=needs_policies)
+        policies = await _cluster_policies(cluster, workloads, is_needed=needs_policies, fetches_feeds=fetches_feeds)
         settings = cluster.settings if cluster.has_settings else _allow_unmatched_by_default(cluster.settings, arguments)
         return await _cluster_inventory(arguments, workloads, policies, settings, cluster)
 
 
-async def _read_running_workloads(arguments: argparse.Namespace, *, with_excluded: bool, needs_policies: bool) -> Inventory:
+async def _read_running_workloads(
+    arguments: argparse.Namespace, *, with_excluded: bool, needs_policies: bool, fetches_feeds: bool
+) -> Inventory:
     """Combine the running workloads with the policies of `--policy`, or else with the cluster's policies."""
     wanted_namespaces = [arguments.namespace] if arguments.namespace else []
     async with running.open_running(arguments, wanted_namespaces, with_excluded=with_excluded) as (cluster, workloads):
         if arguments.policy:
-            policies = await running.compile_for_cluster(arguments.policy, cluster, workloads)
+            policies = await running.compile_for_cluster(arguments.policy, cluster, workloads, fetches_feeds=fetches_feeds)
         else:
-            policies = await _cluster_policies(cluster, workloads, is_needed=needs_policies)
+            policies = await _cluster_policies(cluster, workloads, is_needed=needs_policies, fetches_feeds=fetches_feeds)
         settings = cluster.settings
         # Do not report an image as denied only because no policy matches it. With `--policy`, another policy of the cluster
         # may match it. Without the cluster's settings, we do not know whether it denies such images.

@@ -256,7 +256,9 @@ def _ignore_cache_metric(_cache: object, _result: object) -> None:
     """Do nothing: only the webhook records metrics of its caches."""
 
 
-async def compile_for_cluster(paths: Sequence[Path], cluster: LiveCluster, workloads: Workloads) -> Snapshot:
+async def compile_for_cluster(
+    paths: Sequence[Path], cluster: LiveCluster, workloads: Workloads, *, fetches_feeds: bool = True
+) -> Snapshot:
     """Compile the policies in files, with the keys, trusted roots, exceptions and Namespaces of the cluster.
 
     Raises:
@@ -273,4 +275,6 @@ async def compile_for_cluster(paths: Sequence[Path], cluster: LiveCluster, workl
     documents = [document for document in combined.documents if document.kind != "Namespace"]
     documents += workloads.namespaces
     # Only the documents from the files (`given`) must be valid.
-    return session.compile_all(documents, limits, only=given, roots=CommandRoots(cluster.settings))
+    return session.compile_all(
+        documents, limits, only=given, roots=CommandRoots(cluster.settings), fetches_feeds=fetches_feeds
+    )

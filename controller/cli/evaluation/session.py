@@ -84,18 +84,24 @@ def compile_flags(policy: FlagPolicy, images: Sequence[str], roots: CommandRoots
 
 
 def compile_files(
-    paths: Iterable[Path], roots: CommandRoots, namespaces: Iterable[Document] = (), number: int = 1
+    paths: Iterable[Path],
+    roots: CommandRoots,
+    namespaces: Iterable[Document] = (),
+    number: int = 1,
+    *,
+    fetches_feeds: bool = True,
 ) -> Snapshot:
     """Compile the policies in files, folders and standard input (`-`).
 
     `namespaces` are the Namespaces of manifests. A Namespace of the same name in the policy files has priority.
-    `number` identifies the snapshot, as in `compile_all`.
+    `number` and `fetches_feeds` are as in `compile_all`.
 
     Raises:
         Invalid: A policy is invalid. The webhook would deny every image that it matches, but here the user can correct it.
     """
     documents = list(with_creation_time(read_policies(paths, roots.limits), datetime.now(UTC)))
-    return compile_all([*documents, *new_namespaces(namespaces, documents)], roots.limits, number, roots=roots)
+    documents = [*documents, *new_namespaces(namespaces, documents)]
+    return compile_all(documents, roots.limits, number, roots=roots, fetches_feeds=fetches_feeds)
 
 
 def compile_all(
@@ -115,7 +121,7 @@ def compile_all(
         number: Number of the snapshot. A gate caches reports by it: two snapshots for one gate need different numbers.
         only: The documents that must be valid; by default all.
         roots: Fetches the trusted roots, KMS keys and feeds that the policies name. By default nothing is fetched.
-        fetches_feeds: False if the caller adds the files of feeds to `documents` itself.
+        fetches_feeds: False if the caller needs no verdict, or adds the files of feeds to `documents` itself.
 
     Raises:
         Invalid: The first policy that is invalid, with file and line.

@@ -11,8 +11,10 @@ from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.signer import Signer
 from tests.support.builders.evidence import bill
+from tests.support.drivers.cluster import running_pod
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, policy
+from tests.support.drivers.webhook_in_cluster import named, put
 from tests.support.scenes.feeds import FEED_PATH, FEEDS, advisory_feed, naming, push_feed
 from tests.support.servers import faults
 from tests.support.servers.apiserver import ApiServer
@@ -108,3 +110,33 @@ async def test_a_record_holds_the_feed_and_its_age(folder: Folder) -> None:
     test_file.write_text(yaml.safe_dump(tests))
     ran = await sigward("test", test_file)
     assert ran.code == 0, ran.out + ran.err
+
+
+@pytest.mark.parametrize(
+    ("name", "step"), [("daily", "that you can pull its image"), ("weekly", "AdvisoryFeed to the policy files")]
+)
+async def test_the_next_step_for_a_feed_needs_no_cluster(folder: Folder, name: str, step: str) -> None:
+    folder.write(name)
+    ran = await sigward("verify", folder.image, *folder.flags, "-o", "json")
+    assert step in ran.document["images"][0]["next"]
+    assert "kubectl" not in (await sigward("verify", folder.image, *folder.flags)).out
+
+
+@pytest.mark.parametrize("policies", ["files", "cluster"])
+@pytest.mark.parametrize("command", ["tree", "find in an image", "find in the cluster"])
+async def test_a_command_that_gives_no_verdict_fetches_no_feed(
+    folder: Folder, api: ApiServer, command: str, policies: str
+) -> None:
+    push_feed(folder.registry, naming("express"))
+    put(api, named("shop"), *yaml.safe_load_all((folder.path / "policies/all.yaml").read_text()))
+    api.put("pods", running_pod("web", folder.image))
+    arguments = {
+        "tree": ("tree", folder.image),
+        "find in an image": ("find", "--package", "express", folder.image),
+        "find in the cluster": ("find", "--package", "express"),
+    }[command]
+    flags = folder.flags if policies == "files" else folder.flags[2:]
+    cluster = () if (command, policies) == ("tree", "files") else ("--kubeconfig", api.kubeconfig(folder.path))
+    ran = await sigward(*arguments, *flags, *cluster)
+    assert ("release" if command == "tree" else "4.21.2") in ran.out, ran.out + ran.err
+    assert not [request for request in folder.registry.requests if FEED_PATH in request.path]

@@ -141,7 +141,9 @@ def run(arguments: argparse.Namespace) -> int:
         raise Invalid(Code.INVALID_USAGE, "does not work with --print-policy", field="--output", expected="one of them")
     # Also search the namespaces that the settings exclude from re-verification: the package may run there, too.
     needs_policies = not (arguments.image or arguments.unverified)
-    inventory = asyncio.run(read_inventory(arguments, with_excluded=True, needs_policies=needs_policies))
+    inventory = asyncio.run(
+        read_inventory(arguments, with_excluded=True, needs_policies=needs_policies, fetches_feeds=False)
+    )
     if arguments.image:  # no policy can change the answer
         inventory = replace(inventory, left_out=tuple(item for item in inventory.left_out if item.what != "Policies"))
     query = _build_query(arguments, packages, feed, inventory.settings)

@@ -93,7 +93,7 @@ def _find_trust(arguments: argparse.Namespace) -> _Trust:
         flag_policy = trust_flags.read_flag_policy(arguments, settings.limits)
         roots = CommandRoots(settings)
         if flag_policy is None:
-            return _Trust(settings, session.compile_files(arguments.policy, roots))
+            return _Trust(settings, session.compile_files(arguments.policy, roots, fetches_feeds=False))
         return _Trust(settings, session.compile_flags(flag_policy, session.repositories_of([arguments.image]), roots))
 
     if live_cluster.is_configured(arguments):
@@ -110,7 +110,8 @@ def _find_trust(arguments: argparse.Namespace) -> _Trust:
 async def _read_cluster_trust(arguments: argparse.Namespace) -> _Trust:
     namespaces = ()  # the command is given no namespace, so only the cluster policies are read
     async with live_cluster.open_cluster(arguments) as cluster:
-        return _Trust(cluster.settings, await cluster.policies(namespaces), cluster.document(namespaces))
+        policies = await cluster.policies(namespaces, fetches_feeds=False)
+        return _Trust(cluster.settings, policies, cluster.document(namespaces))
 
 
 async def _fetch_inventory(trust: _Trust, reference: Reference, time_limit: float) -> Inventory:
