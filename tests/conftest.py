@@ -13,6 +13,7 @@ import hypothesis
 import pytest
 import pytest_socket
 
+from controller.base.concurrency.load import Load
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
@@ -108,6 +109,12 @@ def tmp_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
     Pytest's own fixture lists the folders of all earlier tests to number the next one.
     """
     return tmp_path_factory.mktemp(f"test-{next(_FOLDER_NUMBERS)}", numbered=False)
+
+
+@pytest.fixture
+def without_lag(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Replicas measure no lag. Otherwise a busy machine can turn the timeout that a test expects into `Busy`."""
+    monkeypatch.setattr(Load, "start", lambda _: None)
 
 
 @pytest.fixture

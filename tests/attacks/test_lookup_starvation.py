@@ -228,6 +228,7 @@ async def test_long_envelopes_are_parsed_in_another_thread(
     assert [where[str(image.repository)] for image in images] == ["MainThread", "reader"]
 
 
+@pytest.mark.usefixtures("without_lag")
 async def test_a_pod_with_hundreds_of_images_does_not_block_other_reviews(
     tmp_path: Path, faulty_registry: FaultyRegistry, registry: EmbeddedRegistry
 ) -> None:

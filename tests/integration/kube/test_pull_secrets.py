@@ -160,6 +160,7 @@ async def test_an_unreadable_pull_secret_is_undecided_and_not_cached(
         assert await workload_verdict(webhook, made, imagePullSecrets=of("mine")) == (True, []), "as it was read last"
 
 
+@pytest.mark.usefixtures("without_lag")
 async def test_a_hanging_api_server_is_undecided_at_the_callers_deadline(
     api: ApiServer, tmp_path: Path, closed: EmbeddedRegistry
 ) -> None:

@@ -71,6 +71,7 @@ async def test_a_new_referrer_outdates_the_stored_listing_while_the_fallback_tag
     assert await site.verdict() == UNKNOWN
 
 
+@pytest.mark.usefixtures("without_lag")
 async def test_a_silent_registry_leaves_time_for_the_stored_evidence(site: Installation) -> None:
     await site.operate()
     site.registry.inject(faults.hang())

@@ -29,6 +29,7 @@ def _frequent_probes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("controller.registry.silence._PROBE_INTERVAL", 0.03)
 
 
+@pytest.mark.usefixtures("without_lag")
 async def test_a_hanging_request_starts_probes_and_later_pods_do_not_wait(site: Installation, tmp_path: Path) -> None:
     limits = PATIENT | {"connect_timeout": 20.0, "read_timeout": 100.0, "request_timeout_longest": 400.0}
     with_settings(site, limits=site.settings.limits.model_copy(update=limits))

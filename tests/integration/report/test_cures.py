@@ -36,6 +36,7 @@ def test_every_reason_code_has_a_row() -> None:
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.code}-{row.steps.__name__}")
+@pytest.mark.usefixtures("without_lag")
 async def test_following_the_advice_gets_the_image_admitted(row: AdviceRow, scenario: Scenario) -> None:
     steps = row.steps(scenario)
     next(steps)

@@ -125,6 +125,7 @@ class TestDeadlines:
             await webhook.validate(review(pod("nginx")), timeout="24h")
             assert began <= gate.deadlines[0] - 29.5 <= clock()
 
+    @pytest.mark.usefixtures("without_lag")
     async def test_a_gate_without_an_answer_is_a_denial_before_the_callers_timeout(self, tmp_path: Path) -> None:
         gate = ScriptedGate()
         gate.open.clear()
