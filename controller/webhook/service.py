@@ -15,6 +15,7 @@ from aiohttp import web
 from aiohttp.web_protocol import RequestHandler
 
 from controller.base.concurrency.lifecycle import CollectionAllowance
+from controller.base.net.listener import Listener, listen
 from controller.base.settings import Limits
 from controller.base.telemetry import METRICS_TYPE, Telemetry
 from controller.webhook.handler import AdmissionHandler
@@ -57,7 +58,7 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         self._close_at: dict[RequestHandler, float] = {}  # the first answer after this time closes the connection
         self._first_request_deadlines: dict[RequestHandler, float] = {}  # only connections without any request so far
         self._idle: set[RequestHandler] = set()  # connections that wait for a request
-        self._listener: asyncio.Server | None = None
+        self._listener: Listener | None = None
         self._draining = False
         # Raises the garbage collector's threshold for every open connection, so that a burst starts no useless collections.
         self._collection_allowance = CollectionAllowance()
@@ -80,10 +81,10 @@ class AdmissionServer(web.Server):  # type: ignore[misc, unused-ignore]
         Raises:
             OSError: The address is in use or not an address of this machine.
         """
-        self._listener = await asyncio.get_running_loop().create_server(
+        self._listener = await listen(
             self, host, port, ssl=self._context, ssl_handshake_timeout=_HANDSHAKE_TIMEOUT, backlog=_BACKLOG
         )
-        return int(self._listener.sockets[0].getsockname()[1])
+        return self._listener.port
 
     def connection_made(self, handler: RequestHandler, transport: asyncio.Transport) -> None:
         """Determine how long the connection is kept."""
@@ -157,7 +158,7 @@ class HealthServer:
         self._not_ready = not_ready
         self._telemetry = telemetry
         self._connections: web.Server | None = None
-        self._listener: asyncio.Server | None = None
+        self._listener: Listener | None = None
 
     async def start(self, host: str, port: int) -> int:
         """Listen, and return the port. Port 0 selects a free port.
@@ -166,8 +167,8 @@ class HealthServer:
             OSError: The address is in use or not an address of this machine.
         """
         self._connections = web.Server(self._answer, access_log=None)
-        self._listener = await asyncio.get_running_loop().create_server(self._connections, host, port)
-        return int(self._listener.sockets[0].getsockname()[1])
+        self._listener = await listen(self._connections, host, port)
+        return self._listener.port
 
     async def stop(self) -> None:
         """Stop immediately."""

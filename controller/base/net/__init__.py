@@ -1,1 +1,1 @@
-"""TLS contexts, proxy rules, and the certificates that Sigward issues for its own servers."""
+"""TLS contexts, proxy rules, listening sockets, and the certificates that Sigward issues for its own servers."""
