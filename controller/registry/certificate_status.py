@@ -21,6 +21,7 @@ from controller.base.settings import Settings
 from controller.base.settings.registries import ProxySettings
 from controller.registry.http.addresses import SystemResolver, TimedResolver
 from controller.registry.http.calls import read_body
+from controller.registry.http.connection_errors import may_be_impatience
 from controller.registry.http.endpoints import api_host
 
 if TYPE_CHECKING:
@@ -82,16 +83,19 @@ class StatusClient:
             ).advising("ask the platform team to add this host to the setting revocationHosts")
         limits = self._limits
         seconds = limits.ocsp_timeout if request.body else limits.crl_timeout  # only an OCSP request has a body
+        now = asyncio.get_running_loop().time
+        started = now()
         try:
             async with asyncio.timeout(seconds):
                 return await self._exchange(request, url, host)
-        except TimeoutError:
-            if busy := lag_error(host, seconds):
+        except (ClientError, OSError, ValueError) as error:  # TimeoutError is an OSError
+            waited = now() - started
+            if may_be_impatience(error, waited, limits) and (busy := lag_error(host, waited)):
                 raise busy from None
-            message = f"{_WHAT}: no answer within {seconds:g} s from {host}"
-            raise Undecided(Code.UNREACHABLE, message, source=host).noting(Clue.CERTIFICATE_STATUS) from None
-        except (ClientError, OSError, ValueError) as error:
-            failure = Undecided(Code.UNREACHABLE, f"{_WHAT}: {host} failed", source=host, found=str(error)[:120])
+            if isinstance(error, TimeoutError):
+                failure = Undecided(Code.UNREACHABLE, f"{_WHAT}: no answer within {seconds:g} s from {host}", source=host)
+            else:
+                failure = Undecided(Code.UNREACHABLE, f"{_WHAT}: {host} failed", source=host, found=str(error)[:120])
             raise failure.noting(Clue.CERTIFICATE_STATUS) from None
 
     async def close(self) -> None:

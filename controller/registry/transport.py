@@ -233,7 +233,7 @@ class RegistryTransport:
             timeout = self.limits.lookup_timeout
             has_left_queue = sent is not None
             failure = busy_error(call, host, error, lookup.requesters, lookup_timeout=timeout, has_left_queue=has_left_queue)
-            if failure is None and sent is not None and may_be_impatience(error):
+            if failure is None and sent is not None and may_be_impatience(error, now() - sent, self.limits):
                 failure = lag_error(host, now() - sent, REQUEST_LAG_SHARE)
             if failure is None and route:
                 failure = route.explain(call, host, error)

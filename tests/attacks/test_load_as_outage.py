@@ -7,6 +7,8 @@ import asyncio
 import socket
 import threading
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -14,10 +16,12 @@ from aiohttp.abc import ResolveResult
 
 from controller.base.concurrency.load import Load
 from controller.base.errors import Code, Undecided
+from controller.base.model.verified import StatusRequest
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.base.settings.registries import ProxySettings
 from controller.gate.decision.report import Verdict
 from controller.policy.compile.compiled import Snapshot
+from controller.registry.certificate_status import StatusClient
 from controller.registry.ping import ping_call
 from controller.registry.silence import SilentHosts
 from controller.registry.transport import RegistryTransport
@@ -130,6 +134,17 @@ async def test_a_status_server_that_is_asked_late_has_no_outage(faulty_registry:
     assert (late.verdict, codes(late)) == (Verdict.DENY, ["Busy"])
 
 
+@contextmanager
+def measuring_load() -> Iterator[None]:
+    load = Load()
+    load.start()
+    load.begin_request()
+    try:
+        yield
+    finally:
+        load.stop()
+
+
 class NamesOfSlowReplica(Names):
     async def resolve(self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET) -> list[ResolveResult]:
         time.sleep(0.6)  # noqa: ASYNC251 - the replica gets no processor time
@@ -140,13 +155,54 @@ class NamesOfSlowReplica(Names):
 @pytest.mark.slow
 async def test_a_name_that_a_slow_replica_has_not_resolved_for_the_proxy_is_busy() -> None:
     settings = Settings(proxy=ProxySettings(https_proxy="http://127.0.0.1:1"), limits=Limits(connect_timeout=0.5))
-    load = Load()
-    load.start()
-    load.begin_request()
-    async with RegistryTransport(settings, resolver=NamesOfSlowReplica()) as transport:
-        with pytest.raises(Undecided) as raised:
-            await transport.fetch(ping_call(transport.endpoints.of("registry.example.com")[0], settings.limits))
-    load.stop()
+    with measuring_load():
+        async with RegistryTransport(settings, resolver=NamesOfSlowReplica()) as transport:
+            with pytest.raises(Undecided) as raised:
+                await transport.fetch(ping_call(transport.endpoints.of("registry.example.com")[0], settings.limits))
+
+    assert raised.value.reason.code is Code.BUSY
+
+
+@pytest.mark.slow
+async def test_a_name_that_does_not_exist_is_an_outage_for_a_slow_replica_too() -> None:
+    """A cluster behind a proxy often resolves no outside names. The proxy then gets the name of a trusted registry."""
+    proxy = ProxySettings(https_proxy="http://127.0.0.1:1", trusted_registries=("registry.example.com",))
+    for settings, failed_host in ((Settings(), "registry.example.com"), (Settings(proxy=proxy), "127.0.0.1:1")):
+        with measuring_load():
+            async with RegistryTransport(settings, resolver=NamesOfSlowReplica()) as transport:
+                with pytest.raises(Undecided) as raised:
+                    await transport.fetch(ping_call(transport.endpoints.of("registry.example.com")[0], settings.limits))
+
+        assert raised.value.reason.code is Code.UNREACHABLE
+        assert failed_host in str(raised.value.reason)
+
+
+@pytest.mark.slow
+async def test_a_refusal_by_the_last_address_does_not_hide_the_timeout_of_the_first() -> None:
+    async def stand_still() -> None:
+        await asyncio.sleep(0.05)
+        time.sleep(1.5)  # noqa: ASYNC251 - the replica gets no processor time
+
+    # The first address has a full backlog, and so does not complete a connection.
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as full, socket.create_connection(full.getsockname()):
+        host, names = f"registry.test:{full.getsockname()[1]}", Names(registry_test=[["127.0.0.1", "127.0.0.2"]])
+        settings = local(host, limits=Limits(connect_timeout=1, retries=0))
+        with measuring_load():
+            async with RegistryTransport(settings, resolver=names) as transport, asyncio.TaskGroup() as tasks:
+                tasks.create_task(stand_still())
+                with pytest.raises(Undecided) as raised:
+                    await transport.fetch(ping_call(transport.endpoints.of(host)[0], settings.limits))
+
+    assert raised.value.reason.code is Code.BUSY
+
+
+@pytest.mark.slow
+async def test_a_status_server_whose_name_a_slow_replica_has_not_resolved_is_busy(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("controller.registry.certificate_status.SystemResolver", lambda *_, **__: NamesOfSlowReplica())
+    client = StatusClient(Settings(revocation_hosts=("pki.test",), limits=Limits(connect_timeout=0.5, crl_timeout=60)))
+    with measuring_load(), pytest.raises(Undecided) as raised:
+        await client.fetch(StatusRequest("http://pki.test/list"))
+    await client.close()
 
     assert raised.value.reason.code is Code.BUSY
 

@@ -168,9 +168,9 @@ class Wait(Value, frozen=True):
 
 
 class Fail(Value, frozen=True):
-    """Until `Heal`, answer with a status, refuse the connection, never answer, or answer after some seconds."""
+    """Until `Heal`, answer with a status, fail to connect in one of three ways, never answer, or answer late."""
 
-    how: Literal[401, 429, 503, "refuse", "hang", "late"] = 503
+    how: Literal[401, 429, 503, "refuse", "no route", "no name", "hang", "late"] = 503
     path: Path = Path()
 
 

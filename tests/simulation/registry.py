@@ -5,6 +5,7 @@ import base64
 import errno
 import json
 import math
+import socket
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from functools import cache
@@ -24,6 +25,11 @@ ROUND_TRIP: Final = 0.01
 LATE: Final = 4.0
 """Seconds of a late answer. A request has time for two of them in a row, and not for three."""
 PLACES: Final[tuple[Part, ...]] = ("referrers", "fallback", ".sig", ".att")
+_CONNECTION_ERRORS: Final[Mapping[object, tuple[type[OSError], int]]] = {
+    "refuse": (ConnectionRefusedError, errno.ECONNREFUSED),
+    "no route": (OSError, errno.EHOSTUNREACH),
+    "no name": (socket.gaierror, socket.EAI_NONAME),
+}
 
 View = tuple[Piece, ...]
 """What a place lists."""
@@ -177,9 +183,10 @@ class Registry:
         is_gone = path.part == "content" and how in {None, "late"} and not self._content(digest, path.repository)
         self.requests.append(Sent(process, path, read, fault, is_gone))
         login = _login(headers.get("Authorization", ""))
-        if how == "refuse":
+        if how in _CONNECTION_ERRORS:
             await asyncio.sleep(ROUND_TRIP)
-            raise ConnectionRefusedError(errno.ECONNREFUSED, "Connection refused")
+            kind, number = _CONNECTION_ERRORS[how]
+            raise kind(number, how)
         if how == "hang" or (how == "late" and (timeout.sock_read or LATE) < LATE):
             await asyncio.sleep(timeout.sock_read or 0)
             raise TimeoutError

@@ -81,7 +81,7 @@ def _on_a_slow_processor(history: History, chance: random.Random) -> Iterator[Hi
     before: tuple[Step, ...] = (*history.steps[: position + 1], Heal(), Wait(EVIDENCE_TTL + LOOKUP_TIMEOUT))
     # The last request would find a host silent that has only seemed so.
     yield replace(history, steps=(*before, SlowDown(chance.choice(_TURNS)), ask, ask, SlowDown(0), ask))
-    outage = Fail(chance.choice(("hang", "hang", "refuse", 503)))
+    outage = Fail(chance.choice(("hang", "hang", "hang", "refuse", "no route", "no name", 503)))
     yield replace(history, steps=(*before, outage, SlowDown(chance.choice(_TURNS[:3])), ask, Wait(PROOF_UNDER_LAG), ask))
 
 

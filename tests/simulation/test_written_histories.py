@@ -297,10 +297,11 @@ def test_in_an_outage_a_replica_that_is_never_idle_admits_all_pods_of_a_running_
 
 @pytest.mark.parametrize("turn_seconds", [0.06, 0.2, 0.3])
 @pytest.mark.parametrize("ask", [Ask(), Ask(("tag",)), Ask(process="second")], ids=["digest", "tag", "stored evidence"])
-def test_a_replica_that_keeps_lagging_proves_that_a_registry_hangs(ask: Ask, turn_seconds: float) -> None:
+@pytest.mark.parametrize("outage", [Fail("hang"), Fail("refuse"), Fail("no route"), Fail("no name")], ids=lambda f: f.how)
+def test_a_replica_that_keeps_lagging_proves_an_outage(outage: Fail, ask: Ask, turn_seconds: float) -> None:
     running = (Apply(Policy("corp")), Push(SIGNATURE), Ask(ask.images), Ask(ask.images, process="operator"), EXPIRY)
     retries = (ask, Wait(2 * PROOF_UNDER_LAG), *(ask, Wait(3)) * 5)
-    trace = cluster.run(History((*running, Fail("hang"), SlowDown(turn_seconds), *retries), Setup(has_operator=True)))
+    trace = cluster.run(History((*running, outage, SlowDown(turn_seconds), *retries), Setup(has_operator=True)))
 
     assert list(laws.check(trace)) == []
     assert [(each.report.verdict, each.report.stale) for each in trace.admissions[-5:]] == [(Verdict.ALLOW, True)] * 5

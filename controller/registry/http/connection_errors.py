@@ -1,6 +1,8 @@
 """Explain why a request to a registry got no answer."""
 
+import errno
 import os
+import socket
 import ssl
 from typing import Final, TypeVar
 
@@ -8,12 +10,14 @@ from aiohttp import ClientConnectorCertificateError, ClientConnectorDNSError, Cl
 
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Clue, Clues, Code, Undecided
+from controller.base.settings import Limits
 from controller.registry.http.addresses import BlockedAddressError, ResolverBusyError
 from controller.registry.http.calls import Call, NoAnswer, unreachable
 from controller.registry.http.endpoints import host_and_port, hosts_setting
 
 E = TypeVar("E", bound=BaseException)
 
+_REJECTED_BY_NETWORK: Final = frozenset({errno.ECONNREFUSED, errno.EHOSTUNREACH, errno.ENETUNREACH})
 _WRONG_NAME_CODES: Final = frozenset({62, 64})
 """OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and X509_V_ERR_IP_ADDRESS_MISMATCH."""
 _PLAIN_HTTP_REASONS: Final = frozenset({"WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "HTTP_REQUEST"})
@@ -47,11 +51,16 @@ def busy_error(
     return Undecided(Code.BUSY, f"{call.what}: {message}: {delay_reason}", source=host)
 
 
-def may_be_impatience(error: Exception) -> bool:
-    """Whether a slow replica could have caused the error: one side has timed out, or the host has closed the connection."""
-    return not any(
-        _find_cause(error, kind) for kind in (ConnectionRefusedError, BlockedAddressError, ssl.SSLCertVerificationError)
-    )
+def may_be_impatience(error: Exception, waited: float, limits: Limits) -> bool:
+    """Whether a slow replica could have caused the error: one side has timed out, or the host has closed the connection.
+
+    The answers of the resolver and of the network do not depend on the replica's speed. But aiohttp tries the addresses of
+    a host in turn, and reports only the last error. So after `limits.connectTimeout`, an earlier address may have timed out.
+    """
+    if any(_find_cause(error, kind) for kind in (socket.gaierror, BlockedAddressError, ssl.SSLCertVerificationError)):
+        return False
+    is_rejected = isinstance(error, OSError) and error.errno in _REJECTED_BY_NETWORK
+    return not is_rejected or waited >= limits.connect_timeout
 
 
 def final_error(call: Call, host: str, error: Exception, proxy_hint: str) -> Undecided | None:

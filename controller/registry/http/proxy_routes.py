@@ -134,8 +134,9 @@ class ProxyRoutes:
             address = _choose_address(results)
         except (BlockedAddressError, ResolverBusyError):
             raise
-        except (OSError, ValueError):
-            if busy := lag_error(host_and_port(url), now() - started, REQUEST_LAG_SHARE):
+        except (OSError, ValueError) as failure:
+            is_answer = isinstance(failure, socket.gaierror)  # and no timeout, which lag could explain
+            if not is_answer and (busy := lag_error(host_and_port(url), now() - started, REQUEST_LAG_SHARE)):
                 raise busy from None
             # Sigward cannot resolve the name. Leave that to the proxy only for a trusted registry, and only for a name in
             # the public DNS: the proxy could resolve a name such as `db.shop.svc` to an internal service.

@@ -25,7 +25,7 @@ class Names(AbstractResolver):
         """As `AbstractResolver.resolve`."""
         answers = self._names.get(host)
         if not answers:
-            raise OSError(socket.EAI_NONAME, f"no such name: {host}")
+            raise socket.gaierror(socket.EAI_NONAME, f"no such name: {host}")
         answer = answers[min(self.asked[host], len(answers) - 1)]
         self.asked[host] += 1
         return [
