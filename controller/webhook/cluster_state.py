@@ -176,8 +176,8 @@ class ReplicaCluster:
         for event in exception_events(review, reports, self.policies.uid_of):
             self._recorder.record(event)
 
-    async def close(self) -> None:
-        """Stop everything and close all connections."""
+    async def stop(self) -> None:
+        """Stop the watches and the requests in progress."""
         self.lint.close()
         await self.policies.close()
         if self._recorder_task is not None:
@@ -186,4 +186,7 @@ class ReplicaCluster:
         if self._certificate is not None:
             await self._certificate.close()
         await asyncio.gather(self._namespace_lookups.close(), self._pull_secrets.close())
+
+    async def close(self) -> None:
+        """Close all connections. Nothing may read `shared_evidence` any more, because that would connect again."""
         await self._client.close()

@@ -261,8 +261,10 @@ class Replica:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         if self._cluster is not None:
-            await self._cluster.close()
+            await self._cluster.stop()
         await self._engine.close()
+        if self._cluster is not None:
+            await self._cluster.close()
         await self._health.stop()
 
     def _on_verdict(self, review: Review, reports: Sequence[Report], line: Mapping[str, Any]) -> None:
