@@ -137,8 +137,8 @@ async def test_the_end_of_an_ignore_entry_and_of_max_age_start_a_round(
     api: ApiServer, faulty_registry: FaultyRegistry, web: Image, tmp_path: Path
 ) -> None:
     push_feed(faulty_registry, naming("left-pad"))
-    ignore = [{"id": "MAL-2026-1", "until": format_time(time.time() + 3), "reason": "our own package"}]
-    put(api, advisory_feed(faulty_registry, maxAge="5s", onStale="Deny", ignore=ignore))
+    ignore = [{"id": "MAL-2026-1", "until": format_time(time.time() + 10), "reason": "our own package"}]
+    put(api, advisory_feed(faulty_registry, maxAge="12s", onStale="Deny", ignore=ignore))
     async with operating(api, tmp_path, settings(faulty_registry)):
         await until(lambda: status_of(api).get("images") == {"passing": 0, "failing": 1, "undecided": 1})
         await until(lambda: any("MAL-2026-1" in event["note"] for event in failure_events(api)))
