@@ -47,6 +47,7 @@ from controller.kube.responses import (
     unreachable,
     until_silent,
 )
+from controller.registry.http.connection_errors import shortage_error
 
 _JSON: Final = "application/json"
 _RENEWAL: Final = 10.0
@@ -261,7 +262,8 @@ class ClusterClient:
         except TimeoutError:
             raise lag_error(API_SERVER, now() - started) or unreachable(str(request), "no answer in time") from None
         except (ClientError, OSError) as error:  # a TLS failure is an OSError
-            raise unreachable(str(request), short_error_text(error)) from None
+            what = str(request)
+            raise shortage_error(what, API_SERVER, error) or unreachable(what, short_error_text(error)) from None
 
     async def _send_with_renewal(self, request: _Request) -> ClientResponse:
         """Send a request. If the API server rejects the identity, or we do not trust its CA, read both again and repeat."""

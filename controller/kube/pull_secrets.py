@@ -111,6 +111,8 @@ class PullSecretSources:
         if not resources.is_name(namespace):
             return ()
         unreadable: list[PullSecret] = []
+        now = asyncio.get_running_loop().time
+        half_time = (now() + deadline) / 2
         if workload.service_account:
             account_secrets = await self._read(resources.SERVICE_ACCOUNTS, namespace, workload.service_account, deadline)
             if isinstance(account_secrets, PullSecret):  # it holds the reason why the ServiceAccount was not read
@@ -120,14 +122,19 @@ class PullSecretSources:
         max_secrets = self._limits.pull_secrets
         if len(names) > max_secrets:
             _LOG.warning("of %d pull secrets in namespace %s only %d are read", len(names), namespace, max_secrets)
-        reads = (self._read(resources.SECRETS, namespace, name, deadline) for name in names[:max_secrets])
+        # The ServiceAccount may have used up the time in its namespace's queue, which a tenant can fill.
+        is_late = now() > half_time
+        reads = (self._read(resources.SECRETS, namespace, name, deadline, is_late=is_late) for name in names[:max_secrets])
         secrets = [result for result in await asyncio.gather(*reads) if isinstance(result, PullSecret)]
         return (*secrets, *unreadable)
 
-    async def _read(self, resource: ApiResource, namespace: str, name: str, deadline: float) -> _Object:
+    async def _read(
+        self, resource: ApiResource, namespace: str, name: str, deadline: float, *, is_late: bool = False
+    ) -> _Object:
         """Return an object from the cache, or from the API server if it is older than `pull_secret_age`.
 
-        If the request fails, the cached object is used up to the age `pull_secret_stale`.
+        If the request fails, the cached object is used up to the age `pull_secret_stale`. If the request `is_late`, a
+        missed deadline is no outage of the API server.
         """
         object_name = f"{resource.kind} {namespace}/{name[:253]}"
         if not resources.is_name(name):
@@ -148,7 +155,8 @@ class PullSecretSources:
         except SigwardError as error:
             if entry is not None and entry.is_fresh(now, limits.pull_secret_stale):
                 return entry.value
-            reason = Reason(error.reason.code, f"{object_name} could not be read", found=error.reason.found)
+            code = Code.BUSY if is_late and error.reason.code is Code.DEADLINE else error.reason.code
+            reason = Reason(code, f"{object_name} could not be read", found=error.reason.found)
             return PullSecret(cache_key=f"away {object_name}", read_failure=reason)
 
     async def _fetch(self, resource: ApiResource, namespace: str, name: str, object_name: str) -> _Object:

@@ -12,7 +12,9 @@ from aiohttp import ClientError, ClientSession, ClientTimeout, DummyCookieJar, T
 from yarl import URL
 
 from controller import __version__
+from controller.base.concurrency.budgets import Budget, Share
 from controller.base.concurrency.load import lag_error
+from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import Clue, Code, Undecided
 from controller.base.model.verified import AwsSignerRequest, StatusRequest
 from controller.base.net.proxies import Proxies
@@ -21,7 +23,7 @@ from controller.base.settings import Settings
 from controller.base.settings.registries import ProxySettings
 from controller.registry.http.addresses import SystemResolver, TimedResolver
 from controller.registry.http.calls import read_body
-from controller.registry.http.connection_errors import may_be_impatience
+from controller.registry.http.connection_errors import may_be_impatience, shortage_error
 from controller.registry.http.endpoints import api_host
 
 if TYPE_CHECKING:
@@ -60,13 +62,15 @@ class StatusClient:
         self._has_proxy = settings.proxy is not None
         self._session: ClientSession | None = None
         self._settings = settings
+        host_share = Share(self._limits.requests_per_registry, "limits.requestsPerRegistry")
+        self._slots = Budget(self._limits.lookups_in_flight, "requests for the status of certificates", host_share)
         self._aws_signer: AwsSignerClient | None = None
 
     async def fetch(self, request: StatusRequest) -> bytes:
         """Return the OCSP response or the CRL for a request.
 
         Raises:
-            Undecided: `AddressNotAllowed`, `Unreachable` or `RevocationUnknown`; the message names the host.
+            Undecided: `AddressNotAllowed`, `Busy`, `Unreachable` or `RevocationUnknown`; the message names the host.
         """
         # AWS Signer reports revocations through its own API, and not through OCSP or a revocation list.
         if isinstance(request, AwsSignerRequest):
@@ -81,6 +85,11 @@ class StatusClient:
                 expected="a host listed in settings.revocationHosts",
                 found=host,
             ).advising("ask the platform team to add this host to the setting revocationHosts")
+        # The server's time begins after the queue. Otherwise a tenant could fill the queue, and make a status unknown.
+        with await self._slots.reserve(1, f"host {host}", current_requesters()):
+            return await self._ask_server(request, url, host)
+
+    async def _ask_server(self, request: StatusRequest, url: URL, host: str) -> bytes:
         limits = self._limits
         seconds = limits.ocsp_timeout if request.body else limits.crl_timeout  # only an OCSP request has a body
         now = asyncio.get_running_loop().time
@@ -90,6 +99,8 @@ class StatusClient:
                 return await self._exchange(request, url, host)
         except (ClientError, OSError, ValueError) as error:  # TimeoutError is an OSError
             waited = now() - started
+            if busy := shortage_error(_WHAT, host, error):
+                raise busy from None
             if may_be_impatience(error, waited, limits) and (busy := lag_error(host, waited)):
                 raise busy from None
             if isinstance(error, TimeoutError):
@@ -149,8 +160,7 @@ class StatusClient:
             # The requests are plain HTTP, so only the connection to a proxy can use TLS. True is the default of aiohttp.
             ssl=self._proxies.add_proxy_ca(client_context()) if self._has_proxy else True,
             use_dns_cache=False,
-            limit=limits.lookups_in_flight,
-            limit_per_host=limits.requests_per_registry,
+            limit=0,  # `_slots` limits the connections
         )
         return ClientSession(
             connector=connector,

@@ -10,6 +10,7 @@ that wait for it, and they decide whether to cache it.
 import asyncio
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Collection, Hashable, Iterable
+from contextlib import nullcontext
 from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
@@ -166,6 +167,7 @@ class SharedLookups(Generic[K, V]):
         *,
         registry: str = "",
         namespace: str = "",
+        needed_by: Requesters | None = None,
     ) -> V:
         """Start `lookup`, or wait for the running lookup with the same key, until `deadline` (event loop time).
 
@@ -176,6 +178,7 @@ class SharedLookups(Generic[K, V]):
             what: Names the host or the work in error messages; by default `registry`.
             registry: The registry whose share the lookup uses; empty for none.
             namespace: The namespace that requests the lookup; empty for none.
+            needed_by: The requesters of the caller, if it is a lookup itself (`Requesters.depending_on`).
 
         Raises:
             Undecided: `Deadline` if there was no answer in time, `Busy` if Sigward itself used up the time or the queue is
@@ -208,7 +211,8 @@ class SharedLookups(Generic[K, V]):
         joined = now()
         remaining = deadline - joined
         if not flight.task.done():
-            await wait_for_all((flight.task,), max(remaining, 0))
+            with needed_by.depending_on(flight.requesters) if needed_by else nullcontext():
+                await wait_for_all((flight.task,), max(remaining, 0))
         if flight.task.done():
             return flight.task.result()
 

@@ -22,10 +22,10 @@ NO_NAMESPACE: Final = ""
 
 
 class Delay(Protocol):
-    """A wait inside Sigward, for example for a budget, or for a login that another lookup has started."""
+    """A wait inside Sigward, for example for a budget."""
 
     def why(self) -> str:
-        """Return the reason for error messages; empty if the awaited work is itself waiting for the registry."""
+        """Return the reason for error messages."""
 
     def join(self, namespace: str) -> None:
         """Add a namespace that requested the lookup after the delay began."""
@@ -39,6 +39,13 @@ class _Preparation(Struct, frozen=True, gc=False):
     ended: float = math.inf
 
 
+class _LatestDelay(NamedTuple):
+    """`ended` is event loop time, and infinite for a delay in progress. `reason` is empty if there was no delay."""
+
+    ended: float = -math.inf
+    reason: str = ""
+
+
 class Requesters:
     """The namespaces that requested a lookup. The lookup uses the share of any of them that has room.
 
@@ -49,22 +56,13 @@ class Requesters:
         namespaces: The namespaces in order of their requests.
     """
 
-    __slots__ = (
-        "_delays",
-        "_dependencies",
-        "_last_delay_ended",
-        "_last_delay_reason",
-        "_last_delay_was_cancelled",
-        "_preparation",
-        "namespaces",
-    )
+    __slots__ = ("_delays", "_dependencies", "_last_delay", "_last_delay_was_cancelled", "_preparation", "namespaces")
 
     def __init__(self, *namespaces: str) -> None:
         self.namespaces = list(namespaces)
-        self._dependencies: list[Requesters] = []  # the requesters of the lookups whose results this lookup needs
+        self._dependencies: list[Requesters] = []  # the requesters of the lookups for which this lookup is waiting
         self._delays: list[Delay] = []  # the delays in progress
-        self._last_delay_reason = ""
-        self._last_delay_ended = 0.0  # event loop time
+        self._last_delay = _LatestDelay()  # of those that have ended
         self._last_delay_was_cancelled = False  # for example by a timeout
         self._preparation: _Preparation | None = None  # the latest block of `preparing`
 
@@ -77,12 +75,30 @@ class Requesters:
             for dependency in self._dependencies:
                 dependency.add(namespace)
 
-    def depend_on(self, dependency: "Requesters") -> None:
-        """Add all present and future namespaces to `dependency`: the requesters of a lookup that this lookup needs."""
-        if dependency not in self._dependencies:
-            self._dependencies.append(dependency)
+    @contextmanager
+    def depending_on(self, dependency: "Requesters") -> Iterator[None]:
+        """Record that the block waits for another lookup, such as for a token. `dependency` are its requesters.
+
+        That lookup may use the shares of all namespaces of this one, and its delays count for this one.
+        """
+        self._dependencies.append(dependency)
         for namespace in self.namespaces or [NO_NAMESPACE]:
             dependency.add(namespace)
+        try:
+            yield
+        finally:
+            self._dependencies.remove(dependency)
+            ended, reason = dependency._latest_delay(seen={self})  # noqa: SLF001 - an object of this class
+            ended = min(ended, asyncio.get_running_loop().time())
+            self._last_delay = max(self._last_delay, _LatestDelay(ended, reason))
+
+    def _latest_delay(self, seen: set["Requesters"]) -> _LatestDelay:
+        """Return the latest delay of this lookup and of those for which it waits. Lookups may wait for each other."""
+        if reason := self.delay:
+            return _LatestDelay(math.inf, reason)
+        seen.add(self)
+        others = [each._latest_delay(seen) for each in self._dependencies if each not in seen]  # noqa: SLF001 - as above
+        return max([self._last_delay, *others])
 
     @property
     def delay(self) -> str:
@@ -106,14 +122,10 @@ class Requesters:
             if registry_seconds < preparation_seconds and registry_seconds < half_of_timeout:
                 return preparation.description
 
-        # 2. A delay is still in progress.
-        if current_reason := self.delay:
-            return current_reason
-
-        # 3. The last delay was cancelled, or it ended so recently that the registry has had less than half of the timeout.
-        if self._last_delay_was_cancelled or now - self._last_delay_ended < half_of_timeout:
-            return self._last_delay_reason
-        return ""
+        # 2. A delay is still in progress, or ended so recently that the registry has had less than half of the timeout.
+        # 3. The last delay was cancelled.
+        ended, reason = self._latest_delay(seen=set())
+        return reason if now - ended < half_of_timeout or self._last_delay_was_cancelled else ""
 
     @contextmanager
     def preparing(self, what: str) -> Iterator[None]:
@@ -134,7 +146,7 @@ class Requesters:
     def waiting(self, delay: Delay) -> Iterator[None]:
         """Record the time inside the block as a delay by Sigward. Namespaces that are added meanwhile join the delay."""
         self._delays.append(delay)
-        self._last_delay_reason = self.delay  # keep the text, because the reason may be gone when an error needs it
+        reason = self.delay  # keep the text, because the reason may be gone when an error needs it
         try:
             yield
             self._last_delay_was_cancelled = False
@@ -142,7 +154,7 @@ class Requesters:
             self._last_delay_was_cancelled = True
             raise
         finally:
-            self._last_delay_ended = asyncio.get_running_loop().time()
+            self._last_delay = _LatestDelay(asyncio.get_running_loop().time(), reason)
             self._delays.remove(delay)
 
 

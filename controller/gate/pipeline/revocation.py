@@ -6,6 +6,8 @@ from functools import partial
 from urllib.parse import urlsplit
 
 from controller.base.concurrency.cache import LruCache, SharedLookups
+from controller.base.concurrency.lookup import current_requesters
+from controller.base.concurrency.requesters import NO_NAMESPACE
 from controller.base.errors import Undecided
 from controller.base.model.verified import AwsSignerRequest, StatusRequest, StatusResponses
 from controller.base.settings import Settings
@@ -42,8 +44,10 @@ class CertificateStatuses:
                 return response
         deadline = asyncio.get_running_loop().time() + self._timeout
         server = server_names([request])
+        fetch, verification = partial(self._source.fetch, request), current_requesters()
+        namespace = next(iter(verification.namespaces), NO_NAMESPACE)
         try:
-            return await self._lookups.join(request, partial(self._source.fetch, request), deadline, server)
+            return await self._lookups.join(request, fetch, deadline, server, namespace=namespace, needed_by=verification)
         except Undecided as error:
             return error
 

@@ -18,7 +18,7 @@ from msgspec import Struct
 from yarl import URL
 
 from controller.base.concurrency.load import lag_error
-from controller.base.concurrency.lookup import begin_shared_lookup, current_lookup, current_requesters
+from controller.base.concurrency.lookup import begin_shared_lookup, current_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Clue, Code, Refused, Undecided
 from controller.base.model.reference import DEFAULT_REGISTRY
@@ -108,15 +108,13 @@ class BearerTokens:
     async def _wait_for_token(self, endpoint: Endpoint, key: TokenKey) -> _Token:
         """Start or join a token request, and wait for it until the deadline of the current lookup."""
         request = self._requests.get(key) or self._start_request(endpoint, key)
-        # `depend_on` adds the caller's namespaces to `request.requesters`. The request can then leave the queue even if the
-        # namespace that started it is at its limit.
-        current_requesters().depend_on(request.requesters)
         host = host_and_port(key.realm)
         # `lookup.waiting` lets error messages name the host that has not answered yet.
         with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting(host):
             try:
-                async with asyncio.timeout_at(lookup.deadline):
-                    return await asyncio.shield(request.task)  # other lookups may wait for the same token
+                with lookup.requesters.depending_on(request.requesters):
+                    async with asyncio.timeout_at(lookup.deadline):
+                        return await asyncio.shield(request.task)  # other lookups may wait for the same token
             except TimeoutError:
                 what = f"token for {endpoint.name}"
                 # If Sigward's own queue used up the time, report that: the token service must not count as unreachable.

@@ -115,38 +115,22 @@ class AcceptedLogins:
 
     async def _wait_for_search(self, search: "_Search", access: RepositoryAccess) -> None:
         """Wait for the search that a concurrent request has started, at most until the deadline of the current lookup."""
-        with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting(access.repository.registry):
-            # The namespaces that wait for this lookup also wait for the search, so they become its requesters.
-            lookup.requesters.depend_on(search.requesters)
-            with suppress(TimeoutError), lookup.requesters.waiting(search):
-                async with asyncio.timeout_at(lookup.deadline):
-                    await search.ended.wait()
+        with (
+            current_lookup(self._limits.lookup_timeout) as lookup,
+            lookup.waiting(access.repository.registry),
+            lookup.requesters.depending_on(search.requesters),
+            suppress(TimeoutError),
+        ):
+            async with asyncio.timeout_at(lookup.deadline):
+                await search.ended.wait()
 
 
 @dataclass(slots=True, eq=False)
 class _Search:
-    """A running search for the login of a repository.
-
-    `why` and `join` implement the protocol `Delay`, which `Requesters.waiting` takes. A lookup that times out while it waits
-    for the search calls `why` to learn whether Sigward or the registry was slow.
-    """
+    """A running search for the login of a repository, and the requesters of the lookup that makes it."""
 
     requesters: Requesters
     ended: asyncio.Event = field(default_factory=asyncio.Event)
-    is_why_running: bool = False
-
-    def why(self) -> str:
-        """Return why Sigward itself delays the search; empty while the search waits for the registry."""
-        if self.is_why_running:  # two lookups may wait for each other's searches: end the recursion
-            return ""
-        self.is_why_running = True
-        try:
-            return self.requesters.delay
-        finally:
-            self.is_why_running = False
-
-    def join(self, namespace: str) -> None:
-        """Do nothing: `_wait_for_search` adds the waiting namespaces to the search with `depend_on`."""
 
 
 class _Attempt(Struct, Generic[T]):

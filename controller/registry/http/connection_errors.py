@@ -18,6 +18,7 @@ from controller.registry.http.endpoints import host_and_port, hosts_setting
 E = TypeVar("E", bound=BaseException)
 
 _REJECTED_BY_NETWORK: Final = frozenset({errno.ECONNREFUSED, errno.EHOSTUNREACH, errno.ENETUNREACH})
+_SHORTAGES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM})
 _WRONG_NAME_CODES: Final = frozenset({62, 64})
 """OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and X509_V_ERR_IP_ADDRESS_MISMATCH."""
 _PLAIN_HTTP_REASONS: Final = frozenset({"WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "HTTP_REQUEST"})
@@ -39,16 +40,27 @@ def busy_error(
         lookup_timeout: The seconds allowed. A timeout is Sigward's fault if its waits left the host less than half of them.
         has_left_queue: Whether the wait in the queue had ended before the error.
     """
-    not_sent = f"timed out in the queue for {host}; the request was not sent"
-    if resolver_error := _find_cause(error, ResolverBusyError):  # no thread was free for DNS
-        return Undecided(Code.BUSY, f"{call.what}: {not_sent}: {resolver_error}", source=host)
     if not isinstance(error, TimeoutError):
-        return None
+        return shortage_error(call.what, host, error)
     delay_reason = requesters.delay_within(lookup_timeout)
     if not delay_reason:  # the host had enough time
         return None
-    message = f"too little time was left for {host} after the queue" if has_left_queue else not_sent
+    message = f"too little time was left for {host} after the queue" if has_left_queue else _not_sent(host)
     return Undecided(Code.BUSY, f"{call.what}: {message}: {delay_reason}", source=host)
+
+
+def shortage_error(what: str, host: str, error: Exception) -> Undecided | None:
+    """Return the error `Busy` if this process had no thread for DNS, no file descriptor or no memory; else None."""
+    if resolver_error := _find_cause(error, ResolverBusyError):
+        return Undecided(Code.BUSY, f"{what}: {_not_sent(host)}: {resolver_error}", source=host)
+    if isinstance(error, OSError) and error.errno in _SHORTAGES:
+        message = f"{what}: this process cannot connect to {host}"
+        return Undecided(Code.BUSY, message, source=host, found=_describe_broken_connection(error))
+    return None
+
+
+def _not_sent(host: str) -> str:
+    return f"timed out in the queue for {host}; the request was not sent"
 
 
 def may_be_impatience(error: Exception, waited: float, limits: Limits) -> bool:

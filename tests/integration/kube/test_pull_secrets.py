@@ -17,7 +17,7 @@ from tests.support.builders.reviews import KINDS, pod_spec, review, workload
 from tests.support.drivers.clocks import LATE, PATIENT, timed_out
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook import reasons
-from tests.support.drivers.webhook_in_cluster import QUICK, holding, named, put, webhook_in_cluster
+from tests.support.drivers.webhook_in_cluster import QUICK, holding, named, put, until, webhook_in_cluster
 from tests.support.servers.apiserver import ApiServer, ResourcePath
 from tests.support.servers.authentication import Account, TokenAuthentication
 from tests.support.signers.keys import signing_key
@@ -243,3 +243,27 @@ async def test_pinning_uses_the_pull_secrets_too(api: ApiServer, tmp_path: Path,
         assert (bare.allowed, bare.patch) == (True, [])
         armed = await webhook.mutate(review(workload("Pod", pod_spec(str(made.reference), imagePullSecrets=of("mine")))))
         assert armed.patch[-1]["value"] == f"{made.reference}@{made.digest}"
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("without_lag")
+async def test_a_secret_after_a_service_account_that_waited_in_the_queue_is_busy(
+    api: ApiServer, tmp_path: Path, closed: EmbeddedRegistry
+) -> None:
+    """The namespace may read one object at a time. An earlier read of it takes more than half of the time."""
+    put(api, account(name="builder"))
+    asked_for: list[str] = []
+
+    def hang(request: web.Request, _: ResourcePath) -> str | None:
+        asked_for.append(request.path)
+        return "hang" if "/shop/" in request.path else None
+
+    limits = QUICK.model_copy(update={"lookups_in_flight": 4, "cluster_timeout": 4.5, "object_timeout": 6.0})
+    async with webhook_in_cluster(api, tmp_path, local(closed.host, limits=limits)) as webhook:
+        api.faults["secrets"], made = hang, image(closed)
+        earlier = asyncio.create_task(workload_verdict(webhook, made, imagePullSecrets=of("earlier")))
+        await until(lambda: asked_for)
+        verdict = await workload_verdict(webhook, made, serviceAccountName="builder", imagePullSecrets=of("mine"))
+        await earlier
+
+    assert verdict == (False, ["Busy"])

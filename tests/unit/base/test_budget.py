@@ -1,9 +1,13 @@
 """`Budget`: requests wait in order of arrival, and registries and namespaces have shares."""
 
 import asyncio
+from contextlib import ExitStack
+from random import Random
+
+import pytest
 
 from controller.base.concurrency.budgets import Budget, Share
-from controller.base.concurrency.requesters import Requesters
+from controller.base.concurrency.requesters import InternalDelay, Requesters
 from tests.support.drivers.clocks import settled
 
 
@@ -178,12 +182,31 @@ class TestBudget:
         for name in ("greedy", "other"):
             await budget.reserve(requesters=Requesters(name))
         first, second, token = Requesters("greedy"), Requesters("other"), Requesters()
-        first.depend_on(token)
-        second.depend_on(token)
-        waiting = asyncio.create_task(budget.reserve(requesters=token))
-        await asyncio.sleep(0)
-        assert not waiting.done()
-        second.add("shop")
-        (await waiting).release()
-        Requesters().depend_on(token)
-        assert token.namespaces == ["greedy", "other", "shop", ""]
+        with first.depending_on(token), second.depending_on(token):
+            waiting = asyncio.create_task(budget.reserve(requesters=token))
+            await asyncio.sleep(0)
+            assert not waiting.done()
+            second.add("shop")
+            (await waiting).release()
+        with Requesters().depending_on(token):
+            assert token.namespaces == ["greedy", "other", "shop", ""]
+
+
+@pytest.mark.parametrize("seed", range(30))
+async def test_a_delay_counts_for_exactly_the_lookups_that_wait_for_it(seed: int) -> None:
+    """Lookups wait for each other in a random graph, which may have cycles. Only the first is in a queue."""
+    random, lookups = Random(seed), [Requesters("shop") for _ in range(6)]
+    edges = [(random.choice(lookups), random.choice(lookups)) for _ in range(7)]
+    delayed = {lookups[0]}
+    for _ in lookups:
+        delayed |= {waiting for waiting, awaited in edges if awaited in delayed}
+
+    def blamed() -> set[Requesters]:
+        return {lookup for lookup in lookups if lookup.delay_within(3600)}
+
+    with lookups[0].waiting(InternalDelay("a full queue")), ExitStack() as waits:
+        for waiting, awaited in edges:
+            waits.enter_context(waiting.depending_on(awaited))
+        assert blamed() == delayed
+    assert {lookups[0]} | {waiting for waiting, awaited in edges if awaited is lookups[0]} <= blamed() <= delayed
+    assert not any(lookup.delay_within(0) for lookup in lookups), "no delay is in progress"

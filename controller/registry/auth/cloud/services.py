@@ -31,6 +31,7 @@ from controller.base.settings.registries import ProxySettings
 from controller.registry.auth.cloud.tokens import Token
 from controller.registry.http.addresses import SystemResolver
 from controller.registry.http.calls import Answer, read_body, read_url, unreachable
+from controller.registry.http.connection_errors import shortage_error
 from controller.registry.http.endpoints import host_and_port
 
 WHAT: Final = "cloud login"
@@ -125,7 +126,7 @@ class IdentityServices:
                     if attempt > 0:
                         await asyncio.sleep(limits.retry_base * 2**attempt)
                     answer = await self._send(
-                        url, headers, body, proxy, ca_bundle, max_bytes=max_bytes or limits.token_bytes
+                        url, headers, body, proxy, ca_bundle, what=what, max_bytes=max_bytes or limits.token_bytes
                     )
                     if isinstance(answer, Answer) and not _is_worth_repeating(answer, local=local):
                         break
@@ -144,6 +145,7 @@ class IdentityServices:
         proxy: URL | None,
         ca_bundle: str | None,
         *,
+        what: str,
         max_bytes: int,
     ) -> Answer | _NoAnswer:
         """Return the answer, or the reason why the connection failed."""
@@ -169,6 +171,8 @@ class IdentityServices:
         except ClientHttpProxyError as error:
             return _NoAnswer(f"HTTP {error.status} from the proxy")
         except OSError as error:
+            if busy := shortage_error(what, host_and_port(url), error):
+                raise busy from None
             return _NoAnswer(str(error)[:200])
         except (ClientError, ValueError) as error:  # their texts may quote a header
             return _NoAnswer(type(error).__name__)

@@ -23,7 +23,6 @@ from controller.base.concurrency.lookup import begin_lookup, current_lookup
 from controller.base.concurrency.requesters import Requesters
 from controller.base.errors import Code, Undecided
 from controller.base.settings import Limits
-from controller.base.structs import replace
 
 _RENEW_AFTER_FRACTION: Final = 0.75
 _USE_UNTIL_FRACTION: Final = 0.98
@@ -48,28 +47,10 @@ Request = Callable[[], Awaitable[Token]]
 
 
 class _Running(Struct, frozen=True):
-    """A running request for a token.
-
-    `why` and `join` implement the protocol `Delay`. With it, a caller that times out can tell whether the time was spent in
-    Sigward's own queues. It then reports that Sigward was busy, and not that the cloud is unavailable.
-
-    Attributes:
-        task: Requests the token.
-        requesters: The namespaces that wait for the token.
-        earlier_delay: Why Sigward had delayed a caller before this request; empty if it had not. Set only in the copy of
-            this object that each waiting caller makes.
-    """
+    """A running request for a token, and the namespaces that wait for it."""
 
     task: asyncio.Task[str]
     requesters: Requesters
-    earlier_delay: str = ""
-
-    def why(self) -> str:
-        """Return why Sigward itself has delayed the caller; empty if it has not."""
-        return self.requesters.delay or self.earlier_delay
-
-    def join(self, namespace: str) -> None:
-        """Ignore that a namespace joins the caller's lookup: `depend_on` already forwards it to `requesters`."""
 
 
 class Tokens:
@@ -124,14 +105,12 @@ class Tokens:
             raise failure.with_traceback(None)
         running = self._ensure_request(issuer, request)
         # `lookup.waiting` names the service for the message of a timeout.
-        with current_lookup(self._limits.lookup_timeout) as lookup, lookup.waiting("the cloud's login service"):
-            # Add the caller's namespaces to the token request, which is charged to their limits of concurrent requests.
-            lookup.requesters.depend_on(running.requesters)
-            # `requesters.waiting` records this wait as the caller's latest `Delay`, and forgets the previous delay. Copy the
-            # previous reason into the new delay, so that a timeout is still blamed on Sigward's queues.
-            earlier_delay = lookup.requesters.delay_within(self._limits.lookup_timeout)
-            with lookup.requesters.waiting(replace(running, earlier_delay=earlier_delay)):
-                return await asyncio.shield(running.task)
+        with (
+            current_lookup(self._limits.lookup_timeout) as lookup,
+            lookup.waiting("the cloud's login service"),
+            lookup.requesters.depending_on(running.requesters),
+        ):
+            return await asyncio.shield(running.task)
 
     def _ensure_request(self, issuer: str, request: Request) -> _Running:
         """Return the running request for the issuer, or start one in the background."""
