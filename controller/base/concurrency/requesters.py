@@ -46,6 +46,17 @@ class _LatestDelay(NamedTuple):
     reason: str = ""
 
 
+class _Dependency(NamedTuple):
+    """Another lookup, for which a lookup has been waiting `since` this event loop time."""
+
+    requesters: "Requesters"
+    since: float
+
+    def latest_delay(self, seen: set["Requesters"]) -> _LatestDelay:
+        delay = self.requesters._latest_delay(seen)  # noqa: SLF001 - a part of that class
+        return delay if delay.ended > self.since else _LatestDelay()  # an earlier delay took none of the waiter's time
+
+
 class Requesters:
     """The namespaces that requested a lookup. The lookup uses the share of any of them that has room.
 
@@ -60,7 +71,7 @@ class Requesters:
 
     def __init__(self, *namespaces: str) -> None:
         self.namespaces = list(namespaces)
-        self._dependencies: list[Requesters] = []  # the requesters of the lookups for which this lookup is waiting
+        self._dependencies: list[_Dependency] = []
         self._delays: list[Delay] = []  # the delays in progress
         self._last_delay = _LatestDelay()  # of those that have ended
         self._last_delay_was_cancelled = False  # for example by a timeout
@@ -73,31 +84,32 @@ class Requesters:
             for delay in tuple(self._delays):
                 delay.join(namespace)
             for dependency in self._dependencies:
-                dependency.add(namespace)
+                dependency.requesters.add(namespace)
 
     @contextmanager
-    def depending_on(self, dependency: "Requesters") -> Iterator[None]:
-        """Record that the block waits for another lookup, such as for a token. `dependency` are its requesters.
+    def depending_on(self, other: "Requesters") -> Iterator[None]:
+        """Record that the block waits for another lookup, such as for a token. `other` are its requesters.
 
-        That lookup may use the shares of all namespaces of this one, and its delays count for this one.
+        That lookup may use the shares of all namespaces of this one, and its delays during the block count for this one.
         """
+        now = asyncio.get_running_loop().time
+        dependency = _Dependency(other, since=now())
         self._dependencies.append(dependency)
         for namespace in self.namespaces or [NO_NAMESPACE]:
-            dependency.add(namespace)
+            other.add(namespace)
         try:
             yield
         finally:
             self._dependencies.remove(dependency)
-            ended, reason = dependency._latest_delay(seen={self})  # noqa: SLF001 - an object of this class
-            ended = min(ended, asyncio.get_running_loop().time())
-            self._last_delay = max(self._last_delay, _LatestDelay(ended, reason))
+            ended, reason = dependency.latest_delay(seen={self})
+            self._last_delay = max(self._last_delay, _LatestDelay(min(ended, now()), reason))
 
     def _latest_delay(self, seen: set["Requesters"]) -> _LatestDelay:
         """Return the latest delay of this lookup and of those for which it waits. Lookups may wait for each other."""
         if reason := self.delay:
             return _LatestDelay(math.inf, reason)
         seen.add(self)
-        others = [each._latest_delay(seen) for each in self._dependencies if each not in seen]  # noqa: SLF001 - as above
+        others = [each.latest_delay(seen) for each in self._dependencies if each.requesters not in seen]
         return max([self._last_delay, *others])
 
     @property

@@ -210,3 +210,12 @@ async def test_a_delay_counts_for_exactly_the_lookups_that_wait_for_it(seed: int
         assert blamed() == delayed
     assert {lookups[0]} | {waiting for waiting, awaited in edges if awaited is lookups[0]} <= blamed() <= delayed
     assert not any(lookup.delay_within(0) for lookup in lookups), "no delay is in progress"
+
+
+async def test_a_delay_that_ended_before_the_wait_does_not_count() -> None:
+    lookup, search = Requesters("shop"), Requesters("other")
+    with search.waiting(InternalDelay("a full queue")):
+        await asyncio.sleep(0)
+    with lookup.depending_on(search):
+        assert (search.delay_within(3600), lookup.delay_within(3600)) == ("a full queue", "")
+    assert lookup.delay_within(3600) == ""
