@@ -1,6 +1,6 @@
 """Accepts connections, and keeps file descriptors free for the process's own requests.
 
-Without a free descriptor, a name is not resolved and no connection opens. The errors are those of an outage, in which
+Without a free descriptor, no name is resolved. The resolver's errors are those of an outage, in which
 `onUnavailable: Warn` and earlier evidence count. So clients must not be able to take all descriptors (law 4).
 """
 
@@ -45,7 +45,7 @@ async def listen(protocol: Callable[[], asyncio.BaseProtocol], host: str, port: 
 def _raise_file_limit() -> int:
     """Raise the soft limit of open files to the hard one, and return it. With containerd 2, they are 1,024 and 524,288."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with suppress(ValueError, OSError):  # macOS reports no hard limit, and has one
+    with suppress(ValueError, OSError):  # macOS reports an unlimited hard limit, but rejects that value
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     return resource.getrlimit(resource.RLIMIT_NOFILE)[0]
 

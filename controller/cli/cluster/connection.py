@@ -101,7 +101,7 @@ class LiveCluster(Struct, frozen=True):
     ) -> Snapshot:
         """Return the policies for images in `namespaces`. `added` are Namespaces that the cluster may not have yet.
 
-        An invalid policy denies the images that it matches, as in the webhook. Only a verdict needs `fetches_feeds`.
+        An invalid policy denies the images that it matches, as in the webhook. A verdict requires `fetches_feeds`.
 
         Raises:
             SigwardError: The policies could not be read. The message names the flags that replace them.

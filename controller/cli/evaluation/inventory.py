@@ -82,7 +82,7 @@ async def read_inventory(
     """Read the workloads and policies that the flags name. The cluster supplies the part that no flag names.
 
     `with_excluded` adds the namespaces that the settings exclude from re-verification. Without `needs_policies`, files
-    need no cluster, and a cluster needs no Sigward. Only a verdict needs `fetches_feeds`.
+    need no cluster, and a cluster needs no Sigward. Without `fetches_feeds`, the policies are not fit for a verdict.
 
     Raises:
         SigwardError: A file or the cluster cannot be used, or there is no workload.

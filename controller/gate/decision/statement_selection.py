@@ -110,9 +110,9 @@ def outvoted_statements(rule: CompiledAttestation, facts: Sequence[Verified]) ->
 
 
 def _ordered_by_grace(facts: Sequence[Verified]) -> Sequence[Verified]:
-    """Put the scans with a finding in its grace first, so that a clean scan does not hide their warning.
+    """Put the scans with a finding in its grace period first, so that a clean scan does not hide their warning.
 
-    Such a scan comes last if a passing scan is provably newer: it causes no warning after the grace either.
+    Such a scan comes last if a passing scan is provably newer: it causes no warning after that period either.
     """
     if not any(fact.in_grace for fact in facts):
         return facts
