@@ -20,14 +20,12 @@ from aiohttp import ClientSession, TCPConnector
 from controller.base.net.self_signed import self_signed
 from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
+from tests.support.builders.lenient_policies import LENIENT
 from tests.support.builders.reviews import body, pod, review
-from tests.support.drivers.gates import authority, policy
-from tests.support.signers.keys import signing_key
 
 pytestmark = pytest.mark.slow
 
 FILES = 128
-LENIENT = policy(authorities=[authority("release", signing_key())], onUnavailable="Warn")
 
 
 class Replica:

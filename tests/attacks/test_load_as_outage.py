@@ -20,7 +20,6 @@ from controller.base.model.verified import StatusRequest
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.base.settings.registries import ProxySettings
 from controller.gate.decision.report import Verdict
-from controller.policy.compile.compiled import Snapshot
 from controller.registry.certificate_status import StatusClient
 from controller.registry.ping import ping_call
 from controller.registry.silence import SilentHosts
@@ -29,8 +28,9 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.verify.formats import notation
+from tests.support.builders.lenient_policies import LENIENT, lenient_pki
 from tests.support.builders.reviews import pod, review
-from tests.support.drivers.gates import Clock, RunningGate, authority, codes, local, policy, snapshot
+from tests.support.drivers.gates import Clock, RunningGate, codes, local
 from tests.support.drivers.webhook import Webhook
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.notation import notarize
@@ -38,20 +38,8 @@ from tests.support.servers import faults
 from tests.support.servers.names import Names
 from tests.support.servers.registry import FaultyRegistry
 from tests.support.servers.tls import Authority
-from tests.support.signers.keys import signing_key
-from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_answer, root
+from tests.support.signers.pki import NOW, Responder, StatusSpec, ocsp_answer
 from tests.support.signers.pki import signer as issue_signer
-
-LENIENT = policy(authorities=[authority("release", signing_key())], onUnavailable="Warn")
-
-
-def lenient_pki(revocation: str) -> Snapshot:
-    x509 = {
-        "stores": {"ca": {"pem": root().pem.decode()}},
-        "identities": ["C=DE, ST=Berlin, O=Acme, CN=release"],
-        "revocation": revocation,
-    }
-    return snapshot(policy(authorities=[{"name": "pki", "x509": x509}], onUnavailable="Warn"))
 
 
 @pytest.mark.slow

@@ -30,7 +30,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.verify.formats import notation
-from tests.attacks.test_load_as_outage import LENIENT, lenient_pki
+from tests.support.builders.lenient_policies import LENIENT, lenient_pki
 from tests.support.drivers.gates import Clock, RunningGate, codes, local, snapshot
 from tests.support.drivers.webhook_in_cluster import until
 from tests.support.scenes.notation import notarize
