@@ -64,10 +64,13 @@ _KINDS: Final[Mapping[Requirement, tuple[Kind, ...]]] = {
 _AFTER_EACH_TIME: Final = tuple(time + LOOKUP_TIMEOUT + 5 for time in (REFUSAL_TTL, TAG_TTL, EVIDENCE_TTL, MAX_STALE))
 HOWS: Final[Mapping[Any, float]] = {503: 5, 429: 1, "refuse": 2, "hang": 2, "late": 1.5, 401: 0.5}
 """The kinds of faults, with their weights."""
+_CROWDED: Final = 0.3
+"""The share of the seeds that use `_CrowdedGenerator`."""
 
 
 def generate(seed: int) -> History:
-    story = _Generator(random.Random(seed)).history()
+    is_crowded = random.Random(f"crowd of {seed}").random() < _CROWDED
+    story = (_CrowdedGenerator if is_crowded else _Generator)(random.Random(seed)).history()
     chance = random.Random(f"feeds {seed}")
     return replace(story, steps=tuple(_with_feeds(story.steps, chance))) if chance.random() < 0.4 else story
 
@@ -288,3 +291,46 @@ class _Generator:
             yield from self._asks()
         if self._maybe(0.7):
             yield Heal()
+
+
+class _CrowdedGenerator(_Generator):
+    """One image with much evidence, on a registry that fails in one way after another.
+
+    So several lookups of a source fail at different entries, and further rounds read what they have listed.
+    """
+
+    def __init__(self, chance: random.Random) -> None:
+        super().__init__(chance)
+        self._setup = replace(self._setup, has_short_rounds=self._maybe(0.7))
+        self._images = self._images[:1]
+        self._requirements = self._requirements[:2]
+        self._uses_tag = self._keeps_tag = False
+
+    def history(self) -> History:
+        steps = list(self._apply("p"))
+        if self._maybe(0.3):
+            steps += self._apply("q")
+        for requirement in dict.fromkeys(name for policy in self._policies.values() for name in policy.requires):
+            steps += self._meet(self._images[0], requirement)
+        for _ in range(self._chance.randint(2, 4)):
+            steps += self._crowd()
+            if self._maybe(0.7):
+                steps.append(Wait(self._chance.choice(_AFTER_EACH_TIME[:3:2])))
+            if self._maybe(0.7):
+                steps.append(Fail(self._pick(HOWS), Path(self._chance.choice((*PLACES, "referrers", "content")))))
+            steps += [*self._ask_everybody(), Heal()]
+        steps += [*self._wait(), Fail(self._pick(HOWS)), *self._ask_everybody()]
+        return History(tuple(steps), self._setup)
+
+    def _crowd(self) -> Iterator[Step]:
+        for _ in range(self._chance.choice((0, 0, 1, 2, 3))):
+            if self._pieces and self._maybe(0.15):
+                yield Delete(self._pieces.pop(self._chance.randrange(len(self._pieces))))
+            else:
+                kind = self._chance.choice(_KINDS[self._chance.choice(self._requirements)])
+                key = self._pick({"a": 3, "b": 1, "stranger": 1})
+                yield from self._push(self._subject(), kind, key, self._chance.randrange(3))
+
+    def _ask_everybody(self) -> Iterator[Step]:
+        for process in self._some(self._processes, 3):
+            yield Ask((self._images[0],), self._pick({"shop": 3, "bank": 1}), process)

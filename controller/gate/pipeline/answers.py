@@ -10,11 +10,12 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.model.attachments import EvidenceKind, ListingEntryId
+from controller.base.model.attachments import EvidenceKind, Gap, ListingEntryId
 from controller.base.model.locations import PLACES, Entries, EntryKey, Listed, Location
 from controller.base.structs import replace
 from controller.gate.pipeline.fetched import FetchedEvidence
 from controller.registry.holder_signatures import is_holder_listing
+from controller.registry.rounds import remaining_gaps
 
 _NO_ENTRIES: Final[Entries] = {}
 _NO_KEYS: Final[frozenset[EntryKey]] = frozenset()
@@ -160,24 +161,34 @@ class Answer(Struct, frozen=True, gc=False):
 def with_earlier_evidence(location: Location, failed: Answer, earlier: Sequence[Answer]) -> FetchedEvidence:
     """Return the *earlier evidence* of a source: the pieces of a `failed` lookup, completed by earlier answers.
 
-    The gaps of the failed lookup are closed only if an earlier answer is settled, and if every entry that is known to be
-    listed was read by one of the lookups. An unread entry may be a new scan that fails the image.
+    The temporary gaps of the failed lookup are closed only if an earlier answer is settled, and if one of the lookups
+    accounts for every entry that is known to be listed. An unread entry may be a new scan that fails the image. For the
+    same reason, a lookup that accounts for an entry with a final gap passes this gap on.
     """
-    remaining = [answer.remaining_evidence() for answer in earlier]
-    merged = failed.evidence.with_pieces_of(*remaining)
-    settled = [pair for pair in zip(earlier, remaining, strict=True) if pair[0].evidence.is_settled]
-    if not settled:
-        return merged
-    newest, evidence = max(settled, key=lambda pair: pair[0].since)
-    is_complete = all(_is_read(location, reading, failed, earlier) for reading in newest.readings)
-    # A limit that has left attestations unread stays in force.
-    open_gaps = [gap for gap in failed.evidence.gaps if gap.hides_attestations or not is_complete]
-    return replace(
-        merged,
-        gaps=(*evidence.gaps, *open_gaps),
-        unreadable=evidence.unreadable,
-        unused_documents=evidence.unused_documents,
-    )
+    remaining = [(answer, answer.remaining_evidence()) for answer in earlier]
+    merged = failed.evidence.with_pieces_of(*(evidence for _, evidence in remaining))
+    settled = [pair for pair in remaining if pair[0].evidence.is_settled]
+    base, evidence = max(settled, key=lambda pair: pair[0].since) if settled else (failed, failed.evidence)
+    gaps = list(evidence.gaps)
+    if settled and not all(_is_read(location, reading, failed, earlier) for reading in base.readings):
+        gaps += [gap for gap in failed.evidence.gaps if not gap.is_final]
+    for answer, own in [(failed, failed.evidence), *remaining]:
+        if answer is not base:
+            gaps += [gap for gap in _final_gaps_beyond(base, answer, own) if gap not in gaps]
+    return replace(merged, gaps=tuple(gaps), unreadable=evidence.unreadable, unused_documents=evidence.unused_documents)
+
+
+def _final_gaps_beyond(base: Answer, answer: Answer, evidence: FetchedEvidence) -> list[Gap]:
+    """Return the final gaps in the evidence of an answer, without what `base` accounts for or has superseded."""
+    gaps = [gap for gap in evidence.gaps if gap.is_final]
+    if not gaps:
+        return gaps
+    known = {reading.name: base.has_read(reading.name) for reading in answer.readings}
+    has_more = any(not answer.has_read(name) <= keys for name, keys in known.items())
+    if not has_more and answer.since < base.since and base.evidence.is_settled:
+        return []
+    entries = (entry for gap in gaps for entry in gap.unread)
+    return remaining_gaps(gaps, {entry.id for entry in entries if entry.listed.key in known.get(entry.listed.listing, ())})
 
 
 def _is_read(location: Location, reading: Reading, failed: Answer, earlier: Sequence[Answer]) -> bool:

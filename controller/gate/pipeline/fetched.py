@@ -51,6 +51,11 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         return not self.gaps or all(gap.is_final for gap in self.gaps)
 
     @property
+    def has_only_failures(self) -> bool:
+        """Whether it is not settled, and has neither a piece nor an entry that a further round could read."""
+        return not (self.is_settled or self.pieces or any(gap.unread for gap in self.gaps))
+
+    @property
     def item_count(self) -> int:
         """The number of items that count towards `limits.evidencePerImage`."""
         return len(self.pieces) + len(self.gaps) + len(self.unreadable)

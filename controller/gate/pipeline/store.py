@@ -4,7 +4,7 @@ The store does not decide how old an answer may be. It keeps answers beyond thei
 """
 
 import itertools
-from collections.abc import Callable, Hashable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
@@ -18,10 +18,12 @@ from controller.base.settings import CacheSettings
 from controller.base.structs import replace
 from controller.base.units import KIB
 from controller.gate.pipeline.answers import Answer, AskedBy, Listing, Reading
-from controller.gate.pipeline.fetched import ITEM_BYTES
+from controller.gate.pipeline.fetched import ITEM_BYTES, FetchedEvidence
 
 _PIECE_BYTES: Final = KIB
 """The memory of a piece without its payload."""
+_MAX_PARTIALS: Final = 4
+"""The failed lookups that are kept for a source. Whoever may push could otherwise make each of them differ."""
 
 
 class Remembered(Struct, gc=False):
@@ -30,13 +32,13 @@ class Remembered(Struct, gc=False):
     Attributes:
         answer: The latest settled answer.
         older_entries: The answers for the entries that the first round has left unread, by `UnreadEntry.id`.
-        partial: The latest lookup since `answer` that has failed, but has fetched pieces. They count as earlier evidence.
+        partials: The lookups since `answer` that have failed, but have found something. They count as earlier evidence.
         failed_readings: The listings of a later lookup that failed. A `Listing` lasts only while something refers to it.
     """
 
     answer: Answer | None = None
     older_entries: Mapping[str, Answer] | None = None
-    partial: Answer | None = None
+    partials: tuple[Answer, ...] = ()
     failed_readings: tuple[Reading, ...] = ()
 
 
@@ -127,12 +129,12 @@ class EvidenceStore:
                 known = {reading.name: reading for reading in (*remembered.failed_readings, *answer.readings)}
                 remembered.failed_readings = answer.readings if location.holds_documents else tuple(known.values())
                 if any(gap.reason.code is Code.UNAUTHORIZED for gap in answer.evidence.gaps):
-                    remembered.answer = remembered.partial = remembered.older_entries = None
-                elif answer.evidence.pieces:
+                    remembered.answer, remembered.partials, remembered.older_entries = None, (), None
+                elif not answer.evidence.has_only_failures:
                     shortened = answer.evidence.without_long_payloads(self._settings.payload_kept_bytes)
-                    remembered.partial = replace(answer, evidence=shortened)
+                    remembered.partials = _with_partial(remembered.partials, replace(answer, evidence=shortened))
             elif self._is_newer(answer, remembered.answer):
-                remembered.answer, remembered.partial, remembered.failed_readings = answer, None, ()
+                remembered.answer, remembered.partials, remembered.failed_readings = answer, (), ()
                 if older := remembered.older_entries:
                     unread = [entry.id for gap in answer.evidence.gaps for entry in gap.unread]
                     remembered.older_entries = {entry_id: older[entry_id] for entry_id in unread if entry_id in older}
@@ -183,13 +185,24 @@ def _key(scope: str, location: Location) -> Hashable:
     return scope, location.repository, location.digest, location.image_repository
 
 
+def _with_partial(partials: Sequence[Answer], latest: Answer) -> tuple[Answer, ...]:
+    """Add a failed lookup. An earlier one stays if it has found something else: each may have failed at another entry."""
+    found = _found_ids(latest.evidence)
+    kept = [answer for answer in partials if not _found_ids(answer.remaining_evidence()) <= found]
+    return (*kept, latest)[-_MAX_PARTIALS:]
+
+
+def _found_ids(evidence: FetchedEvidence) -> set[str]:
+    return {piece.id for piece in evidence.pieces} | {entry.id for gap in evidence.gaps for entry in gap.unread}
+
+
 def _weight(sources: Iterable[Remembered]) -> int:
     """Return the bytes of the payloads and records. A payload or listing that two sources share counts once."""
     shared_bytes: dict[object, int] = {}
     total = 0
     for remembered in sources:
         readings = remembered.failed_readings
-        for answer in filter(None, (remembered.answer, remembered.partial)):
+        for answer in filter(None, (remembered.answer, *remembered.partials)):
             evidence = answer.evidence
             readings += answer.readings
             for piece in evidence.pieces:

@@ -296,13 +296,12 @@ class View:
         """Return the answers in memory and in the operator's Secrets that are at most `cache.maxStale` old."""
         known = self._known
         remembered, max_stale = known.remembered[location], known.settings.cache.max_stale
-        answers = [
-            each for each in (remembered.answer, remembered.partial) if each and each.is_younger_than(max_stale, known.now)
-        ]
+        kept = (remembered.answer, *remembered.partials)
+        answers = [each for each in kept if each and each.is_younger_than(max_stale, known.now)]
         stored_need = EvidenceNeed(location, stored=True)
         if known.has_secrets and self._has(stored_need, known.answers):
             stored = known.answers[stored_need]
-            if stored and (stored.evidence.is_settled or stored.evidence.pieces):
+            if stored and not stored.evidence.has_only_failures:
                 answers.append(stored)
         return answers
 
