@@ -132,7 +132,9 @@ class OutageGate(Gate):
 
         So an image is never denied only because Sigward did not wait.
         """
-        with not_awaiting(self.unawaited):
+        # Even if a host returns meanwhile, this evaluation waits for no lookup: the next one needs the time.
+        silent = {registry for subject in subjects for registry in self._all_registries(subject, snapshot)}
+        with not_awaiting(self.unawaited._replace(is_registry_down=silent.__contains__)):
             reports = await super().evaluate(subjects, snapshot, source, deadline)
         # A report that is undecided does not count as admitted, even if `onUnavailable: Warn` or an exception would let the
         # image in: waiting might still bring a real answer.
