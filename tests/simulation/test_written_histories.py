@@ -21,6 +21,7 @@ from tests.simulation.history import (
     Place,
     Policy,
     Push,
+    Requirement,
     Revoke,
     Setup,
     SlowDown,
@@ -346,3 +347,57 @@ def test_an_outage_does_not_bring_back_a_signature_that_was_deleted_during_a_loo
     report = answer(Apply(Policy("corp")), Push(signature), Ask(), *renewal, EXPIRY, Fail(), Ask())
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
+
+
+SHORT_ROUNDS = Setup(has_short_rounds=True)
+API_FAILS = Fail(path=Path("referrers"))
+
+
+@pytest.mark.parametrize("requirement", ["all-scans", "newest-scan"])
+@pytest.mark.parametrize("place", ["tag", "fallback"])
+def test_an_outage_hides_no_scan_that_a_failed_lookup_has_left_unread(requirement: Requirement, place: Place) -> None:
+    admitted = (Apply(Policy("corp", (requirement,))), Push(Piece("app", "scan", place, age=2)), Ask(), EXPIRY)
+    # The first round reads only the signature, which is the last entry.
+    pushed = (Push(Piece("app", "bad-scan", "fallback")), Push(Piece("app", place="fallback")))
+    report = answer(*admitted, *pushed, API_FAILS, Ask(), Fail(), Ask(), setup=SHORT_ROUNDS)
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.REGISTRY_ERROR})
+
+
+def test_what_a_further_round_has_read_after_a_failed_lookup_bridges_an_outage() -> None:
+    pushed = (Push(Piece("app", "sbom", "fallback")), Push(Piece("app", place="fallback")))
+    report = answer(Apply(Policy("corp", ("sbom",))), *pushed, API_FAILS, Ask(), Fail(), Ask(), setup=SHORT_ROUNDS)
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+def test_a_failed_lookup_does_not_erase_what_another_failed_lookup_has_found() -> None:
+    pushed = (Push(Piece("app", place="fallback")), Push(Piece("app", place="referrers", key="stranger")))
+    flapping = (API_FAILS, Ask(), Heal(), Fail(path=Path("fallback")), Ask())
+    report = answer(Apply(Policy("corp")), *pushed, *flapping, Fail(), Ask())
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+def test_a_silent_host_that_returns_during_a_request_leaves_time_for_earlier_evidence() -> None:
+    silent = (Apply(Policy("corp", ("sbom",))), Ask(("tag",)), Wait(125), Fail("refuse"), Ask(("tag",)), Ask())
+    # The next probe is answered while the replica waits for the shared cache.
+    returns = (Heal(), Ask(("tag",), process="second"), Fail("hang", Path(repository="app")))
+    report = answer(*silent, *returns, Ask(), setup=Setup(has_shared_cache=True))
+
+    assert (report.verdict, report.undecided) == (Verdict.WARN, False)
+
+
+def test_a_pod_that_keeps_its_tag_does_not_join_the_lookup_of_an_earlier_pod() -> None:
+    signed = (Apply(Policy("corp", keeps_tag=True)), Push(SIGNATURE))
+    report = answer(*signed, Ask(("tag",), overlaps=True), MoveTag("next"), Ask(("tag",)))
+
+    assert report.verdict is Verdict.DENY
+
+
+def test_a_late_answer_does_not_move_a_tag_back() -> None:
+    late = (Fail("late", Path("tag")), Ask(("tag",), kind="Deployment", overlaps=True), Wait(1), Heal())
+    moved = (MoveTag("next"), Ask(("tag",)), Wait(5))
+    report = answer(Apply(Policy("corp", keeps_tag=True)), Push(SIGNATURE), *late, *moved, Ask(("tag",), kind="Deployment"))
+
+    assert report.verdict is Verdict.DENY

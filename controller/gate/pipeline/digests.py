@@ -108,11 +108,13 @@ class DigestResolver:
         async def fetch() -> Resolved:
             since = self._clock()
             resolved = await self._fetch(reference, caller.source, digest_suffices=False)
-            self._tags.put(key, resolved, since)
+            self._put_unless_older(self._tags, key, resolved, since)
             return resolved
 
         registry = reference.repository.registry
-        lookup = self._lookups.join((key, "now"), fetch, caller.deadline, registry=registry, namespace=caller.namespace)
+        # The deadline identifies the request. The lookup of an earlier request may have read the tag before it moved.
+        own_key = (key, "now", caller.deadline)
+        lookup = self._lookups.join(own_key, fetch, caller.deadline, registry=registry, namespace=caller.namespace)
         return await self._await_or_raise_block(caller, reference, lookup)
 
     def find_cached(self, source: Source, reference: Reference, *, will_be_pinned: bool) -> Resolved | None:
@@ -278,7 +280,7 @@ class DigestResolver:
         since = self._clock()  # before the request: the answer may be as old as the request
         if self._shared is None:
             resolved = await self._fetch(reference, caller.source, digest_suffices=digest_suffices)
-            cache.put(key, resolved, since)
+            self._put_unless_older(cache, key, resolved, since)
             return resolved
 
         # `key` identifies the entry in the memory `cache`, and `shared_name` the answer in the shared cache.
@@ -296,8 +298,17 @@ class DigestResolver:
         resolved, shared_at = await self._shared.run(
             caller, AcceptedAnswers(shared_name, max_age, not_before), fetch_from_source
         )
-        cache.put(key, resolved, since if shared_at is None else shared_at)
+        self._put_unless_older(cache, key, resolved, since if shared_at is None else shared_at)
         return resolved
+
+    def _put_unless_older(
+        self, cache: LruCache[Hashable, Resolved], key: Hashable, resolved: Resolved, since: float
+    ) -> None:
+        """Keep an answer, unless a lookup that started later has seen the tag move (law 2)."""
+        kept = cache.get(key)
+        # An entry from the future is not newer: the clock was set back.
+        if not (kept and since < kept.since <= self._clock() and kept.value.digest != resolved.digest):
+            cache.put(key, resolved, since)
 
     async def _fetch(self, reference: Reference, source: Source, *, digest_suffices: bool) -> Resolved:
         """Ask the registry, and record whether it blocks the image. With `digest_suffices`, an announced digest will do."""
