@@ -186,6 +186,8 @@ class Clue(Enum):
     """The registry has no evidence for the requirement."""
     FOUND_UNUSED_DOCUMENT = auto()
     """`found` names a document that exists and does not count."""
+    ADVICE_ATTESTS = auto()
+    """`advice` says to attest a new document. That differs for an index, and for documents that are stored otherwise."""
     SHORT_PHRASE = auto()
     """The value continues the words "1 signature", as in "by an untrusted key"."""
     # Settings of a registry. The value is the host, or empty if the setting of that host would not help.

@@ -22,11 +22,18 @@ class Step(Struct, frozen=True):
     """The next step. `more` is a further sentence.
 
     In `command`, IMAGE stands for the image with its digest. NEW_IMAGE stands for the next build, and is never replaced.
+    `attests_without_command` marks a step that says to attest a document, but has no command for that.
     """
 
     text: str
     command: str = ""
     more: str = ""
+    attests_without_command: bool = False
+
+    @property
+    def attests(self) -> bool:
+        """Whether it says to attest a document. Its text cannot tell: a name in it may contain that word."""
+        return self.attests_without_command or self.command.startswith("cosign attest ")
 
     def adding(self, sentence: str) -> "Step":
         """Return the step with a further sentence."""
@@ -191,7 +198,9 @@ USUAL_STEPS: Final[Mapping[Code, Step]] = {
         "attest a statement with the fields that the rule reads, or ask the platform team to correct the rule",
         COSIGN_ATTEST,
     ),
-    Code.OUTVOTED: Step("build the image again without the named finding, and attest the new image's documents"),
+    Code.OUTVOTED: Step(
+        "build the image again without the named finding, and attest the new image's documents", attests_without_command=True
+    ),
     Code.DIGEST_NOT_LISTED: Step("deploy a digest that the policy lists, or ask the platform team to list this digest"),
     Code.NEW_SIGNER: Step("have a known signer sign the image, or ask the platform team to confirm this signer"),
     Code.UNSIGNED_ALLOWED: Step("sign the image, then remove unsafeAllowUnsigned from the policy"),

@@ -99,7 +99,7 @@ class Finding(Struct, frozen=True):
         """
         cause = self.reason.cause or self.reason
         if cause.advice:
-            return self.situation.adapt(Step(cause.advice))
+            return self.situation.adapt(Step(cause.advice, attests_without_command=cause.has(Clue.ADVICE_ATTESTS)))
         return self.situation.adapt(choose_step(cause, self.kind, self.situation.demand))
 
     @property

@@ -31,7 +31,6 @@ _SET_PLATFORMS: Final = "ask the platform team to set platforms: IndexOrEach"
 _ONE_FOR_EACH: Final = "with one document for each platform, created from its own digest"
 _MAY_BE_INDEX: Final = "for an index, one for each platform's digest; sigward explain prints the command"
 _PLATFORM_IMAGE: Final = "PLATFORM_IMAGE"
-_ATTESTS: Final = re.compile(r"\battest\b")
 _END_OF_FIRST_ALTERNATIVE: Final = re.compile(r"(?=,? or(?:, if| ask) )|$")
 """The position before "or ask …" or "or, if …" in the text of a step; otherwise the end of the text."""
 _THIS_IMAGE: Final = re.compile("this digest|this image|the pushed image")
@@ -89,7 +88,7 @@ class PlatformSituation(Struct, frozen=True):
 
     def adapt(self, step: Step) -> Step:
         """Return the step that helps for this platform."""
-        if self.needs_document and not self.is_single_platform and _ATTESTS.search(step.text):
+        if self.needs_document and not self.is_single_platform and step.attests:
             return self._for_document(step)
         if self.ignores_platforms:
             return step.adding(_LOOK_AT_PLATFORMS)

@@ -8,7 +8,7 @@ A `Demand` is the evidence that the requirement asks for. The policy's `storedAs
 - `SignedManifest`: it is attached to the image (`oras attach`), and the manifest of the attachment is signed.
 
 If a requirement does not accept attestations, "attest an SBOM" would not help, so the step is rewritten. The regular
-expressions below match the texts of the steps in `advice.py`.
+expressions below are applied only to steps that attest, whose texts are constants.
 """
 
 import re
@@ -39,7 +39,6 @@ _AS_REFERRER: Final = (
     "and sign the digest that oras prints as a signer that the policy trusts"
 )
 _FOR_EACH_PLATFORM: Final = "for an index, do this for the digest of each platform, which needs platforms: IndexOrEach"
-_ATTEST: Final = re.compile(r"\battest\b")
 _SIGN_AGAIN: Final = re.compile(r"attest (?:this digest )?again\b")
 _IMAGE_CORRECTION: Final = re.compile(r"(?:build|correct) .*?(?=, and attest|; then)")
 _ASK_PLATFORM_TEAM: Final = re.compile(r"ask the platform team [^;]*")
@@ -64,7 +63,7 @@ def for_storage(step: Step, demand: Demand, *, is_single: bool) -> Step:
     Two parts of the old text are kept: how to correct the image ("build without …"), and "ask the platform team …".
     `is_single` says that the image is known to have only one platform.
     """
-    if StoredAs.ATTESTATION in demand.stored_as or not _ATTEST.search(f"{step.text} {step.command}"):
+    if StoredAs.ATTESTATION in demand.stored_as or not step.attests:
         return step
     # "attest … again" means that the document is right and only its signature is not. So it need not be created again.
     if _SIGN_AGAIN.match(step.text):

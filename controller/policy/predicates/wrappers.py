@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any, Final
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Clue, Code, Refused
 
 _MAX_DEPTH: Final = 3
 _MAX_ENTRIES: Final = 16
@@ -42,7 +42,8 @@ def refuse_if_wrapped(predicate: Any, label: str, members: Sequence[str], path: 
             return
         content = f"the document in {document_path}"
     message = f"{label} is inside a wrapper that Sigward does not expect"
-    raise Refused(Code.MALFORMED, message, expected=f"the document itself in {path}", found=content).advising(_ADVICE)
+    error = Refused(Code.MALFORMED, message, expected=f"the document itself in {path}", found=content)
+    raise error.advising(_ADVICE).noting(Clue.ADVICE_ATTESTS)
 
 
 def _is_document(value: Any, members: Sequence[str]) -> bool:

@@ -7,13 +7,16 @@ from typing import Any, Final
 import pytest
 
 from controller.base.errors import Code
+from controller.policy.api.predicate_types import ALIASES
 from controller.tools.demo import predicates
 from controller.tools.demo.media_types import CYCLONEDX
 from controller.tools.demo.signer import Style, cosign_tag
 from tests.support.builders.evidence import bill
+from tests.support.builders.stored_documents import DocumentBuilder
 from tests.support.drivers.commandline import sigward
 from tests.support.scenes.advice import next_build, scenario
 from tests.support.signers.pki import NOW, moment
+from tests.support.tables.advice.documents import SBOM
 from tests.support.tables.advice.faults import FAULTS
 from tests.support.tables.advice.outputs import DELETION, outputs
 from tests.support.tables.advice.scenario import RELEASE, Scenario
@@ -102,3 +105,21 @@ async def test_a_scan_with_vulnerabilities_is_marked(scenario: Scenario) -> None
     scenario.require(vulnerabilities=fault.rule)
     scenario.attest(fault.predicate_type, fault.bad(scenario.image))
     assert "✗ cosign attestation at " in (await outputs(scenario))["verify text"]
+
+
+async def test_the_name_of_a_repository_does_not_change_the_advice(scenario: Scenario) -> None:
+    scenario.image = scenario.images.image("shop/attest", "1")
+    scenario.name = str(scenario.image.reference)
+    scenario.require(sbom={"storedAs": ["SignedManifest"]}, onMissing="Deny")
+    DocumentBuilder(scenario.registry).attach(scenario.image, SBOM)
+    texts = await outputs(scenario)
+    assert [name for name, text in texts.items() if "if the document is yours, sign its manifest" not in text.lower()] == []
+
+
+async def test_the_advice_of_a_reason_follows_the_platforms(scenario: Scenario) -> None:
+    scenario.image = scenario.images.index("shop/web", "1")
+    scenario.require(vulnerabilities={}, platforms="IndexOrEach")
+    scenario.attest(ALIASES["vuln"], {"scanner": {"result": None}})
+    text = (await scenario.ask_webhook()).text
+    assert "cosign drops a plain report" in text
+    assert "with one document for each platform" in text

@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from controller.base.errors import Code, Reason
+from controller.base.errors import Clue, Code, Reason
 from controller.policy.predicates.provenance.build_types import builds_own_repository, source_of
 from controller.policy.predicates.provenance.builds import (
     DOCUMENT_NAME,
@@ -91,4 +91,4 @@ def _reason(code: Code, attribute: str, certified: str, stated: str) -> Reason:
     message = f"{DOCUMENT_NAME} names another {attribute} than the signer's certificate"
     return Reason(
         code, message, f"{certified[:_MAX_VALUE_LENGTH]}, as in the certificate", stated[:_MAX_VALUE_LENGTH], _ADVICE
-    )
+    ).noting(Clue.ADVICE_ATTESTS)

@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from controller.base.errors import Code, Reason, Refused, Trait
+from controller.base.errors import Clue, Code, Reason, Refused, Trait
 from controller.base.fingerprints import Fingerprinted
 from controller.base.model.validity import format_time
 from controller.base.structs import replace
@@ -127,7 +127,8 @@ class ScanRule(Fingerprinted, frozen=True):
             return (), old_at
         message = f"the scanner's database is of {format_time(built)[:10]}, and older than maxAge"
         advice = "update the scanner's database, scan the image again, and attest the result"
-        return (Reason(Code.TOO_OLD, message, advice=advice, trait=Trait.REPLACEABLE),), math.inf
+        warning = Reason(Code.TOO_OLD, message, advice=advice, trait=Trait.REPLACEABLE)
+        return (warning.noting(Clue.ADVICE_ATTESTS),), math.inf
 
     def _sort_findings(self, scan: Scan, now: float) -> tuple[list[ScanFinding], list[ScanFinding], float]:
         """Return the blocking findings with the worst first, the minor ones, and when an ignored one becomes blocking."""

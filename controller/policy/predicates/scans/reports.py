@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from itertools import chain
 from typing import Any, Final
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Clue, Code, Refused
 from controller.base.parsing.strict_json import json_type
 from controller.base.structs import replace
 from controller.policy.predicates import wrappers
@@ -45,7 +45,7 @@ def read_cosign(predicate: Any) -> Scan:
         error = Refused(
             Code.MALFORMED, f"{DOCUMENT_NAME} is empty", expected="the scanner's report in scanner.result", found="none"
         )
-        raise error.advising(
+        raise error.noting(Clue.ADVICE_ATTESTS).advising(
             "cosign drops a plain report: put it into scanner.result (Trivy: --format cosign-vuln), and attest it again "
             "with --type vuln"
         )

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Clue, Code, Refused
 from controller.policy.predicates.digests import sha256_in_text
 from controller.policy.predicates.fields import as_list, as_object, member, posix_time, text, texts
 from controller.policy.predicates.scans.model import (
@@ -51,11 +51,13 @@ def findings(report: Mapping[str, Any]) -> Iterator[ScanFinding]:
     classes = {text(result.get("Class")) for result in results}
     if not classes & _PACKAGE_CLASSES:
         found = ", ".join(sorted(classes))[:MAX_VALUE_LENGTH] or "no results"
-        raise Refused(
-            Code.MALFORMED, f"{DOCUMENT_NAME} is not about packages", expected="os-pkgs or lang-pkgs", found=found
-        ).advising(
-            "scan with --scanners vuln, and attest the result; if the image has no packages, scan it with Grype, or ask "
-            "the platform team to add it to match.excludeImages of a separate policy for scans"
+        raise (
+            Refused(Code.MALFORMED, f"{DOCUMENT_NAME} is not about packages", expected="os-pkgs or lang-pkgs", found=found)
+            .noting(Clue.ADVICE_ATTESTS)
+            .advising(
+                "scan with --scanners vuln, and attest the result; if the image has no packages, scan it with Grype, or ask "
+                "the platform team to add it to match.excludeImages of a separate policy for scans"
+            )
         )
     return chain.from_iterable(map(_findings_of_result, results))
 
