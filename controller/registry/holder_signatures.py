@@ -83,7 +83,8 @@ async def fetch_signatures(
             older_referrers = replace(gap, unread=unread, hides_attestations=True, holder=holder.digest)
         elif gap.listed and gap.is_deleted:
             # A listed signature was deleted. That hides nothing, but a cache that has the signature must forget it.
-            gaps.append(Gap(gap.source, gap.reason, is_final=True, listed=_qualify_with_holder(gap.listed, holder)))
+            listed = _qualify_with_holder(gap.listed, holder)
+            gaps.append(Gap(gap.source, gap.reason, is_final=True, unfetched=gap.unfetched, listed=listed))
         elif _may_hide_signature(gap):
             gaps.append(_to_document_gap(gap, holder, limits))
     return HolderSignatures(holder, tuple(attachments), tuple(gaps), frozenset(listed_digests), older_referrers)

@@ -296,7 +296,9 @@ class DocumentSearch:
         # `_index_signatures` is set only if the index is the holder. Otherwise the manifest itself is the holder.
         signatures = self._index_signatures or await self._fetch_holder_signatures(manifest)
         # `unfetched` keeps the cache from counting the manifest and its holder's signatures as read after a failure.
-        gaps = tuple(replace(gap, unfetched=(origin.manifest, *signatures.listed_digests)) for gap in signatures.gaps)
+        gaps = tuple(
+            replace(gap, unfetched=(*gap.unfetched, origin.manifest, *signatures.listed_digests)) for gap in signatures.gaps
+        )
         if not signatures.attachments:
             # Unsigned documents are not fetched. Only their types are noted, so that a denial can mention them.
             predicate_types = dict.fromkeys(layer.predicate_type for layer in layers[: self._limits.documents_per_image])
@@ -348,7 +350,7 @@ class DocumentSearch:
                 return replace(layer, content=await self._source.blob(repository, layer.descriptor, limit=limit))
             except SigwardError as error:
                 gap = gap_for_manifest(inspected.entry, error)
-                gaps.append(replace(gap, unfetched=(*gap.unfetched, *inspected.signature_digests)))
+                gaps.append(replace(gap, unfetched=(layer.descriptor.digest, *gap.unfetched, *inspected.signature_digests)))
                 return layer
 
         layers = tuple(await gather(fetch(layer) for layer in documents.layers))

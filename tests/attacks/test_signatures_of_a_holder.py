@@ -10,6 +10,7 @@ from controller.tools.demo.images import Image
 from controller.tools.demo.signer import Style
 from tests.support.builders.indexes import CLEAN, DENIED
 from tests.support.builders.stored_documents import scanned
+from tests.support.drivers.gates import authority
 from tests.support.scenes.stored_documents import (
     ALLOWED,
     INDEX,
@@ -18,6 +19,7 @@ from tests.support.scenes.stored_documents import (
     UNTRUSTED,
     DocumentScene,
     document_scene,
+    requiring,
     stored_sbom_policy,
 )
 from tests.support.servers import faults
@@ -118,3 +120,51 @@ async def test_an_index_does_not_pass_while_referrers_that_may_be_signatures_are
         report = await scene.report(index, stored_sbom_policy(INDEX, select="All"))
         assert not report.passed
         assert "limits.referrersPerImage" in str(report.policies[0].requirements[0].reason)
+
+
+async def test_an_outage_hides_no_document_of_an_index_that_was_signed_anew() -> None:
+    async with document_scene() as scene:
+        index, (_, with_denied) = scene.documents.built(CLEAN, DENIED)
+        rule = stored_sbom_policy(INDEX, select="All")
+        rule["spec"]["require"][0]["onMissing"] = "Ignore"
+        (old,) = scene.signer.sign(index, RELEASE)
+        assert await scene.result(index, rule) == ("Deny", {"PackageDenied"})
+        scene.registry.delete_manifest(index.path, old.digest)
+        scene.sign(index, style=Style.BUNDLE)
+
+        for failing in (f"/manifests/{with_denied.digest}", "/v2/"):
+            scene.registry.inject(faults.status(503), path=failing)
+            assert await scene.result(index, rule) == ("Deny", {"RegistryError"})
+
+
+async def test_an_outage_hides_no_document_beside_a_missing_layer() -> None:
+    async with document_scene() as scene:
+        index, (_, with_denied) = scene.documents.built(CLEAN, DENIED)
+        rule = stored_sbom_policy(INDEX, select="All")
+        rule["spec"]["require"][0]["onMissing"] = "Ignore"
+        scene.sign(index)
+        stored = scene.registry.manifest(index.path, with_denied.digest)
+        assert stored
+        _, provenance = json.loads(stored.content)["layers"]
+        scene.registry.delete_blob(index.path, Digest.parse(provenance["digest"]))
+        assert await scene.result(index, rule) == ("Deny", {"PackageDenied"})
+
+        scene.registry.inject(faults.status(503))
+        assert await scene.result(index, rule) == ("Deny", {"RegistryError"})
+
+
+async def test_the_signature_of_an_older_document_bridges_an_outage_only_within_max_stale() -> None:
+    async with document_scene(documents_per_image=1) as scene:
+        image, _ = scene.documents.platforms()
+        older, newer = (scene.documents.attach(image, scanned(f"{CLEAN}-{number}")) for number in range(2))
+        (signature,) = scene.signer.sign(older, RELEASE)
+        scene.signer.sign(newer, UNTRUSTED)
+        own, neighbours = requiring("sbom", MANIFEST), requiring("sbom", MANIFEST)
+        neighbours["spec"]["authorities"] = [authority("release", UNTRUSTED)]
+        assert await scene.result(image, own) == ALLOWED
+        scene.registry.delete_manifest(image.path, signature.digest)
+        scene.gate.clock.pass_(2 * 24 * 3600)
+        assert await scene.result(image, neighbours) == ALLOWED  # this renews only the first round
+
+        scene.registry.inject(faults.status(503))
+        assert await scene.result(image, own) == ("Deny", {"RegistryError"})

@@ -60,6 +60,21 @@ async def test_a_statement_is_not_forgotten_when_a_partial_outage_becomes_comple
     assert await night.result("All") == UNKNOWN
 
 
+async def test_a_statement_counts_in_a_listing_that_the_earlier_answer_has_not_read() -> None:
+    async with FaultyRegistry(referrers_api=False) as registry, RunningGate(local(registry.host, limits=SMALL)) as gate:
+        night = Nightly(registry, gate)
+        # With a web page in place of the referrers API, and without a fallback tag, the referrers have no listing.
+        registry.inject(faults.status(200, {"Content-Type": "text/html"}, b"<html></html>"), Kind.REFERRERS)
+        night.attest()
+        assert await night.result("All") == ADMITTED
+        night.attest(ok=False, style=Style.BUNDLE)
+
+        for failing in ("/manifests/sha256:", "/manifests/"):
+            gate.clock.pass_(3600)
+            registry.inject(faults.status(503), path=failing)
+            assert await night.result("All") == UNKNOWN
+
+
 class Secretive(TokenAuthentication):
     """Answers 404 to requests without a token if it `hides`, and requires none if it `is_open`."""
 

@@ -3,12 +3,14 @@
 import asyncio
 import atexit
 import contextvars
+import gc
 import itertools
 import json
 import math
 import tempfile
 import time
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Coroutine, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cache, lru_cache, partial
 from pathlib import Path as File
 from types import SimpleNamespace
@@ -101,10 +103,22 @@ def run(story: History) -> Trace:
         return SimpleNamespace(request=partial(cluster.registry.request, _PROCESS.get()))
 
     with (
+        _only_new_garbage(),
         patch.object(RegistryTransport, "_session", session),
         patch.object(Connections, "_send_on_any_connection", cluster.shared_cache.send),
     ):
         return virtual_time.run(cluster.run(story.steps))
+
+
+@contextmanager
+def _only_new_garbage() -> Iterator[None]:
+    """Let garbage collections skip the objects that exist, so that a history can afford one before each request."""
+    gc.freeze()
+    try:
+        yield
+    finally:
+        gc.collect()
+        gc.unfreeze()
 
 
 @cache
@@ -131,7 +145,8 @@ def _settings(setup: Setup) -> Settings:
         "limits": {"lookupTimeout": f"{history.LOOKUP_TIMEOUT:.0f}s"},
     }
     if setup.has_short_rounds:
-        document["limits"] |= {"signaturesPerImage": 1, "attestationsPerImage": 1, "referrersPerImage": 1}
+        document["limits"] |= dict.fromkeys(("attestationsPerImage", "referrersPerImage", "documentsPerImage"), 1)
+        document["limits"]["signaturesPerImage"] = 2 if setup.has_lost_layers else 1  # it also limits a referrer's layers
     if setup.drops_payloads:
         document["cache"]["payloadKeptBytes"] = 1
     if setup.has_shared_cache:
@@ -309,8 +324,10 @@ class _Cluster:
                 self.registry.push(piece)
             case history.Delete(piece):
                 self.registry.delete(piece)
+            case history.Lose(piece):
+                self.registry.lose(piece)
             case history.MoveTag(image):
-                self.registry.views[THE_TAG] = (Piece(image),)
+                self.registry.views[THE_TAG] = (Piece(image),) if image else ()
             case history.Apply(policy):
                 self._policies[policy.name] = policy
             case history.Remove(name):
@@ -339,6 +356,7 @@ class _Cluster:
                     name = f"{process}-{next(self._starts)}"
                     self._running[process] = _Running(name, self._setup, self._secrets, is_replica=process != "operator")
                 running = self._running[process]
+                gc.collect()  # what the store refers to only weakly may end at any time
                 if self._turn_seconds:
                     running.measure_load()
                 running.requests.append(running.start(self._ask(position, step, running)))

@@ -71,6 +71,7 @@ class Content(Struct, frozen=True):
 
 
 _EMPTY: Final = Content.of(media_types.OCI_EMPTY, {})
+LOST_LAYER: Final = Content.of(media_types.SIGSTORE_BUNDLE, b"never uploaded")
 
 
 class _FixedKey(SigningKey, frozen=True):
@@ -198,7 +199,7 @@ def _layer(piece: Piece) -> tuple[Content, Mapping[str, str]]:
 
 
 @cache
-def referrer_of(piece: Piece) -> Content:
+def referrer_of(piece: Piece, *, has_lost_layer: bool = False) -> Content:
     """The piece as cosign 3 stores it, or a document as oras does."""
     if piece.kind in DOCUMENTS:
         return manifest_of(f"{piece.subject}/{piece.kind}")
@@ -215,7 +216,7 @@ def referrer_of(piece: Piece) -> Content:
     }
     return _manifest(
         _EMPTY,
-        [(Content.of(media_types.SIGSTORE_BUNDLE, raw), {})],
+        [(Content.of(media_types.SIGSTORE_BUNDLE, raw), {}), *([(LOST_LAYER, {})] if has_lost_layer else [])],
         artifactType=media_types.SIGSTORE_BUNDLE,
         subject=manifest_of(piece.subject).descriptor,
         annotations=annotations,
@@ -232,9 +233,9 @@ def cosign_tag_of(pieces: tuple[Piece, ...]) -> Content:
 
 
 @cache
-def listing_of(pieces: tuple[Piece, ...]) -> Content:
+def listing_of(referrers: tuple[Content, ...]) -> Content:
     entries = []
-    for referrer in map(referrer_of, pieces):
+    for referrer in referrers:
         members = json.loads(referrer.raw)
         entries.append(
             referrer.descriptor | {name: members[name] for name in ("artifactType", "annotations") if name in members}

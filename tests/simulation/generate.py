@@ -102,6 +102,7 @@ class _Generator:
             has_shared_cache=self._maybe(0.2),
             has_short_rounds=self._maybe(0.15),
             drops_payloads=self._maybe(0.15),
+            has_lost_layers=self._maybe(0.1),
         )
         self._images: Sequence[str] = self._pick(
             {("app",): 8, ("multi",): 6, ("app", "next"): 3, ("app", "multi"): 2, ("multi", "amd64"): 1}
@@ -152,7 +153,7 @@ class _Generator:
             self._restart: 0.7,
         }
         if self._uses_tag:
-            events[self._move_tag] = 2
+            events |= {self._move_tag: 2, self._move_tag_during_a_lookup: 3}
         events = {event: weight * self._chance.choice((0.2, 1, 1, 2)) for event, weight in events.items()}
         steps += self._asks()
         for _ in range(self._chance.randint(1, 5)):
@@ -218,7 +219,8 @@ class _Generator:
         place = self._chance.choice(self._places)
         if kind in content.DOCUMENTS:
             piece = Piece(subject, kind, "referrers" if self._setup.has_referrers_api else "fallback")
-            yield from self._push(f"{subject}/{kind}", "signature", key, age)
+            if self._maybe(0.8):
+                yield from self._push(f"{subject}/{kind}", "signature", key, age)
         else:
             is_elsewhere = self._has_signature_repository and self._maybe(0.5)
             piece = Piece(subject, kind, place, key, "signatures" if is_elsewhere else "app", age if "scan" in kind else 0)
@@ -257,9 +259,22 @@ class _Generator:
         yield from self._outage() if self._maybe(0.6) else self._fault()
 
     def _move_tag(self) -> Iterator[Step]:
-        yield MoveTag(self._chance.choice((*self._images, "next")))
+        yield MoveTag(self._chance.choice((*self._images, *self._images, "next", "next", None)))
         if self._maybe(0.5):
             yield from self._wait()
+
+    def _move_tag_during_a_lookup(self) -> Iterator[Step]:
+        """A lookup is late or must repeat its request. Another one overtakes it, before or after the tag has moved."""
+
+        def ask(*, overlaps: bool) -> Ask:
+            kind = self._pick({"Pod": 1, "Deployment": 1})
+            return Ask(("tag",), self._pick({"shop": 3, "bank": 1}), kind=kind, overlaps=overlaps)
+
+        yield Wait(_AFTER_EACH_TIME[1])
+        yield from (Fail(self._pick({"late": 1, 503: 1}), Path("tag")), ask(overlaps=True), Wait(0.005), Heal())
+        move = MoveTag(self._chance.choice((*self._images, "next", "next", None)))
+        yield from self._chance.sample((move, ask(overlaps=self._maybe(0.3))), 2)
+        yield from (Wait(self._chance.choice((0.015, 5, 5))), ask(overlaps=False))
 
     def _wait(self) -> Iterator[Step]:
         yield Wait(self._chance.choices((2.0, *_AFTER_EACH_TIME), (1, 3, 1, 5, 0.7))[0])
@@ -303,7 +318,7 @@ class _CrowdedGenerator(_Generator):
         super().__init__(chance)
         self._setup = replace(self._setup, has_short_rounds=self._maybe(0.7))
         self._images = self._images[:1]
-        self._requirements = self._requirements[:2]
+        self._requirements = ["stored-sbom"] if self._maybe(0.3) else self._requirements[:2]
         self._uses_tag = self._keeps_tag = False
 
     def history(self) -> History:
@@ -316,11 +331,20 @@ class _CrowdedGenerator(_Generator):
             steps += self._crowd()
             if self._maybe(0.7):
                 steps.append(Wait(self._chance.choice(_AFTER_EACH_TIME[:3:2])))
-            if self._maybe(0.7):
-                steps.append(Fail(self._pick(HOWS), Path(self._chance.choice((*PLACES, "referrers", "content")))))
+            for _ in range(self._pick({0: 3, 1: 6, 2: 2})):
+                steps.append(Fail(self._pick(HOWS), self._path_of_evidence()))
             steps += [*self._ask_everybody(), Heal()]
         steps += [*self._wait(), Fail(self._pick(HOWS)), *self._ask_everybody()]
         return History(tuple(steps), self._setup)
+
+    def _path_of_evidence(self) -> Path:
+        """A kind of request, or a single request for a piece that exists: its listing or its blob."""
+        if not self._pieces or self._maybe(0.6):
+            return Path(self._chance.choice((*PLACES, "referrers", "content")))
+        piece = self._chance.choice(self._pieces)
+        if self._maybe(0.5):
+            return Path(self._chance.choice(PLACES), piece.subject)
+        return Path("content", digest=content.blobs_of(piece)[-1].digest[7:15])
 
     def _crowd(self) -> Iterator[Step]:
         for _ in range(self._chance.choice((0, 0, 1, 2, 3))):

@@ -73,6 +73,7 @@ class Setup(Value, frozen=True):
         has_shared_cache: Whether the replicas share lookups.
         has_short_rounds: Whether a round reads only one entry of each place.
         drops_payloads: Whether every payload is too long for the cache.
+        has_lost_layers: Whether every signature and statement among the referrers has a second layer that is missing.
     """
 
     logins: Literal["none", "equal", "different", "blind"] = "none"
@@ -82,6 +83,7 @@ class Setup(Value, frozen=True):
     has_shared_cache: bool = False
     has_short_rounds: bool = False
     drops_payloads: bool = False
+    has_lost_layers: bool = False
 
 
 class Piece(Value, frozen=True):
@@ -140,10 +142,16 @@ class Delete(Value, frozen=True):
     piece: Piece
 
 
-class MoveTag(Value, frozen=True):
-    """The only tag names `app` at the start."""
+class Lose(Value, frozen=True):
+    """The blob of a piece is missing until the piece is pushed again. It stays listed. The laws cannot check this."""
 
-    image: str
+    piece: Piece
+
+
+class MoveTag(Value, frozen=True):
+    """The only tag names `app` at the start. None deletes it."""
+
+    image: str | None
 
 
 class Apply(Value, frozen=True):
@@ -205,7 +213,22 @@ class Ask(Value, frozen=True):
     overlaps: bool = False
 
 
-Step = Push | Delete | MoveTag | Apply | Remove | Revoke | Wait | Fail | FailSharedCache | Heal | SlowDown | Restart | Ask
+Step = (
+    Push
+    | Delete
+    | Lose
+    | MoveTag
+    | Apply
+    | Remove
+    | Revoke
+    | Wait
+    | Fail
+    | FailSharedCache
+    | Heal
+    | SlowDown
+    | Restart
+    | Ask
+)
 
 
 class History(Value, frozen=True):

@@ -68,12 +68,16 @@ class Violation(Struct, frozen=True):
 
 
 class Result(Struct, frozen=True):
-    """The results of a requirement for all platforms. `effect` is the effect in the mode `Enforce`."""
+    """The results of a requirement for all platforms.
+
+    `effect` is the effect in the mode `Enforce`. `effect_of_failures` leaves out the warnings of platforms that pass.
+    """
 
     outcome: Outcome
     effect: Effect
     codes: tuple[str, ...]
     is_undecided: bool
+    effect_of_failures: Effect
 
     def __str__(self) -> str:
         return f"{self.outcome} ({', '.join((self.effect.name, *self.codes))})"
@@ -89,7 +93,8 @@ def results_of(report: Report, policy: Policy) -> dict[Requirement, Result]:
         outcomes = [part.outcome for part in parts]
         codes = tuple(sorted({str(part.reason.code) for part in parts if part.reason}))
         effect = max(part.enforced for part in parts)
-        results[name] = Result(max(outcomes, key=_OUTCOMES.index), effect, codes, Outcome.UNDECIDED in outcomes)
+        of_failures = max((part.enforced for part in parts if part.outcome is not Outcome.PASS), default=min(Effect))
+        results[name] = Result(max(outcomes, key=_OUTCOMES.index), effect, codes, Outcome.UNDECIDED in outcomes, of_failures)
     return results
 
 
@@ -429,9 +434,10 @@ class _Judge:
             self._usable(location, may_be_stale=is_stale, even_if_replaced=even_if_replaced) for location in locations
         ]
         references = (_reference(self._admission, policy, name, views) for views in itertools.product(*choices))
+        # Exception: the warning about an outvoted document is missing if that document cannot be read in time.
+        may_lack_warning = bool(self._faults) or any(state.turn_seconds for state in self._states(LOOKUP_TIMEOUT))
         return any(
-            # Exception: the warning about an outvoted document is missing if that document cannot be read.
-            (reference.effect <= result.effect or (bool(self._faults) and result.outcome is Outcome.PASS))
+            (reference.effect_of_failures if may_lack_warning else reference.effect) <= result.effect
             and (reference.outcome is Outcome.PASS or result.outcome is not Outcome.PASS)
             for reference in references
         )
@@ -501,7 +507,8 @@ class _Judge:
             return
         # Exception: the reason is `Busy` if the time ends while further logins are tried, or a further round is interrupted.
         tries_logins = bool(admission.login) and any(fault.how == 429 for fault in self._faults)
-        is_partial = not any(fault.path == Path() for fault in self._states(0)[0].faults)
+        # A further round follows only a first round that has answered, or that is too recent to be asked again.
+        is_partial = not all(any(fault.path == Path() for fault in state.faults) for state in self._states(REFUSAL_TTL))
         # The same if slow answers leave too little time for the next step. A registry that answers has no outage.
         is_slow = any(fault.how == "late" for fault in self._faults)
         may_be_busy = tries_logins or is_slow or (self._trace.setup.has_short_rounds and is_partial)

@@ -49,7 +49,7 @@ class Location(Struct, frozen=True):
 
 
 THE_TAG: Final = Location("tag", "", "app")
-"""The location of the tag. Its view has a single piece, whose subject is the image that the tag names."""
+"""The location of the tag. Its view has a single piece, whose subject is the image that the tag names, or none."""
 
 
 class Served(Struct, frozen=True):
@@ -158,11 +158,17 @@ class Registry:
         location = Location.of(piece)
         if piece not in self.views.get(location, ()):
             self.views[location] = (*self.views.get(location, ()), piece)
-            self._blobs |= {blob.digest: blob for blob in content.blobs_of(piece)}
+        self._blobs |= {blob.digest: blob for blob in content.blobs_of(piece)}
 
     def delete(self, piece: Piece) -> None:
-        location = Location.of(piece)
-        self.views[location] = tuple(other for other in self.views.get(location, ()) if other != piece)
+        """The referrers API lists every manifest with a subject. One that leaves it is gone from the fallback tag, too."""
+        is_in_api = piece.place == "referrers" and piece in self.views.get(Location.of(piece), ())
+        for gone in (piece, replace(piece, place="fallback")) if is_in_api else (piece,):
+            location = Location.of(gone)
+            self.views[location] = tuple(other for other in self.views.get(location, ()) if other != gone)
+
+    def lose(self, piece: Piece) -> None:
+        del self._blobs[content.blobs_of(piece)[-1].digest]
 
     @asynccontextmanager
     async def request(
@@ -181,6 +187,7 @@ class Registry:
         how = fault.how if fault else None
         read = now()
         is_gone = path.part == "content" and how in {None, "late"} and not self._content(digest, path.repository)
+        is_gone &= digest != content.LOST_LAYER.digest
         self.requests.append(Sent(process, path, read, fault, is_gone))
         login = _login(headers.get("Authorization", ""))
         if how in _CONNECTION_ERRORS:
@@ -217,7 +224,7 @@ class Registry:
                 return _Response(200, json.dumps({"token": login or "anonymous", "expires_in": 300}).encode()), None
             case "tag":
                 view = self.views[THE_TAG]
-                return _found(content.manifest_of(view[0].subject)), view
+                return _found(content.manifest_of(view[0].subject) if view else None), view
             case "manifest":
                 return _found(content.manifest_of(_subjects()[digest]) if path.repository == "app" else None), None
             case "config":
@@ -240,7 +247,7 @@ class Registry:
         is_shown = bool(view) or path.host == "registry" or self._completes_a_listing(path, login)
         if not view and path.part != "referrers":
             return _found(None), view if is_shown else None
-        listing = content.cosign_tag_of(view) if path.part in {".sig", ".att"} else content.listing_of(view)
+        listing = content.cosign_tag_of(view) if path.part in {".sig", ".att"} else content.listing_of(self._referrers(view))
         return _found(listing), view if is_shown else None
 
     def _completes_a_listing(self, path: Path, login: str) -> bool:
@@ -252,12 +259,15 @@ class Registry:
         has_failed = any(fault.path.covers(replace(path, part=other)) for fault in self.faults)
         return not has_failed and bool(self.views.get(Location(other, path.subject or "", path.repository)))
 
+    def _referrers(self, view: View) -> tuple[Content, ...]:
+        return tuple(content.referrer_of(piece, has_lost_layer=self._setup.has_lost_layers) for piece in view)
+
     def _content(self, digest: str, repository: Repository | None) -> Content | None:
         if digest in self._blobs:
             return self._blobs[digest]
         for location, view in self.views.items():
             if location.part in {"referrers", "fallback"} and location.repository == repository:
-                for referrer in map(content.referrer_of, view):
+                for referrer in self._referrers(view):
                     if referrer.digest == digest:
                         return referrer
         return None

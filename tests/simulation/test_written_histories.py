@@ -4,7 +4,7 @@ import pytest
 
 from controller.base.errors import Code
 from controller.gate.decision.report import Report, Verdict
-from tests.simulation import cluster, laws
+from tests.simulation import cluster, content, laws
 from tests.simulation.history import (
     EVIDENCE_TTL,
     PROOF_UNDER_LAG,
@@ -12,14 +12,17 @@ from tests.simulation.history import (
     Ask,
     Delete,
     Fail,
+    FailSharedCache,
     Heal,
     History,
     Listed,
+    Lose,
     MoveTag,
     Path,
     Piece,
     Place,
     Policy,
+    Process,
     Push,
     Requirement,
     Revoke,
@@ -401,3 +404,115 @@ def test_a_late_answer_does_not_move_a_tag_back() -> None:
     report = answer(Apply(Policy("corp", keeps_tag=True)), Push(SIGNATURE), *late, *moved, Ask(("tag",), kind="Deployment"))
 
     assert report.verdict is Verdict.DENY
+
+
+KEPT_TAG = (Apply(Policy("corp", keeps_tag=True)), Push(SIGNATURE))
+DEPLOYMENT = Ask(("tag",), kind="Deployment")
+
+
+def test_a_lookup_that_has_started_earlier_may_have_the_newer_digest() -> None:
+    repeated = (Fail(503, Path("tag")), Ask(("tag",), overlaps=True), Wait(0.005), Heal())
+    overtaken = (Ask(("tag",), overlaps=True), Wait(0.015), MoveTag("next"), Wait(5))
+
+    assert answer(*KEPT_TAG, *repeated, *overtaken, DEPLOYMENT).verdict is Verdict.DENY
+
+
+@pytest.mark.parametrize("seconds", [1, 5], ids=["before the late answer", "after it"])
+def test_a_late_answer_does_not_bring_back_a_deleted_tag(seconds: float) -> None:
+    late = (Fail("late", Path("tag")), Ask(("tag",), kind="Deployment", overlaps=True), Wait(1), Heal())
+    steps = (*KEPT_TAG, *late, MoveTag(None), Ask(("tag",)), Wait(seconds), DEPLOYMENT)
+    last = max(cluster.run(History(steps)).admissions, key=lambda admission: admission.step)
+
+    assert codes(last.report) == {Code.NOT_FOUND}
+
+
+def test_a_late_answer_does_not_confirm_the_stored_digest_of_a_moved_tag() -> None:
+    stored = (*KEPT_TAG, Ask(("tag",), process="operator"), Wait(30))
+    late = (Fail("late", Path("tag")), Ask(("tag",), overlaps=True), Wait(1), Heal())
+    moved = (MoveTag("next"), Ask(("tag",)), Wait(60), Apply(Policy("corp")))
+
+    assert answer(*stored, *late, *moved, Fail(), Ask(("tag",)), setup=Setup(has_operator=True)).verdict is Verdict.DENY
+
+
+ALL_SCANS = (Apply(Policy("corp", ("all-scans",))), Push(Piece("app", "scan", "referrers")))
+LOST_LAYERS = Setup(has_lost_layers=True)
+
+
+@pytest.mark.parametrize("has_short_rounds", [False, True])
+def test_an_outage_hides_no_scan_beside_a_missing_layer(*, has_short_rounds: bool) -> None:
+    denied = (Push(Piece("app", "scan")), Push(Piece("app", "bad-scan", "referrers", age=2)), Ask(), EXPIRY)
+    report = answer(*ALL_SCANS, *denied, Fail(), Ask(), setup=Setup(has_lost_layers=True, has_short_rounds=has_short_rounds))
+
+    assert report.verdict is Verdict.DENY
+
+
+def test_a_signature_beside_a_missing_layer_bridges_an_outage_until_its_own_layer_is_lost() -> None:
+    signature = Piece("app", place="referrers")
+    admitted = (Apply(Policy("corp")), Push(signature), Ask(), EXPIRY)
+    lost = (Lose(signature), Fail(path=Path("fallback")), Ask())
+
+    assert answer(*admitted, Fail(), Ask(), setup=LOST_LAYERS).verdict is Verdict.ALLOW
+    assert cluster.run(History((*admitted, *lost, Fail(), Ask()), LOST_LAYERS)).admissions[-1].report.verdict is Verdict.DENY
+
+
+@pytest.mark.parametrize("other", ["second", "operator"])
+def test_an_old_404_does_not_hide_a_scan_that_another_process_has_read_since(other: Process) -> None:
+    scan = Piece("app", "bad-scan")
+    missing = (Push(scan), Lose(scan), Ask(), EXPIRY)
+    steps = (*ALL_SCANS, *missing, Push(scan), Ask(process=other), Wait(30), Fail(), Ask())
+    trace = cluster.run(History(steps, Setup(has_shared_cache=other == "second", has_operator=other == "operator")))
+
+    assert [admission.report.verdict for admission in trace.admissions] == [Verdict.ALLOW, Verdict.DENY, Verdict.DENY]
+
+
+def test_a_scan_whose_blob_is_lost_does_not_stop_the_others_from_bridging_an_outage() -> None:
+    scan = Piece("app", "scan", "referrers", age=2)
+    lost = (Lose(scan), Fail(path=Path("fallback")), Ask())
+    trace = cluster.run(History((*ALL_SCANS, Push(scan), Ask(), EXPIRY, *lost, Fail(), Ask())))
+
+    assert (trace.admissions[-1].report.verdict, trace.admissions[-1].report.stale) == (Verdict.ALLOW, True)
+
+
+DOCUMENT, BAD_DOCUMENT = Piece("app", "document", "referrers"), Piece("app", "bad-document", "referrers")
+STORED_SBOM = Apply(Policy("corp", ("stored-sbom",)))
+API_OF_THE_DOCUMENT_FAILS = Fail(path=Path("referrers", "app/document"))
+
+
+def blob_fails(piece: Piece) -> Fail:
+    return Fail(path=Path("content", digest=content.blobs_of(piece)[-1].digest[7:15]))
+
+
+def test_a_second_failure_does_not_bring_back_the_stored_signature_of_a_document() -> None:
+    signature = Piece("app/document", place="fallback")
+    stored = (STORED_SBOM, Push(DOCUMENT), Push(signature), Ask(process="operator"), Wait(30))
+    deleted = (Delete(signature), API_OF_THE_DOCUMENT_FAILS, Ask())
+    report = answer(*stored, *deleted, Fail(), Ask(), Wait(30), Ask(), setup=Setup(has_operator=True))
+
+    assert report.verdict is Verdict.DENY
+
+
+def test_a_second_failure_does_not_bring_back_the_shared_signature_of_a_document() -> None:
+    signature = Piece("app/document")
+    shared = (STORED_SBOM, Push(DOCUMENT), Push(signature), Ask(process="second"), Wait(2))
+    deleted = (Delete(signature), FailSharedCache(), API_OF_THE_DOCUMENT_FAILS, Ask())
+    unlisted = (API_FAILS, Fail(path=Path("fallback")), Ask())
+    report = answer(*shared, *deleted, *unlisted, Heal(), Wait(40), Ask(), setup=Setup(has_shared_cache=True))
+
+    assert report.verdict is Verdict.DENY
+
+
+def test_an_outage_hides_no_signature_of_a_document_that_only_a_failed_lookup_has_listed() -> None:
+    admitted = (STORED_SBOM, Push(DOCUMENT), Push(Piece("app/document")), Ask(), EXPIRY)
+    unsigned = (Push(BAD_DOCUMENT), Fail(path=Path("fallback", "app")), Ask(), Wait(20))
+    signed = (Push(Piece("app/bad-document", place="referrers")), blob_fails(BAD_DOCUMENT), blob_fails(DOCUMENT), Ask())
+
+    assert answer(*admitted, *unsigned, *signed, Fail(), Ask()).verdict is Verdict.DENY
+
+
+def test_a_stored_further_round_does_not_hide_the_new_signature_of_a_document() -> None:
+    pushed = (STORED_SBOM, Push(BAD_DOCUMENT), Push(DOCUMENT), Push(Piece("app/document")))
+    admitted = (Ask(process="operator"), Wait(30), Ask())
+    signed = (Push(Piece("app/bad-document", place="fallback")), EXPIRY, Fail(path=Path("referrers", "app/bad-document")))
+    setup = Setup(has_operator=True, has_short_rounds=True)
+
+    assert answer(*pushed, *admitted, *signed, Ask(), EXPIRY, Fail(), Ask(), setup=setup).verdict is Verdict.DENY

@@ -4,21 +4,27 @@ An answer never changes. It refers to the `Listing` objects that it has read, an
 policy it serves and even if it fails. So no answer needs to be corrected: each use compares it with its listings (law 2).
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from enum import StrEnum
 from typing import Final
 
 from msgspec import Struct
 
 from controller.base.model.attachments import EvidenceKind, Gap, ListingEntryId
-from controller.base.model.locations import PLACES, Entries, EntryKey, Listed, Location
+from controller.base.model.document_places import DocumentPlace
+from controller.base.model.locations import PLACES, Entries, EntryKey, Listed, Location, Place
+from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.gate.pipeline.fetched import FetchedEvidence
 from controller.registry.holder_signatures import is_holder_listing
 from controller.registry.rounds import remaining_gaps
 
+Deletions = Mapping[EntryKey, frozenset[Digest | None]]
+"""The missing manifest or blobs of listed entries. None stands for a doubt: another process may have seen them return."""
+
 _NO_ENTRIES: Final[Entries] = {}
-_NO_KEYS: Final[frozenset[EntryKey]] = frozenset()
+_NO_DELETIONS: Final[Deletions] = {}
 _HOLDER_SIGNATURE_PLACES: Final = frozenset({*PLACES[EvidenceKind.SIGNATURES], *PLACES[EvidenceKind.SIMPLE_SIGNING]})
 
 
@@ -42,7 +48,7 @@ class Listing:
     Attributes:
         entries: Its entries. An equal content stays the same object, so `is` tells whether a reading is the latest.
         disputed: Further entries that it may have: only one of two overlapping lookups has found them.
-        deleted: The entries whose content was missing when it was last requested.
+        deleted: The content that was missing when it was last requested. An entry may have further content.
         deleted_at: When `deleted` last changed, in POSIX seconds.
         seen_at: When `entries` was received, in POSIX seconds.
         ticket: The same as a ticket of the store, which orders events whatever the clock does.
@@ -54,7 +60,7 @@ class Listing:
     def __init__(self, entries: Entries, seen_at: float) -> None:
         self.entries = entries or _NO_ENTRIES
         self.disputed = _NO_ENTRIES
-        self.deleted = _NO_KEYS
+        self.deleted = _NO_DELETIONS
         self.deleted_at = 0.0
         self.seen_at = seen_at
         self.ticket = 0
@@ -67,7 +73,7 @@ class Listing:
         """Take a content that is newer than `entries`."""
         if entries != self.entries or self.disputed:
             self.entries, self.disputed = entries or _NO_ENTRIES, _NO_ENTRIES
-            self.deleted = self.deleted.intersection(entries) or _NO_KEYS
+            self.deleted = {key: missing for key, missing in self.deleted.items() if key in entries} or _NO_DELETIONS
             self.changes.count += 1
         self.seen_at = seen_at
 
@@ -80,15 +86,11 @@ class Listing:
             self.changes.count += 1
         self.seen_at = seen_at
 
-    def set_deleted(self, deleted: frozenset[EntryKey], seen_at: float) -> None:
+    def set_deleted(self, deleted: Deletions, seen_at: float) -> None:
         """Replace `deleted`."""
         if deleted != self.deleted:
             self.deleted, self.deleted_at = deleted, seen_at
             self.changes.count += 1
-
-    def lacks(self, key: EntryKey) -> bool:
-        """Whether this process has seen the entry removed."""
-        return key in self.deleted or key not in self.entries
 
 
 class Reading(Struct, frozen=True, gc=False):
@@ -102,6 +104,11 @@ class Reading(Struct, frozen=True, gc=False):
     def is_latest(self) -> bool:
         """Whether no lookup has found other entries since."""
         return self.listing.entries is self.entries and not self.listing.disputed
+
+    def lists_more_than(self, places: AbstractSet[Place | DocumentPlace], read: Container[EntryKey]) -> bool:
+        """Whether the listing may have an entry for one of these places that is not among the `read` ones."""
+        entries = {**self.listing.entries, **self.listing.disputed}
+        return any(key not in read and not places.isdisjoint(of_entry) for key, of_entry in entries.items())
 
     @classmethod
     def of(cls, listed: Listed, listing: Listing) -> "Reading":
@@ -129,10 +136,7 @@ class Answer(Struct, frozen=True, gc=False):
     def is_current(self) -> bool:
         """Whether this process has seen no change of the source since."""
         for reading in self.readings:
-            if not reading.is_latest:
-                return False
-            # An entry with several layers may both hold a piece and lack one. This answer has then seen that by itself.
-            if reading.listing.deleted and self._removed_entries([reading]) - self.evidence.deleted_entries():
+            if not reading.is_latest or (reading.listing.deleted and self._removed_entries([reading])):
                 return False
         return True
 
@@ -140,37 +144,80 @@ class Answer(Struct, frozen=True, gc=False):
         """Whether it is younger. An answer from the future is not: the clock was set back."""
         return 0 <= now - self.since < seconds
 
-    def remaining_evidence(self, further_readings: Iterable[Reading] = ()) -> FetchedEvidence:
-        """Return the evidence without the entries that this process has seen removed."""
-        readings = [*further_readings, *self.readings]
-        unread = [entry.listed for gap in self.evidence.gaps for entry in gap.unread]
-        removed = self._removed_entries(readings, unread)
+    def remaining_evidence(self) -> FetchedEvidence:
+        """Return the evidence without the entries that this process has seen removed, or lose content, since."""
+        listings = {reading.name: reading.listing for reading in self.readings}
+        removed = self._removed_entries(self.readings)
+        for gap in self.evidence.gaps:
+            for entry in (unread.listed for unread in gap.unread):
+                if entry.listing in listings and entry.key not in listings[entry.listing].entries:
+                    removed.add(entry)
         return self.evidence.without(removed) if removed else self.evidence
 
-    def _removed_entries(self, readings: Iterable[Reading], unread: Iterable[ListingEntryId] = ()) -> set[ListingEntryId]:
-        listings = {reading.name: reading.listing for reading in readings}
-        entries = self.evidence.held_entries().union(unread)
-        return {entry for entry in entries if entry.listing in listings and listings[entry.listing].lacks(entry.key)}
+    def _removed_entries(self, readings: Iterable[Reading]) -> set[ListingEntryId]:
+        removed = set()
+        held = self.evidence.held_entries()
+        for reading in readings:
+            listing, own = reading.listing, self.evidence.deletions(reading.name)
+            lost = {key for key, missing in listing.deleted.items() if not missing <= own.get(key, frozenset())}
+            listed = (entry for entry in held if entry.listing == reading.name)
+            removed |= {entry for entry in listed if entry.key in lost or entry.key not in listing.entries}
+        return removed
+
+    def has_latest_content(self, entry: ListingEntryId, first: "Answer") -> bool:
+        """Whether no content of an older entry has gone or returned since this answer for it. `first` has listed it."""
+        readings = (reading for reading in first.readings if reading.name == entry.listing)
+        return all(entry.key not in self._changed_content(reading) for reading in readings)
+
+    def _changed_content(self, reading: Reading) -> set[EntryKey]:
+        """Return the entries of which content has gone or returned since."""
+        listing = reading.listing
+        if self.asked_by is AskedBy.THIS_PROCESS and self.since > listing.deleted_at:
+            return set()
+        own = self.evidence.deletions(reading.name)
+        return {key for key in (*own, *listing.deleted) if own.get(key) != listing.deleted.get(key)}
 
     def has_read(self, name: str) -> set[EntryKey]:
-        """Return the entries of a listing that this answer accounts for, with their pieces or with a final gap."""
-        missing = {digest for gap in self.evidence.gaps if not gap.is_final or gap.is_deleted for digest in gap.unfetched}
+        """Return the entries of a listing that this answer has accounted for, with their pieces or with a final gap."""
+        missing = {digest for gap in self.evidence.gaps if not gap.is_final for digest in gap.unfetched}
         return {key for reading in self.readings if reading.name == name for key in reading.entries if key[0] not in missing}
 
+    def still_accounts_for(self, name: str) -> set[EntryKey]:
+        """Return the entries of `has_read` for which `remaining_evidence` lacks nothing that the registry may serve.
 
-def with_earlier_evidence(location: Location, failed: Answer, earlier: Sequence[Answer]) -> FetchedEvidence:
+        A document counts only with a signature of its holder, so a new signature makes the documents unread again.
+        """
+        reading = next((reading for reading in self.readings if reading.name == name), None)
+        if reading is None or (not is_holder_listing(name) and any(map(_has_new_signature, self.readings))):
+            return set()
+        unread = {entry.listed.key for gap in self.evidence.gaps for entry in gap.unread if entry.listed.listing == name}
+        return (self.has_read(name) & reading.listing.entries.keys()) - (self._changed_content(reading) - unread)
+
+
+def _has_new_signature(reading: Reading) -> bool:
+    return is_holder_listing(reading.name) and reading.lists_more_than(_HOLDER_SIGNATURE_PLACES, reading.entries)
+
+
+def with_earlier_evidence(
+    location: Location, failed: Answer, earlier: Sequence[Answer], failed_readings: Iterable[Reading]
+) -> FetchedEvidence:
     """Return the *earlier evidence* of a source: the pieces of a `failed` lookup, completed by earlier answers.
 
     The temporary gaps of the failed lookup are closed only if an earlier answer is settled, and if one of the lookups
     accounts for every entry that is known to be listed. An unread entry may be a new scan that fails the image. For the
     same reason, a lookup that accounts for an entry with a final gap passes this gap on.
+
+    `failed_readings` are those of the lookups that have failed before, and may have left no answer.
     """
     remaining = [(answer, answer.remaining_evidence()) for answer in earlier]
     merged = failed.evidence.with_pieces_of(*(evidence for _, evidence in remaining))
     settled = [pair for pair in remaining if pair[0].evidence.is_settled]
     base, evidence = max(settled, key=lambda pair: pair[0].since) if settled else (failed, failed.evidence)
     gaps = list(evidence.gaps)
-    if settled and not all(_is_read(location, reading, failed, earlier) for reading in base.readings):
+    # The signatures of a holder matter only to an answer that has read its documents.
+    readings = {reading.name: reading for reading in failed_readings if not is_holder_listing(reading.name)}
+    readings |= {reading.name: reading for answer in (*earlier, failed) for reading in answer.readings}
+    if settled and not all(_is_read(location, reading, failed, earlier) for reading in readings.values()):
         gaps += [gap for gap in failed.evidence.gaps if not gap.is_final]
     for answer, own in [(failed, failed.evidence), *remaining]:
         if answer is not base:
@@ -183,8 +230,8 @@ def _final_gaps_beyond(base: Answer, answer: Answer, evidence: FetchedEvidence) 
     gaps = [gap for gap in evidence.gaps if gap.is_final]
     if not gaps:
         return gaps
-    known = {reading.name: base.has_read(reading.name) for reading in answer.readings}
-    has_more = any(not answer.has_read(name) <= keys for name, keys in known.items())
+    known = {reading.name: base.still_accounts_for(reading.name) for reading in answer.readings}
+    has_more = any(not answer.still_accounts_for(name) <= keys for name, keys in known.items())
     if not has_more and answer.since < base.since and base.evidence.is_settled:
         return []
     entries = (entry for gap in gaps for entry in gap.unread)
@@ -193,10 +240,6 @@ def _final_gaps_beyond(base: Answer, answer: Answer, evidence: FetchedEvidence) 
 
 def _is_read(location: Location, reading: Reading, failed: Answer, earlier: Sequence[Answer]) -> bool:
     """Whether the answers account for all entries of a listing that may matter at the location."""
-    listing = reading.listing
     places = _HOLDER_SIGNATURE_PLACES if is_holder_listing(reading.name) else {location.place}
-    read = failed.has_read(reading.name) | listing.deleted
-    for answer in earlier:
-        read.update(key for key in answer.has_read(reading.name) if not listing.lacks(key))
-    entries = {**listing.entries, **listing.disputed}
-    return all(key in read or places.isdisjoint(entry_places) for key, entry_places in entries.items())
+    read = failed.has_read(reading.name).union(*(answer.still_accounts_for(reading.name) for answer in earlier))
+    return not reading.lists_more_than(places, read)

@@ -18,6 +18,7 @@ from contextlib import suppress
 from functools import partial
 
 from controller.base.concurrency.cache import LruCache, SharedLookups
+from controller.base.concurrency.sightings import Sighting, next_sighting
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
@@ -46,6 +47,7 @@ class DigestResolver:
         entries = settings.cache.entries
         # The second argument limits the bytes of a cache: 1 KiB per entry.
         self._tags: LruCache[Hashable, Resolved] = LruCache(entries, entries * 1024)
+        self._tag_sightings: LruCache[Hashable, Sighting] = LruCache(entries, entries * 1024)
         self._manifests: LruCache[Hashable, Resolved] = LruCache(entries, entries * 1024)
         self._lookups: SharedLookups[Hashable, Resolved] = registry_lookups(settings.limits)
         self._blocked = BlockedImages(entries)
@@ -89,11 +91,12 @@ class DigestResolver:
             return cached
         key = _tag_key(caller.source, reference)
         self._count("tag", "miss")
-        lookup = partial(self._fetch_into_cache, caller, reference, self._tags, key, digest_suffices=will_be_pinned)
+        lookup = partial(self._fetch_into_cache, caller, reference, key, digest_suffices=will_be_pinned)
+        # A lookup from before the tag was seen to change could still bring its earlier digest.
+        sighting = self._last_sighting(key)
+        lookup_key = (key, will_be_pinned, sighting and sighting.other_time, sighting and sighting.content)
         registry = reference.repository.registry
-        return await self._lookups.join(
-            (key, will_be_pinned), lookup, caller.deadline, registry=registry, namespace=caller.namespace
-        )
+        return await self._lookups.join(lookup_key, lookup, caller.deadline, registry=registry, namespace=caller.namespace)
 
     async def resolve_now(self, caller: Caller, reference: Reference) -> Resolved:
         """Return the digest of the manifest that the tag names at this moment. No cache is read.
@@ -108,7 +111,7 @@ class DigestResolver:
         async def fetch() -> Resolved:
             since = self._clock()
             resolved = await self._fetch(reference, caller.source, digest_suffices=False)
-            self._put_unless_older(self._tags, key, resolved, since)
+            self._note_tag(key, resolved, since)
             return resolved
 
         registry = reference.repository.registry
@@ -184,7 +187,7 @@ class DigestResolver:
         entry = self._manifests.get(key)
         if entry:
             return entry.value
-        lookup = partial(self._fetch_into_cache, caller, reference, self._manifests, key)
+        lookup = partial(self._fetch_into_cache, caller, reference, key)
         registry = reference.repository.registry
         joined = self._lookups.join(key, lookup, caller.deadline, registry=registry, namespace=caller.namespace)
         return await self._await_or_raise_block(caller, reference, joined)
@@ -268,54 +271,58 @@ class DigestResolver:
         return classified.artifact_config is not None
 
     async def _fetch_into_cache(
-        self,
-        caller: Caller,
-        reference: Reference,
-        cache: LruCache[Hashable, Resolved],
-        key: Hashable,
-        *,
-        digest_suffices: bool = False,
+        self, caller: Caller, reference: Reference, key: Hashable, *, digest_suffices: bool = False
     ) -> Resolved:
-        """Fetch a manifest or digest, through the cache that replicas share if configured, and store it in `cache`."""
+        """Fetch a manifest or digest, through the cache that replicas share if configured, and keep it in memory."""
         since = self._clock()  # before the request: the answer may be as old as the request
+        fetch = partial(self._fetch, reference, digest_suffices=digest_suffices)
         if self._shared is None:
-            resolved = await self._fetch(reference, caller.source, digest_suffices=digest_suffices)
-            self._put_unless_older(cache, key, resolved, since)
-            return resolved
-
-        # `key` identifies the entry in the memory `cache`, and `shared_name` the answer in the shared cache.
-        kind = "digest" if digest_suffices else "manifest"
-        shared_name = (kind, str(reference.repository), str(reference.digest or reference.wanted_tag))
-        max_age = self._settings.cache.evidence_ttl if reference.digest else self._settings.cache.tag_ttl
-        # A tag has one `key`, but two shared names, one per `kind`. The answer under this name may be older than the entry
-        # that the other name has filled. Such an answer is not accepted, or the tag could move back to a previous digest.
-        in_memory = cache.get(key)
-        not_before = in_memory.since if in_memory else 0.0
-        if self._blocked.find(caller.source, reference):
-            not_before = math.inf  # accept no shared answer: only the registry can lift its block
-        fetch_from_source = partial(self._fetch, reference, digest_suffices=digest_suffices)
-        # `shared_at` is the time of another replica's answer, or None if this replica has asked the registry.
-        resolved, shared_at = await self._shared.run(
-            caller, AcceptedAnswers(shared_name, max_age, not_before), fetch_from_source
-        )
-        self._put_unless_older(cache, key, resolved, since if shared_at is None else shared_at)
+            resolved = await fetch(caller.source)
+        else:
+            kind = "digest" if digest_suffices else "manifest"
+            name = (kind, str(reference.repository), str(reference.digest or reference.wanted_tag))
+            max_age = self._settings.cache.evidence_ttl if reference.digest else self._settings.cache.tag_ttl
+            accepted = AcceptedAnswers(name, max_age, self._oldest_shared_answer(caller.source, reference, key))
+            # `shared_at` is the time of another replica's answer, or None if this replica has asked the registry.
+            resolved, shared_at = await self._shared.run(caller, accepted, fetch)
+            since = since if shared_at is None else shared_at
+        if reference.digest:
+            self._manifests.put(key, resolved, since)
+        else:
+            self._note_tag(key, resolved, since)
         return resolved
 
-    def _put_unless_older(
-        self, cache: LruCache[Hashable, Resolved], key: Hashable, resolved: Resolved, since: float
-    ) -> None:
-        """Keep an answer, unless a lookup that started later has seen the tag move (law 2)."""
-        kept = cache.get(key)
-        # An entry from the future is not newer: the clock was set back.
-        if not (kept and since < kept.since <= self._clock() and kept.value.digest != resolved.digest):
-            cache.put(key, resolved, since)
+    def _oldest_shared_answer(self, source: Source, reference: Reference, key: Hashable) -> float:
+        """Return from when on an answer of another replica is accepted. An older one could move a tag back."""
+        if self._blocked.find(source, reference):
+            return math.inf  # only the registry can lift its block
+        sighting = self._last_sighting(key)
+        if sighting is None:
+            return 0.0
+        kept = self._tags.get(key)
+        return max(kept.since, sighting.other_time) if kept else sighting.time
+
+    def _last_sighting(self, key: Hashable) -> Sighting | None:
+        entry = self._tag_sightings.get(key)
+        return entry.value if entry else None
+
+    def _note_tag(self, key: Hashable, resolved: Resolved | None, asked_at: float) -> None:
+        """Record what a tag names; None if it is deleted or blocked. Of answers that disagree and overlap, none is kept."""
+        now = self._clock()
+        sighting = next_sighting(self._last_sighting(key), resolved.digest if resolved else None, asked_at, now)
+        self._tag_sightings.put(key, sighting, now)
+        if resolved and sighting.is_certain:
+            self._tags.put(key, resolved, asked_at)
+        else:
+            self._tags.forget(key)
 
     async def _fetch(self, reference: Reference, source: Source, *, digest_suffices: bool) -> Resolved:
         """Ask the registry, and record whether it blocks the image. With `digest_suffices`, an announced digest will do."""
+        asked_at = self._clock()
         try:
             manifest = await (source.resolve_tag(reference) if digest_suffices else source.resolve(reference))
         except Refused as error:
-            await self._forget_image(reference, source, error)
+            await self._forget_image(reference, source, error, asked_at)
             raise
         self._blocked.remove(source, reference)
         if isinstance(manifest, Digest):  # only announced
@@ -329,19 +336,21 @@ class DigestResolver:
             resolved = Resolved.of(manifest, nested)
         return resolved
 
-    async def _forget_image(self, reference: Reference, source: Source, error: Refused) -> None:
+    async def _forget_image(self, reference: Reference, source: Source, error: Refused, asked_at: float) -> None:
         """Forget an image that the registry has blocked or deleted, so that an outage cannot bring it back."""
         if not is_block(error) and error.reason.code is not Code.NOT_FOUND:
             return
-        cache = self._manifests if reference.digest else self._tags
-        key = (source.scope, reference.repository, reference.digest or reference.wanted_tag)
-        earlier = cache.get(key)
-        cache.forget(key)
+        earlier = None
+        if reference.digest:
+            self._manifests.forget((source.scope, reference.repository, reference.digest))
+        else:
+            earlier = self._tags.get(_tag_key(source, reference))
+            self._note_tag(_tag_key(source, reference), None, asked_at)
         if is_block(error):
             self._blocked.add(source, reference, error)
             # Pods were pinned to the tag's last digest, which may be blocked, too, unless the tag has moved. So ask for that
             # digest: `_fetch` records the block if there is one.
-            if earlier and not reference.digest:
+            if earlier:
                 with suppress(Refused, Undecided):
                     by_digest = Reference(reference.repository, digest=earlier.value.digest)
                     await self._fetch(by_digest, source, digest_suffices=False)

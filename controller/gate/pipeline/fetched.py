@@ -8,6 +8,8 @@ from msgspec import Struct
 from controller.base.model.attachments import EvidenceKind, Gap, ListingEntryId
 from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Evidence
+from controller.base.model.locations import EntryKey
+from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.registry.evidence_kinds import kinds_in_referrer
 from controller.registry.rounds import remaining_gaps
@@ -52,8 +54,8 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
 
     @property
     def has_only_failures(self) -> bool:
-        """Whether it is not settled, and has neither a piece nor an entry that a further round could read."""
-        return not (self.is_settled or self.pieces or any(gap.unread for gap in self.gaps))
+        """Whether it is not settled, and has found no piece, no deletion, and no entry that a further round could read."""
+        return not (self.is_settled or self.pieces or any(gap.unread or gap.is_deleted for gap in self.gaps))
 
     @property
     def item_count(self) -> int:
@@ -64,9 +66,13 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         """Return the entries on which the pieces rest."""
         return {holding.entry for holding in (*self.holdings, *self.signature_holdings) if holding.entry}
 
-    def deleted_entries(self) -> set[ListingEntryId]:
-        """Return the entries that are listed, but whose content does not exist."""
-        return {gap.listed for gap in self.gaps if gap.listed and gap.is_deleted}
+    def deletions(self, listing: str) -> dict[EntryKey, frozenset[Digest | None]]:
+        """Return the manifests and blobs that do not exist, by the entry of this listing that names them."""
+        missing: dict[EntryKey, frozenset[Digest | None]] = {}
+        for gap in self.gaps:
+            if gap.listed and gap.is_deleted and gap.listed.listing == listing:
+                missing[gap.listed.key] = missing.get(gap.listed.key, frozenset()) | {gap.unfetched[0]}
+        return missing
 
     def of_kind(self, kind: EvidenceKind) -> "FetchedEvidence":
         """Return the part that a search of the referrers for this kind alone would have found."""

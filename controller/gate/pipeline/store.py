@@ -19,6 +19,7 @@ from controller.base.structs import replace
 from controller.base.units import KIB
 from controller.gate.pipeline.answers import Answer, AskedBy, Listing, Reading
 from controller.gate.pipeline.fetched import ITEM_BYTES, FetchedEvidence
+from controller.registry.holder_signatures import is_holder_listing
 
 _PIECE_BYTES: Final = KIB
 """The memory of a piece without its payload."""
@@ -33,13 +34,18 @@ class Remembered(Struct, gc=False):
         answer: The latest settled answer.
         older_entries: The answers for the entries that the first round has left unread, by `UnreadEntry.id`.
         partials: The lookups since `answer` that have failed, but have found something. They count as earlier evidence.
-        failed_readings: The listings of a later lookup that failed. A `Listing` lasts only while something refers to it.
+        failed_readings: The listings that only failed lookups have read since. A `Listing` lasts only while something refers
+            to it, and it must outlast every answer that it corrects, also those in the operator's Secrets.
     """
 
     answer: Answer | None = None
     older_entries: Mapping[str, Answer] | None = None
     partials: tuple[Answer, ...] = ()
     failed_readings: tuple[Reading, ...] = ()
+
+    def keep_listings_of(self, failed: Answer) -> None:
+        """Add to `failed_readings`."""
+        self.failed_readings = tuple({each.name: each for each in (*self.failed_readings, *failed.readings)}.values())
 
 
 _Sources = dict[Location, Remembered]
@@ -104,11 +110,19 @@ class EvidenceStore:
             listing = reading.listing
             if not evidence.gaps and not listing.deleted:
                 continue
-            deleted = {entry.key for entry in evidence.deleted_entries() if entry.listing == reading.name}
-            # Content is back only if this process has asked for it after it saw the deletion.
-            is_newer = answer.asked_by is AskedBy.THIS_PROCESS and answer.since >= listing.deleted_at
-            served = {entry.key for entry in evidence.held_entries() if entry.listing == reading.name and is_newer}
-            listing.set_deleted(listing.deleted - served | deleted, self._clock())
+            found = evidence.deletions(reading.name)
+            read = {entry.key for entry in evidence.held_entries() if entry.listing == reading.name} | found.keys()
+            read -= {gap.listed.key for gap in evidence.gaps if gap.listed and not gap.is_final}
+            deleted = dict(listing.deleted)
+            for key in read & deleted.keys() if answer.since >= listing.deleted_at else ():
+                # Content is back only if this process has asked for it after it saw the deletion.
+                if answer.asked_by is AskedBy.THIS_PROCESS:
+                    del deleted[key]
+                elif not deleted[key] <= found.get(key, frozenset()):
+                    deleted[key] |= {None}
+            for key, missing in found.items():
+                deleted[key] = missing | deleted.get(key, frozenset())
+            listing.set_deleted(deleted, self._clock())
 
     def _listing(self, scope: str, listed: Listed, seen_at: float) -> Listing:
         key = (scope, listed.repository, listed.digest, listed.name)
@@ -126,15 +140,18 @@ class EvidenceStore:
         for location, answer in answers.items():
             remembered = sources[location] = self.find(scope, location)
             if not answer.evidence.is_settled:
-                known = {reading.name: reading for reading in (*remembered.failed_readings, *answer.readings)}
-                remembered.failed_readings = answer.readings if location.holds_documents else tuple(known.values())
+                remembered.keep_listings_of(answer)
                 if any(gap.reason.code is Code.UNAUTHORIZED for gap in answer.evidence.gaps):
                     remembered.answer, remembered.partials, remembered.older_entries = None, (), None
                 elif not answer.evidence.has_only_failures:
                     shortened = answer.evidence.without_long_payloads(self._settings.payload_kept_bytes)
                     remembered.partials = _with_partial(remembered.partials, replace(answer, evidence=shortened))
             elif self._is_newer(answer, remembered.answer):
-                remembered.answer, remembered.partials, remembered.failed_readings = answer, (), ()
+                remembered.answer, remembered.partials = answer, ()
+                # The holders of older entries are not read in a first round.
+                has_older = any(gap.unread for gap in answer.evidence.gaps)
+                kept = remembered.failed_readings if has_older else ()
+                remembered.failed_readings = tuple(reading for reading in kept if is_holder_listing(reading.name))
                 if older := remembered.older_entries:
                     unread = [entry.id for gap in answer.evidence.gaps for entry in gap.unread]
                     remembered.older_entries = {entry_id: older[entry_id] for entry_id in unread if entry_id in older}
@@ -150,6 +167,8 @@ class EvidenceStore:
         remembered = self.find(scope, location)
         settled = {entry_id: answer for entry_id, answer in answers.items() if answer.evidence.is_settled}
         remembered.older_entries = {**(remembered.older_entries or {}), **settled}
+        for entry_id in answers.keys() - settled.keys():
+            remembered.keep_listings_of(answers[entry_id])
         self._save(scope, {location: remembered})
 
     def drop_long_payloads(self, scope: str, location: Location) -> None:
@@ -192,8 +211,12 @@ def _with_partial(partials: Sequence[Answer], latest: Answer) -> tuple[Answer, .
     return (*kept, latest)[-_MAX_PARTIALS:]
 
 
-def _found_ids(evidence: FetchedEvidence) -> set[str]:
-    return {piece.id for piece in evidence.pieces} | {entry.id for gap in evidence.gaps for entry in gap.unread}
+def _found_ids(evidence: FetchedEvidence) -> set[Hashable]:
+    return {
+        *(piece.id for piece in evidence.pieces),
+        *(entry.id for gap in evidence.gaps for entry in gap.unread),
+        *(gap.listed for gap in evidence.gaps if gap.is_deleted),
+    }
 
 
 def _weight(sources: Iterable[Remembered]) -> int:
@@ -202,6 +225,7 @@ def _weight(sources: Iterable[Remembered]) -> int:
     total = 0
     for remembered in sources:
         readings = remembered.failed_readings
+        total += ITEM_BYTES * len(readings)
         for answer in filter(None, (remembered.answer, *remembered.partials)):
             evidence = answer.evidence
             readings += answer.readings

@@ -250,7 +250,7 @@ class View:
             self.failures += failures
             may_bridge = self._inquiry.uses_earlier and all(failure.reason.code in UNANSWERED for failure in failures)
             if may_bridge and (earlier := self._earlier_answers(location)):
-                evidence = with_earlier_evidence(location, answer, earlier)
+                evidence = with_earlier_evidence(location, answer, earlier, self._known.remembered[location].failed_readings)
                 answer = replace(answer, readings=tuple(each for other in (*earlier, answer) for each in other.readings))
                 self.bridged += failures
                 self.earlier_from.update(other.asked_by for other in earlier)
@@ -310,6 +310,7 @@ class View:
         known = self._known
         rounds = known.rounds.get((location, False)) or Rounds()
         stored_rounds = known.rounds.get((location, True)) if self._inquiry.uses_earlier else None
+        stored = stored_rounds.answers if stored_rounds else {}
         remembered = known.remembered[location].older_entries or {}
         contents: dict[str, FetchedEvidence] = {}
         for entry in (entry for gap in evidence.gaps for entry in gap.unread):
@@ -317,11 +318,11 @@ class View:
                 contents[entry.id] = answer.evidence
                 self.older_readings += answer.readings
             elif (answer := remembered.get(entry.id)) and self._may_use_older(location, entry, answer, first):
-                contents[entry.id] = answer.remaining_evidence(first.readings)
+                contents[entry.id] = answer.evidence
                 self.older_readings += answer.readings
                 self.older_since.update((piece.id, answer.since) for piece in answer.evidence.pieces)
-            elif stored_rounds and (answer := stored_rounds.answers.get(entry.id)):
-                contents[entry.id] = answer.remaining_evidence(first.readings)
+            elif (answer := stored.get(entry.id)) and answer.is_current and answer.has_latest_content(entry.listed, first):
+                contents[entry.id] = answer.evidence
         gaps = remaining_gaps(evidence.gaps, contents)
         if rounds.interruption and any(gap.unread for gap in gaps):
             gaps.append(rounds.interruption)
@@ -336,10 +337,10 @@ class View:
         inquiry, cache, content = self._inquiry, self._known.settings.cache, answer.evidence
         if any(piece.id in inquiry.refetched_ids for piece in content.pieces):
             return False
-        if inquiry.uses_earlier:  # the earlier listing has the entry, and the content of a digest never changes
-            return answer.is_current or not location.holds_documents
-        if answer.remaining_evidence(first.readings) is not content:  # the removed content may be back
+        if not answer.is_current or not answer.has_latest_content(entry.listed, first):
             return False
+        if inquiry.uses_earlier:  # the earlier listing has the entry, and only the signatures of a holder can change
+            return not location.holds_documents or answer.is_younger_than(cache.max_stale, self._known.now)
         ttl = cache.evidence_ttl if inquiry.refetches_expired else max(cache.evidence_ttl, cache.max_stale)
         if content.gaps:  # missing content may appear
             ttl = cache.refusal_ttl
@@ -349,7 +350,7 @@ class View:
             entry.listed
         ):  # the holder may be signed at any time
             ttl = min(ttl, cache.refusal_ttl)
-        return answer.is_current and answer.is_younger_than(ttl, self._known.now)
+        return answer.is_younger_than(ttl, self._known.now)
 
     def expired_ids(self) -> set[str]:
         """Return the pieces of older entries that were fetched at least `cache.evidenceTtl` ago."""

@@ -15,12 +15,13 @@ import uuid
 import zlib
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, Protocol, TypeVar
 
 import msgspec
 from cachetools import LRUCache
 from msgspec import Struct
 
+from controller.base.concurrency.sightings import Sighting, next_sighting
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source, StoredSignature
@@ -61,45 +62,30 @@ ReadAnswer = Callable[[bytes], Awaitable[SharedAnswer | None]]
 """Returns the stored answer for a key, or None."""
 
 
-class _SeenAnswer(NamedTuple):
-    """When this process received an answer, and the `content_id` by which it is compared with a stored answer.
-
-    `content_id` is the fingerprint of the content, or the key of the manifest if only the digest of a tag was received.
-    """
-
-    time: float
-    content_id: bytes
-
-
 _NO_CONTENT_ID: Final = b""
-"""The `content_id` after a refusal. It differs from every stored answer."""
+"""The content ID after a refusal. It differs from every stored answer."""
 
 
 class SeenAnswers:
-    """Time and fingerprint of the last answers that this process received. They overrule older stored answers."""
+    """The last answers that this process received. They overrule older stored answers.
+
+    An answer is compared by its *content ID*: the fingerprint of the content, or for an image's tag the key of its manifest.
+    """
 
     def __init__(self, entries: int) -> None:
-        self._seen: LRUCache[bytes, _SeenAnswer] = LRUCache(max(entries, 1))
+        self._seen: LRUCache[bytes, Sighting] = LRUCache(max(entries, 1))
 
-    def note(self, key: bytes, time: float, content: AnswerContent | None) -> None:
-        """Remember an answer. Without `content`, the registry rejected the request, or its answer was invalid."""
-        self._put(key, time, fingerprint(content.raw) if content else _NO_CONTENT_ID)
-
-    def note_digest(self, key: bytes, time: float, manifest_key: bytes) -> None:
-        """Remember that a tag names the manifest with this key, although its bytes were not received."""
-        self._put(key, time, manifest_key)
-
-    def _put(self, key: bytes, time: float, content_id: bytes) -> None:
-        self._seen[key] = _SeenAnswer(time, content_id)
+    def note(self, key: bytes, content_id: bytes, asked_at: float, time: float) -> None:
+        """Remember an answer that has arrived at `time`."""
+        self._seen[key] = next_sighting(self._seen.get(key), content_id, asked_at, time)
 
     def contradict(self, key: bytes, stored: SharedAnswer) -> bool:
         """Return whether the registry has given a different answer since `stored` was received."""
         seen = self._seen.get(key)
-        if seen is None:
+        if seen is None or seen.time < stored.time:
             return False
-        # After `note_digest`, `content_id` is the key of the tag's manifest. A stored tag has that key first in `needs`.
-        stored_ids = (stored.fingerprint, *stored.needs[:1])
-        return seen.time >= stored.time and seen.content_id not in stored_ids
+        # A stored tag has the key of its manifest first in `needs`.
+        return not seen.is_certain or seen.content not in {stored.fingerprint, *stored.needs[:1]}
 
 
 class _SeenEarlier(SeenAnswers):
@@ -108,9 +94,9 @@ class _SeenEarlier(SeenAnswers):
     def __init__(self, seen: SeenAnswers) -> None:
         self._seen = seen._seen  # noqa: SLF001 - a view of an object of the base class
 
-    def _put(self, key: bytes, time: float, content_id: bytes) -> None:
+    def note(self, key: bytes, content_id: bytes, asked_at: float, time: float) -> None:
         if key not in self._seen or self._seen[key].time < time:
-            super()._put(key, time, content_id)
+            super().note(key, content_id, asked_at, time)
 
 
 class _Store(Struct, frozen=True):
@@ -157,9 +143,10 @@ class ObservedSource(Struct, frozen=True):
             return await self._observe_image(reference, self._tagged_manifest(reference))
         repository = reference.repository
         key = answer_key(self.scope, "manifest", repository, reference.wanted_tag or "")
+        asked_at = self.clock()
         answer = await self._forget_if_refused(key, self.source.resolve_tag(reference))
         digest = answer if isinstance(answer, Digest) else answer.digest
-        self.seen.note_digest(key, self.clock(), answer_key(self.scope, "manifest", repository, digest))
+        self.seen.note(key, answer_key(self.scope, "manifest", repository, digest), asked_at, self.clock())
         return answer
 
     async def _tagged_manifest(self, reference: Reference) -> Manifest:
@@ -181,7 +168,7 @@ class ObservedSource(Struct, frozen=True):
 
         key = answer_key(self.scope, "manifest", repository, reference.digest or reference.wanted_tag or "")
         try:
-            manifest = await self._observe(key, request, content)
+            manifest = await self._observe(key, request, content, is_image_tag=not reference.digest)
         except Refused as error:
             if is_block(error) and reference.digest:
                 self._forget_evidence(repository, reference.digest)
@@ -201,7 +188,7 @@ class ObservedSource(Struct, frozen=True):
             self._forget(answer_key(self.scope, "manifest", repository, cosign_tag(image, suffix)))
 
     def _forget(self, key: bytes) -> None:
-        self.seen.note(key, self.clock(), content=None)
+        self.seen.note(key, _NO_CONTENT_ID, self.clock(), self.clock())
         if self.writer:
             self.writer.forget(key)
 
@@ -218,17 +205,17 @@ class ObservedSource(Struct, frozen=True):
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
-        absence = absence_key(self.scope, repository, descriptor)
+        absence, asked_at = absence_key(self.scope, repository, descriptor), self.clock()
         try:
             content = await self.source.blob(repository, descriptor, limit=limit)
         except Refused as error:
             if error.reason.code is Code.NOT_FOUND:
-                self.seen.note(absence, self.clock(), ABSENT)
+                self.seen.note(absence, fingerprint(ABSENT.raw), asked_at, self.clock())
                 if self.writer:
                     self.writer.note_absence(blob_key(repository, descriptor), absence)
                     await self.writer.put(absence, ABSENT, self.clock(), self.namespace)
             raise
-        self.seen.note(absence, self.clock(), PRESENT)
+        self.seen.note(absence, fingerprint(PRESENT.raw), asked_at, self.clock())
         if self.writer:
             self.writer.forget(absence)
             await self.writer.put(blob_key(repository, descriptor), AnswerContent(content), self.clock(), self.namespace)
@@ -268,7 +255,9 @@ class ObservedSource(Struct, frozen=True):
                 self._forget(key)
             raise
 
-    async def _observe(self, key: bytes, request: Awaitable[T], content_of: Callable[[T], AnswerContent]) -> T:
+    async def _observe(
+        self, key: bytes, request: Awaitable[T], content_of: Callable[[T], AnswerContent], *, is_image_tag: bool = False
+    ) -> T:
         """Await `request`, and report its answer to `seen` and `writer`.
 
         `writer` gets the start time of the request, so that a slow answer cannot replace that of a later request.
@@ -277,7 +266,7 @@ class ObservedSource(Struct, frozen=True):
         asked_at = self.clock()
         answer = await self._forget_if_refused(key, request)
         content = content_of(answer)
-        self.seen.note(key, self.clock(), content)
+        self.seen.note(key, content.needs[0] if is_image_tag else fingerprint(content.raw), asked_at, self.clock())
         if self.writer:
             await self.writer.put(key, content, asked_at, self.namespace)
         return answer
