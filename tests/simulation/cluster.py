@@ -370,7 +370,7 @@ class _Cluster:
         started, login, revoked = now(), login_of(self._setup, ask.namespace), self._revoked
         policies = tuple(self._policies.values())
         own = tuple(policy for policy in policies if policy.namespace in {None, ask.namespace})
-        pins = bool(revoked.images) or any(policy.mode != "Audit" and not policy.keeps_tag for policy in own)
+        pins = revoked != Revoke() or any(policy.mode != "Audit" and not policy.keeps_tag for policy in own)
         reports, pinned = await running.evaluate(
             ask, login, _snapshot(policies, revoked), is_pinned=pins and ask.kind == "Pod"
         )

@@ -273,7 +273,8 @@ class _Generator:
         yield Wait(_AFTER_EACH_TIME[1])
         yield from (Fail(self._pick({"late": 1, 503: 1}), Path("tag")), ask(overlaps=True), Wait(0.005), Heal())
         move = MoveTag(self._chance.choice((*self._images, "next", "next", None)))
-        yield from self._chance.sample((move, ask(overlaps=self._maybe(0.3))), 2)
+        racing: tuple[Step, ...] = (move, ask(overlaps=self._maybe(0.3)))
+        yield from self._chance.sample(racing, 2)
         yield from (Wait(self._chance.choice((0.015, 5, 5))), ask(overlaps=False))
 
     def _wait(self) -> Iterator[Step]:

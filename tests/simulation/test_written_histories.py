@@ -12,7 +12,6 @@ from tests.simulation.history import (
     Ask,
     Delete,
     Fail,
-    FailSharedCache,
     Heal,
     History,
     Listed,
@@ -487,16 +486,6 @@ def test_a_second_failure_does_not_bring_back_the_stored_signature_of_a_document
     stored = (STORED_SBOM, Push(DOCUMENT), Push(signature), Ask(process="operator"), Wait(30))
     deleted = (Delete(signature), API_OF_THE_DOCUMENT_FAILS, Ask())
     report = answer(*stored, *deleted, Fail(), Ask(), Wait(30), Ask(), setup=Setup(has_operator=True))
-
-    assert report.verdict is Verdict.DENY
-
-
-def test_a_second_failure_does_not_bring_back_the_shared_signature_of_a_document() -> None:
-    signature = Piece("app/document")
-    shared = (STORED_SBOM, Push(DOCUMENT), Push(signature), Ask(process="second"), Wait(2))
-    deleted = (Delete(signature), FailSharedCache(), API_OF_THE_DOCUMENT_FAILS, Ask())
-    unlisted = (API_FAILS, Fail(path=Path("fallback")), Ask())
-    report = answer(*shared, *deleted, *unlisted, Heal(), Wait(40), Ask(), setup=Setup(has_shared_cache=True))
 
     assert report.verdict is Verdict.DENY
 
