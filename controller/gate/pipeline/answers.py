@@ -21,7 +21,7 @@ from controller.registry.holder_signatures import is_holder_listing
 from controller.registry.rounds import remaining_gaps
 
 Deletions = Mapping[EntryKey, frozenset[Digest | None]]
-"""The missing manifest or blobs of listed entries. None stands for a doubt: another process may have seen them return."""
+"""The missing manifest or blobs of listed entries. None means that another process may have found them again."""
 
 _NO_ENTRIES: Final[Entries] = {}
 _NO_DELETIONS: Final[Deletions] = {}
@@ -145,7 +145,7 @@ class Answer(Struct, frozen=True, gc=False):
         return 0 <= now - self.since < seconds
 
     def remaining_evidence(self) -> FetchedEvidence:
-        """Return the evidence without the entries that this process has seen removed, or lose content, since."""
+        """Return the evidence without the entries that this process has since found removed or damaged."""
         listings = {reading.name: reading.listing for reading in self.readings}
         removed = self._removed_entries(self.readings)
         for gap in self.evidence.gaps:

@@ -293,7 +293,7 @@ class DigestResolver:
         return resolved
 
     def _oldest_shared_answer(self, source: Source, reference: Reference, key: Hashable) -> float:
-        """Return from when on an answer of another replica is accepted. An older one could move a tag back."""
+        """Return the time of the oldest acceptable answer from another replica. An older one could move a tag back."""
         if self._blocked.find(source, reference):
             return math.inf  # only the registry can lift its block
         sighting = self._last_sighting(key)
@@ -307,7 +307,7 @@ class DigestResolver:
         return entry.value if entry else None
 
     def _note_tag(self, key: Hashable, resolved: Resolved | None, asked_at: float) -> None:
-        """Record what a tag names; None if it is deleted or blocked. Of answers that disagree and overlap, none is kept."""
+        """Record what a tag names; None if it is deleted or blocked. If overlapping lookups disagree, none is cached."""
         now = self._clock()
         sighting = next_sighting(self._last_sighting(key), resolved.digest if resolved else None, asked_at, now)
         self._tag_sightings.put(key, sighting, now)

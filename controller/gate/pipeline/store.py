@@ -24,7 +24,7 @@ from controller.registry.holder_signatures import is_holder_listing
 _PIECE_BYTES: Final = KIB
 """The memory of a piece without its payload."""
 _MAX_PARTIALS: Final = 4
-"""The failed lookups that are kept for a source. Whoever may push could otherwise make each of them differ."""
+"""The failed lookups that are kept for a source. Without a limit, a user with push access could make the list grow."""
 
 
 class Remembered(Struct, gc=False):
