@@ -13,7 +13,7 @@ from controller.base.concurrency.budgets import Budget
 from controller.base.errors import Code, Trait
 from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, ListingEntryId, UnreadEntry
 from controller.base.model.locations import Listed, OnListing
-from controller.base.model.reference import Digest, Repository
+from controller.base.model.reference import Repository
 from controller.base.model.source import Manifest, Source
 from controller.base.settings import Limits
 from controller.base.structs import replace
@@ -33,7 +33,6 @@ class HolderSignatures(Struct, frozen=True):
         holder: The index or manifest.
         attachments: The layers that may be signatures.
         gaps: Failed lookups that may hide a signature, and thus a document; and entries whose content was deleted.
-        listed_digests: The digests of all entries in the tags and listings of the holder.
         older_referrers: A gap with the referrers of an index that this round did not reach. A round reads the newest
             referrers. So if a scan is attached every night, the signature of the index soon ends up in this gap.
     """
@@ -41,7 +40,6 @@ class HolderSignatures(Struct, frozen=True):
     holder: Manifest
     attachments: tuple[Attachment, ...]
     gaps: tuple[Gap, ...]
-    listed_digests: frozenset[Digest] = frozenset()
     older_referrers: Gap | None = None
 
 
@@ -60,10 +58,8 @@ async def fetch_signatures(
 
     `budget` limits the bytes that all lookups download at once. `image_repository` holds the image itself.
     """
-    listed_digests: set[Digest] = set()
 
     def note_listing(listed: Listed) -> None:
-        listed_digests.update(digest for digest, _ in listed.entries)
         on_listing(replace(listed, alias=_holder_listing_name(listed.name, holder)))
 
     holder_limits = _limits_for_holder(holder, limits)
@@ -87,7 +83,7 @@ async def fetch_signatures(
             gaps.append(Gap(gap.source, gap.reason, is_final=True, unfetched=gap.unfetched, listed=listed))
         elif _may_hide_signature(gap):
             gaps.append(_to_document_gap(gap, holder, limits))
-    return HolderSignatures(holder, tuple(attachments), tuple(gaps), frozenset(listed_digests), older_referrers)
+    return HolderSignatures(holder, tuple(attachments), tuple(gaps), older_referrers)
 
 
 def _limits_for_holder(holder: Manifest, limits: Limits) -> Limits:

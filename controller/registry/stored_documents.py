@@ -84,14 +84,12 @@ class _InspectedEntry(Struct, frozen=True):
         gaps: The problems with the manifest or with the signatures of its holder.
         documents: The documents to fetch in step 3; None if there is nothing to fetch.
         unsigned_documents: The documents that are not fetched because their holder has no signature or an unknown type.
-        signature_digests: The digests of the entries that may be signatures of the holder.
     """
 
     entry: UnreadEntry
     gaps: tuple[Gap, ...] = ()
     documents: HeldDocuments | None = None
     unsigned_documents: tuple[UnusedDocument, ...] = ()
-    signature_digests: frozenset[Digest] = frozenset()
 
     @property
     def size(self) -> int:
@@ -295,10 +293,8 @@ class DocumentSearch:
 
         # `_index_signatures` is set only if the index is the holder. Otherwise the manifest itself is the holder.
         signatures = self._index_signatures or await self._fetch_holder_signatures(manifest)
-        # `unfetched` keeps the cache from counting the manifest and its holder's signatures as read after a failure.
-        gaps = tuple(
-            replace(gap, unfetched=(*gap.unfetched, origin.manifest, *signatures.listed_digests)) for gap in signatures.gaps
-        )
+        # `unfetched` keeps the cache from counting the manifest as read after a failure.
+        gaps = tuple(replace(gap, unfetched=(*gap.unfetched, origin.manifest)) for gap in signatures.gaps)
         if not signatures.attachments:
             # Unsigned documents are not fetched. Only their types are noted, so that a denial can mention them.
             predicate_types = dict.fromkeys(layer.predicate_type for layer in layers[: self._limits.documents_per_image])
@@ -312,7 +308,7 @@ class DocumentSearch:
         documents = HeldDocuments(
             place, origin, entry.listed, attached_to, manifest, tuple(layers), signatures.holder, signatures.attachments
         )
-        return _InspectedEntry(entry, gaps, documents, signature_digests=signatures.listed_digests)
+        return _InspectedEntry(entry, gaps, documents)
 
     async def _fetch_holder_signatures(self, holder: Manifest) -> HolderSignatures:
         query = self._query
@@ -350,7 +346,7 @@ class DocumentSearch:
                 return replace(layer, content=await self._source.blob(repository, layer.descriptor, limit=limit))
             except SigwardError as error:
                 gap = gap_for_manifest(inspected.entry, error)
-                gaps.append(replace(gap, unfetched=(layer.descriptor.digest, *gap.unfetched, *inspected.signature_digests)))
+                gaps.append(replace(gap, unfetched=(layer.descriptor.digest, *gap.unfetched)))
                 return layer
 
         layers = tuple(await gather(fetch(layer) for layer in documents.layers))

@@ -324,8 +324,8 @@ class _Cluster:
                 self.registry.push(piece)
             case history.Delete(piece):
                 self.registry.delete(piece)
-            case history.Lose(piece):
-                self.registry.lose(piece)
+            case history.Lose():
+                self.registry.lose(step)
             case history.MoveTag(image):
                 self.registry.views[THE_TAG] = (Piece(image),) if image else ()
             case history.Apply(policy):

@@ -218,7 +218,9 @@ class _Generator:
     def _push(self, subject: str, kind: Kind, key: Key, age: int) -> Iterator[Step]:
         place = self._chance.choice(self._places)
         if kind in content.DOCUMENTS:
-            piece = Piece(subject, kind, "referrers" if self._setup.has_referrers_api else "fallback")
+            piece = Piece(
+                subject, kind, "referrers" if self._setup.has_referrers_api and place != "fallback" else "fallback"
+            )
             if self._maybe(0.8):
                 yield from self._push(f"{subject}/{kind}", "signature", key, age)
         else:

@@ -143,9 +143,10 @@ class Delete(Value, frozen=True):
 
 
 class Lose(Value, frozen=True):
-    """The blob of a piece is missing until the piece is pushed again. It stays listed. The laws cannot check this."""
+    """The blob or manifest of a piece is missing until it is pushed again. It stays listed. The laws cannot check this."""
 
     piece: Piece
+    content: Literal["blob", "manifest"] = "blob"
 
 
 class MoveTag(Value, frozen=True):

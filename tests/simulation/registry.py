@@ -19,7 +19,7 @@ from yarl import URL
 
 from tests.simulation import content
 from tests.simulation.content import Content
-from tests.simulation.history import Fail, Part, Path, Piece, Repository, Setup
+from tests.simulation.history import Fail, Lose, Part, Path, Piece, Repository, Setup
 
 ROUND_TRIP: Final = 0.01
 LATE: Final = 4.0
@@ -144,6 +144,7 @@ class Registry:
     def __init__(self, setup: Setup) -> None:
         self._setup = setup
         self._blobs: dict[str, Content] = {}
+        self._lost: dict[Piece, str] = {}
         self.views: dict[Location, View] = {THE_TAG: (Piece("app"),)}
         self.faults: list[Fail] = []
         self.ledger: list[Served] = []
@@ -158,7 +159,8 @@ class Registry:
         location = Location.of(piece)
         if piece not in self.views.get(location, ()):
             self.views[location] = (*self.views.get(location, ()), piece)
-        self._blobs |= {blob.digest: blob for blob in content.blobs_of(piece)}
+            self._blobs |= {blob.digest: blob for blob in content.blobs_of(piece)}
+        self._lost.pop(piece, None)
 
     def delete(self, piece: Piece) -> None:
         """The referrers API lists every manifest with a subject. One that leaves it is gone from the fallback tag, too."""
@@ -167,8 +169,9 @@ class Registry:
             location = Location.of(gone)
             self.views[location] = tuple(other for other in self.views.get(location, ()) if other != gone)
 
-    def lose(self, piece: Piece) -> None:
-        del self._blobs[content.blobs_of(piece)[-1].digest]
+    def lose(self, step: Lose) -> None:
+        (lost,) = content.blobs_of(step.piece)[-1:] if step.content == "blob" else self._referrers((step.piece,))
+        self._lost[step.piece] = lost.digest
 
     @asynccontextmanager
     async def request(
@@ -224,7 +227,8 @@ class Registry:
                 return _Response(200, json.dumps({"token": login or "anonymous", "expires_in": 300}).encode()), None
             case "tag":
                 view = self.views[THE_TAG]
-                return _found(content.manifest_of(view[0].subject) if view else None), view
+                is_shown = bool(view) or path.host == "registry"
+                return _found(content.manifest_of(view[0].subject) if view else None), view if is_shown else None
             case "manifest":
                 return _found(content.manifest_of(_subjects()[digest]) if path.repository == "app" else None), None
             case "config":
@@ -263,6 +267,8 @@ class Registry:
         return tuple(content.referrer_of(piece, has_lost_layer=self._setup.has_lost_layers) for piece in view)
 
     def _content(self, digest: str, repository: Repository | None) -> Content | None:
+        if digest in self._lost.values():
+            return None
         if digest in self._blobs:
             return self._blobs[digest]
         for location, view in self.views.items():

@@ -36,6 +36,11 @@ SIGNATURE = Piece("app")
 EXPIRY = Wait(EVIDENCE_TTL + 1)
 
 
+def verdicts(*steps: Step, setup: Setup | None = None) -> list[Verdict]:
+    """For a history that the laws cannot check."""
+    return [admission.report.verdict for admission in cluster.run(History(steps, setup or Setup())).admissions]
+
+
 def answer(*steps: Step, setup: Setup | None = None) -> Report:
     trace = cluster.run(History(steps, setup or Setup()))
     assert list(laws.check(trace)) == []
@@ -419,9 +424,10 @@ def test_a_lookup_that_has_started_earlier_may_have_the_newer_digest() -> None:
 @pytest.mark.parametrize("seconds", [1, 5], ids=["before the late answer", "after it"])
 def test_a_late_answer_does_not_bring_back_a_deleted_tag(seconds: float) -> None:
     late = (Fail("late", Path("tag")), Ask(("tag",), kind="Deployment", overlaps=True), Wait(1), Heal())
-    steps = (*KEPT_TAG, *late, MoveTag(None), Ask(("tag",)), Wait(seconds), DEPLOYMENT)
-    last = max(cluster.run(History(steps)).admissions, key=lambda admission: admission.step)
+    trace = cluster.run(History((*KEPT_TAG, *late, MoveTag(None), Ask(("tag",)), Wait(seconds), DEPLOYMENT)))
+    last = max(trace.admissions, key=lambda admission: admission.step)
 
+    assert list(laws.check(trace)) == []
     assert codes(last.report) == {Code.NOT_FOUND}
 
 
@@ -451,7 +457,7 @@ def test_a_signature_beside_a_missing_layer_bridges_an_outage_until_its_own_laye
     lost = (Lose(signature), Fail(path=Path("fallback")), Ask())
 
     assert answer(*admitted, Fail(), Ask(), setup=LOST_LAYERS).verdict is Verdict.ALLOW
-    assert cluster.run(History((*admitted, *lost, Fail(), Ask()), LOST_LAYERS)).admissions[-1].report.verdict is Verdict.DENY
+    assert verdicts(*admitted, *lost, Fail(), Ask(), setup=LOST_LAYERS)[-1] is Verdict.DENY
 
 
 @pytest.mark.parametrize("other", ["second", "operator"])
@@ -459,17 +465,16 @@ def test_an_old_404_does_not_hide_a_scan_that_another_process_has_read_since(oth
     scan = Piece("app", "bad-scan")
     missing = (Push(scan), Lose(scan), Ask(), EXPIRY)
     steps = (*ALL_SCANS, *missing, Push(scan), Ask(process=other), Wait(30), Fail(), Ask())
-    trace = cluster.run(History(steps, Setup(has_shared_cache=other == "second", has_operator=other == "operator")))
+    setup = Setup(has_shared_cache=other == "second", has_operator=other == "operator")
 
-    assert [admission.report.verdict for admission in trace.admissions] == [Verdict.ALLOW, Verdict.DENY, Verdict.DENY]
+    assert verdicts(*steps, setup=setup) == [Verdict.ALLOW, Verdict.DENY, Verdict.DENY]
 
 
 def test_a_scan_whose_blob_is_lost_does_not_stop_the_others_from_bridging_an_outage() -> None:
     scan = Piece("app", "scan", "referrers", age=2)
     lost = (Lose(scan), Fail(path=Path("fallback")), Ask())
-    trace = cluster.run(History((*ALL_SCANS, Push(scan), Ask(), EXPIRY, *lost, Fail(), Ask())))
 
-    assert (trace.admissions[-1].report.verdict, trace.admissions[-1].report.stale) == (Verdict.ALLOW, True)
+    assert verdicts(*ALL_SCANS, Push(scan), Ask(), EXPIRY, *lost, Fail(), Ask()) == [Verdict.ALLOW] * 3
 
 
 DOCUMENT, BAD_DOCUMENT = Piece("app", "document", "referrers"), Piece("app", "bad-document", "referrers")
@@ -505,3 +510,44 @@ def test_a_stored_further_round_does_not_hide_the_new_signature_of_a_document() 
     setup = Setup(has_operator=True, has_short_rounds=True)
 
     assert answer(*pushed, *admitted, *signed, Ask(), EXPIRY, Fail(), Ask(), setup=setup).verdict is Verdict.DENY
+
+
+def test_an_old_404_does_not_hide_a_document_whose_signature_is_back() -> None:
+    signature = Piece("app/bad-document", place="referrers")
+    pushed = (STORED_SBOM, Push(DOCUMENT), Push(Piece("app/document")), Push(BAD_DOCUMENT), Push(signature))
+    back = (Push(signature), blob_fails(BAD_DOCUMENT), Ask(), EXPIRY, Fail(), Ask())
+
+    assert verdicts(*pushed, Lose(signature), Ask(), EXPIRY, *back) == [Verdict.ALLOW, Verdict.DENY, Verdict.DENY]
+
+
+@pytest.mark.parametrize(("is_back", "expected"), [(True, Verdict.DENY), (False, Verdict.ALLOW)])
+def test_an_old_404_counts_until_the_manifest_is_back(*, is_back: bool, expected: Verdict) -> None:
+    scan = Piece("app", "bad-scan", "referrers")
+    missing = (Push(scan), Lose(scan, "manifest"), Ask(), EXPIRY)
+    fault = blob_fails(scan) if is_back else Fail(path=Path("content"))
+
+    assert verdicts(*ALL_SCANS, *missing, Push(scan), fault, Ask()) == [Verdict.ALLOW, expected]
+
+
+def test_a_cached_pass_ends_when_a_neighbour_sees_a_missing_scan_return() -> None:
+    scan = Piece("app", "bad-scan", "referrers")
+    policies = (Apply(Policy("corp", ("all-scans",), "shop")), Apply(Policy("tenant", namespace="bank")))
+    missing = (Push(Piece("app", "scan")), Push(scan), Lose(scan), Ask(), Wait(20))
+    first, _, last = verdicts(*policies, *missing, Push(scan), Ask(namespace="bank"), Ask())
+
+    assert (first, last) == (Verdict.ALLOW, Verdict.DENY)
+
+
+def test_an_older_document_bridges_an_outage_that_makes_it_the_newest() -> None:
+    pushed = (STORED_SBOM, Push(Piece("app", "document", "fallback")), Push(Piece("app/document")), Push(BAD_DOCUMENT))
+    report = answer(*pushed, Ask(), EXPIRY, API_FAILS, Ask(), setup=SHORT_ROUNDS)
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+def test_a_new_signature_of_a_document_leaves_the_other_documents_read() -> None:
+    admitted = (STORED_SBOM, Push(DOCUMENT), Push(Piece("app/document")), Push(BAD_DOCUMENT), Ask(), EXPIRY)
+    signed = (Push(Piece("app/document", place="referrers")), Fail(path=Path("referrers", "app/bad-document")), Ask())
+    report = answer(*admitted, *signed, Fail(), Ask())
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)

@@ -94,9 +94,13 @@ class Listing:
 
 
 class Reading(Struct, frozen=True, gc=False):
-    """A listing, and the content that one lookup has found in it. `name` is that in the lookup's `ListingEntryId`s."""
+    """A listing, and the content that one lookup has found in it.
+
+    `name` is that in the lookup's `ListingEntryId`s, and `digest` is the image or holder to which the entries are attached.
+    """
 
     name: str
+    digest: Digest
     listing: Listing
     entries: Entries
 
@@ -114,7 +118,7 @@ class Reading(Struct, frozen=True, gc=False):
     def of(cls, listed: Listed, listing: Listing) -> "Reading":
         """Return the reading of `listed`, after `listing` was updated with it."""
         entries = listing.entries if listed.entries == listing.entries else listed.entries
-        return cls(listed.alias or listed.name, listing, entries)
+        return cls(listed.alias or listed.name, listed.digest, listing, entries)
 
 
 class Answer(Struct, frozen=True, gc=False):
@@ -138,6 +142,8 @@ class Answer(Struct, frozen=True, gc=False):
         for reading in self.readings:
             if not reading.is_latest or (reading.listing.deleted and self._removed_entries([reading])):
                 return False
+            if self.evidence.gaps and not self.evidence.deletions(reading.name).keys() <= reading.listing.deleted.keys():
+                return False  # missing content has returned
         return True
 
     def is_younger_than(self, seconds: float, now: float) -> bool:
@@ -182,20 +188,22 @@ class Answer(Struct, frozen=True, gc=False):
         missing = {digest for gap in self.evidence.gaps if not gap.is_final for digest in gap.unfetched}
         return {key for reading in self.readings if reading.name == name for key in reading.entries if key[0] not in missing}
 
-    def still_accounts_for(self, name: str) -> set[EntryKey]:
+    def still_accounts_for(self, name: str, holders: Iterable[Reading] = ()) -> set[EntryKey]:
         """Return the entries of `has_read` for which `remaining_evidence` lacks nothing that the registry may serve.
 
-        A document counts only with a signature of its holder, so a new signature makes the documents unread again.
+        A document counts only with a signature of its holder. So it is unread again if one of the listings in `holders` has
+        a signature that this answer has not read.
         """
         reading = next((reading for reading in self.readings if reading.name == name), None)
-        if reading is None or (not is_holder_listing(name) and any(map(_has_new_signature, self.readings))):
+        if reading is None:
             return set()
+        outdated = self._changed_content(reading)
+        for holder in () if is_holder_listing(name) else holders:
+            if holder.lists_more_than(_HOLDER_SIGNATURE_PLACES, self.still_accounts_for(holder.name)):
+                is_index = holder.digest == reading.digest
+                outdated.update(reading.entries if is_index else [(holder.digest, 0)])
         unread = {entry.listed.key for gap in self.evidence.gaps for entry in gap.unread if entry.listed.listing == name}
-        return (self.has_read(name) & reading.listing.entries.keys()) - (self._changed_content(reading) - unread)
-
-
-def _has_new_signature(reading: Reading) -> bool:
-    return is_holder_listing(reading.name) and reading.lists_more_than(_HOLDER_SIGNATURE_PLACES, reading.entries)
+        return (self.has_read(name) & reading.listing.entries.keys()) - (outdated - unread)
 
 
 def with_earlier_evidence(
@@ -209,37 +217,35 @@ def with_earlier_evidence(
 
     `failed_readings` are those of the lookups that have failed before, and may have left no answer.
     """
+    readings = {reading.name: reading for reading in failed_readings}
+    readings |= {reading.name: reading for answer in (*earlier, failed) for reading in answer.readings}
+    holders = [readings.pop(name) for name in list(readings) if is_holder_listing(name)]
+
+    def has_unread_entry(reading: Reading) -> bool:
+        read = failed.has_read(reading.name).union(*(each.still_accounts_for(reading.name, holders) for each in earlier))
+        return reading.lists_more_than({location.place}, read)
+
     remaining = [(answer, answer.remaining_evidence()) for answer in earlier]
     merged = failed.evidence.with_pieces_of(*(evidence for _, evidence in remaining))
     settled = [pair for pair in remaining if pair[0].evidence.is_settled]
     base, evidence = max(settled, key=lambda pair: pair[0].since) if settled else (failed, failed.evidence)
     gaps = list(evidence.gaps)
-    # The signatures of a holder matter only to an answer that has read its documents.
-    readings = {reading.name: reading for reading in failed_readings if not is_holder_listing(reading.name)}
-    readings |= {reading.name: reading for answer in (*earlier, failed) for reading in answer.readings}
-    if settled and not all(_is_read(location, reading, failed, earlier) for reading in readings.values()):
+    if settled and any(map(has_unread_entry, readings.values())):
         gaps += [gap for gap in failed.evidence.gaps if not gap.is_final]
     for answer, own in [(failed, failed.evidence), *remaining]:
         if answer is not base:
-            gaps += [gap for gap in _final_gaps_beyond(base, answer, own) if gap not in gaps]
+            gaps += [gap for gap in _final_gaps_beyond(base, answer, own, holders) if gap not in gaps]
     return replace(merged, gaps=tuple(gaps), unreadable=evidence.unreadable, unused_documents=evidence.unused_documents)
 
 
-def _final_gaps_beyond(base: Answer, answer: Answer, evidence: FetchedEvidence) -> list[Gap]:
-    """Return the final gaps in the evidence of an answer, without what `base` accounts for or has superseded."""
+def _final_gaps_beyond(base: Answer, answer: Answer, evidence: FetchedEvidence, holders: Sequence[Reading]) -> list[Gap]:
+    """Return the final gaps in the evidence of an answer, except for entries that `base` accounts for or has superseded."""
     gaps = [gap for gap in evidence.gaps if gap.is_final]
     if not gaps:
         return gaps
-    known = {reading.name: base.still_accounts_for(reading.name) for reading in answer.readings}
-    has_more = any(not answer.still_accounts_for(name) <= keys for name, keys in known.items())
+    known = {reading.name: base.still_accounts_for(reading.name, holders) for reading in answer.readings}
+    has_more = any(not answer.still_accounts_for(name, holders) <= keys for name, keys in known.items())
     if not has_more and answer.since < base.since and base.evidence.is_settled:
         return []
     entries = (entry for gap in gaps for entry in gap.unread)
     return remaining_gaps(gaps, {entry.id for entry in entries if entry.listed.key in known.get(entry.listed.listing, ())})
-
-
-def _is_read(location: Location, reading: Reading, failed: Answer, earlier: Sequence[Answer]) -> bool:
-    """Whether the answers account for all entries of a listing that may matter at the location."""
-    places = _HOLDER_SIGNATURE_PLACES if is_holder_listing(reading.name) else {location.place}
-    read = failed.has_read(reading.name).union(*(answer.still_accounts_for(reading.name) for answer in earlier))
-    return not reading.lists_more_than(places, read)

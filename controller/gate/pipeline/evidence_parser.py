@@ -81,6 +81,8 @@ class EvidenceParser:
             if gap:
                 gaps.append(gap)
             if not pieces:
+                # The store must learn that these signatures are served, even if their documents are not.
+                signature_holdings += [Holding(signature.listed, piece_id="") for signature in documents.signatures]
                 unused_documents += stored_documents.describe_unsigned(documents)
         return FetchedEvidence(
             pieces=tuple(pieces_by_id.values()),

@@ -112,7 +112,12 @@ class EvidenceStore:
                 continue
             found = evidence.deletions(reading.name)
             read = {entry.key for entry in evidence.held_entries() if entry.listing == reading.name} | found.keys()
-            read -= {gap.listed.key for gap in evidence.gaps if gap.listed and not gap.is_final}
+            for gap in evidence.gaps:
+                if gap.listed and gap.listed.listing == reading.name and not gap.is_final:
+                    # A failed request says nothing about its content, but a blob is requested only after its manifest.
+                    key, manifest = gap.listed.key, gap.listed.digest
+                    is_manifest_back = listing.deleted.get(key) == {manifest} and gap.unfetched[0] != manifest
+                    read = read | {key} if is_manifest_back else read - {key}
             deleted = dict(listing.deleted)
             for key in read & deleted.keys() if answer.since >= listing.deleted_at else ():
                 # Content is back only if this process has asked for it after it saw the deletion.
