@@ -142,11 +142,17 @@ class _ReferrerListing(Struct, frozen=True):
         return _FallbackTag(_read_referrers(answer, requests.transport.limits, in_fallback_tag=True), answer.sent_as)
 
     async def referrers_in_tag(self) -> tuple[Descriptor, ...] | None:
-        """Return the referrers in the fallback tag after the API has failed; None if the tag fails, too."""
+        """Return the referrers in the fallback tag after the API has failed; None if the tag fails, too.
+
+        Raises:
+            Undecided: The login was rejected for the tag. That must not pass for an outage.
+        """
         try:
             await self._wait_briefly_for_tag()
             return (await self._read_fallback_tag()).referrers
-        except (Refused, Undecided):
+        except (Refused, Undecided) as error:
+            if error.reason.code is Code.UNAUTHORIZED:
+                raise
             return None
 
     async def _read_after_403(self, api_answer: Answer) -> tuple[Descriptor, ...] | None:

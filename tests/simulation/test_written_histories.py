@@ -551,3 +551,10 @@ def test_a_new_signature_of_a_document_leaves_the_other_documents_read() -> None
     report = answer(*admitted, *signed, Fail(), Ask())
 
     assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+def test_an_outage_of_the_referrers_api_does_not_hide_that_the_fallback_tag_rejects_the_login() -> None:
+    admitted = (*ALL_SCANS, Ask(), Push(Piece("app", "bad-scan", "fallback")), EXPIRY)
+    report = answer(*admitted, API_FAILS, Fail(401, Path("fallback")), Ask())
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.UNAUTHORIZED})

@@ -116,7 +116,7 @@ class EvidenceStore:
                 if gap.listed and gap.listed.listing == reading.name and not gap.is_final:
                     # A failed request says nothing about its content, but a blob is requested only after its manifest.
                     key, manifest = gap.listed.key, gap.listed.digest
-                    is_manifest_back = listing.deleted.get(key) == {manifest} and gap.unfetched[0] != manifest
+                    is_manifest_back = listing.deleted.get(key) == frozenset({manifest}) and gap.unfetched[0] != manifest
                     read = read | {key} if is_manifest_back else read - {key}
             deleted = dict(listing.deleted)
             for key in read & deleted.keys() if answer.since >= listing.deleted_at else ():
