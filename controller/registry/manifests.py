@@ -44,6 +44,8 @@ _DESCRIPTOR_NAMES: Final = _by_folded_name(
 _PLATFORM_NAMES: Final = _by_folded_name("architecture", "os", "os.version", "os.features", "variant", "features")
 IN_FALLBACK_TAG: Final = "sigwardInFallbackTag"
 """The member that keeps `Descriptor.in_fallback_tag` in a listing that Sigward has written."""
+IN_BOTH_LISTINGS: Final = "sigwardInBothListings"
+"""The same for `Descriptor.in_both_listings`."""
 
 
 def read_manifest(raw: bytes, limits: Limits, *, content_type: str = "", expected: Digest | None = None) -> Manifest:
@@ -266,6 +268,7 @@ def _read_descriptor(value: Any, what: str) -> Descriptor:
         annotations=strict_json.string_map_member(value, "annotations", what),
         platform=_read_platform(value, what),
         in_fallback_tag=value.get(IN_FALLBACK_TAG) is True,
+        in_both_listings=value.get(IN_BOTH_LISTINGS) is True,
     )
 
 

@@ -1,6 +1,6 @@
-"""The referrers of a digest as two listings: those of the referrers API, and those that only the fallback tag has.
+"""The referrers of a digest as two listings: that of the referrers API, and the fallback tag.
 
-Each of the two can fail while the other shows that an entry was removed.
+Each of the two can fail while the other shows that an entry was removed. A referrer in both is read once, through the API.
 """
 
 from msgspec import Struct
@@ -47,7 +47,7 @@ async def list_referrer_entries(
         entries: dict[EntryKey, frozenset[Place | DocumentPlace]] = {
             (referrer.digest, 0): _places_of(referrer)
             for referrer in referrers
-            if referrer.in_fallback_tag is in_fallback_tag
+            if referrer.in_fallback_tag is in_fallback_tag or referrer.in_both_listings
         }
         on_listing(Listed(repository, digest, listing, entries, alias=listing + note))
     return Referrers([(each, ListingEntryId(names[each.in_fallback_tag] + note, each.digest)) for each in referrers], gaps)

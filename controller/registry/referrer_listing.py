@@ -73,7 +73,9 @@ async def _request_fallback_tag(requests: RepositoryRequests, digest: Digest, se
 def _read_referrers(answer: Answer, limits: Limits, *, in_fallback_tag: bool) -> tuple[Descriptor, ...]:
     """Read a listing, and mark its entries with their origin, whatever they claim."""
     return tuple(
-        entry if entry.in_fallback_tag is in_fallback_tag else replace(entry, in_fallback_tag=in_fallback_tag)
+        entry
+        if entry.in_fallback_tag is in_fallback_tag and not entry.in_both_listings
+        else replace(entry, in_fallback_tag=in_fallback_tag, in_both_listings=False)
         for entry in read_listing(answer.body, limits)
     )
 
@@ -214,7 +216,9 @@ class _ReferrerListing(Struct, frozen=True):
             return tag.referrers
         api_digests = {entry.digest for entry in api_referrers}
         only_in_tag = [replace(entry, annotations={}) for entry in tag.referrers if entry.digest not in api_digests]
-        return (*only_in_tag, *api_referrers)
+        tag_digests = {entry.digest for entry in tag.referrers}
+        marked = (replace(entry, in_both_listings=True) if entry.digest in tag_digests else entry for entry in api_referrers)
+        return (*only_in_tag, *marked)
 
     async def _wait_briefly_for_tag(self) -> Answer:
         """Wait only briefly for the fallback tag, so that time is left for the evidence that the API lists."""

@@ -353,6 +353,9 @@ class _CrowdedGenerator(_Generator):
         for _ in range(self._chance.choice((0, 0, 1, 2, 3))):
             if self._pieces and self._maybe(0.15):
                 yield Delete(self._pieces.pop(self._chance.randrange(len(self._pieces))))
+            elif self._pieces and self._maybe(0.1):  # a client has also written the fallback tag
+                self._pieces.append(replace(self._chance.choice(self._pieces), place="fallback"))
+                yield Push(self._pieces[-1])
             else:
                 kind = self._chance.choice(_KINDS[self._chance.choice(self._requirements)])
                 key = self._pick({"a": 3, "b": 1, "stranger": 1})

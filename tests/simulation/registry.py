@@ -163,11 +163,8 @@ class Registry:
         self._lost.pop(piece, None)
 
     def delete(self, piece: Piece) -> None:
-        """The referrers API lists every manifest with a subject. One that leaves it is gone from the fallback tag, too."""
-        is_in_api = piece.place == "referrers" and piece in self.views.get(Location.of(piece), ())
-        for gone in (piece, replace(piece, place="fallback")) if is_in_api else (piece,):
-            location = Location.of(gone)
-            self.views[location] = tuple(other for other in self.views.get(location, ()) if other != gone)
+        location = Location.of(piece)
+        self.views[location] = tuple(other for other in self.views.get(location, ()) if other != piece)
 
     def lose(self, step: Lose) -> None:
         (lost,) = content.blobs_of(step.piece)[-1:] if step.content == "blob" else self._referrers((step.piece,))

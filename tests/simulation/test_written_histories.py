@@ -558,3 +558,35 @@ def test_an_outage_of_the_referrers_api_does_not_hide_that_the_fallback_tag_reje
     report = answer(*admitted, API_FAILS, Fail(401, Path("fallback")), Ask())
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.UNAUTHORIZED})
+
+
+def test_a_referrer_in_both_listings_is_not_new_when_the_api_fails() -> None:
+    twice = (Push(Piece("app", "scan", "fallback")), Ask(), EXPIRY)
+    report = answer(*ALL_SCANS, *twice, API_FAILS, Fail(path=Path("content")), Ask())
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+IN_BOTH_LISTINGS = (Apply(Policy("corp")), Push(Piece("app", place="referrers")), Push(Piece("app", place="fallback")))
+
+
+def test_a_referrer_in_both_listings_is_not_removed_when_the_api_returns() -> None:
+    report = answer(*IN_BOTH_LISTINGS, API_FAILS, Ask(), Heal(), Fail(path=Path("content")), Ask())
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+@pytest.mark.parametrize("first", ["first", "operator"])
+def test_a_404_through_the_fallback_tag_ends_a_signature_of_the_api(first: Process) -> None:
+    lost = (Lose(Piece("app", place="referrers"), "manifest"), API_FAILS, Ask())
+    steps = (*IN_BOTH_LISTINGS, Ask(process=first), EXPIRY, *lost, Fail(), Ask())
+
+    assert verdicts(*steps, setup=Setup(has_operator=first == "operator")) == [Verdict.ALLOW, Verdict.DENY, Verdict.DENY]
+
+
+def test_a_scan_that_leaves_the_api_is_unread_while_the_fallback_tag_may_list_it() -> None:
+    scan = Piece("app", "bad-scan", "referrers")
+    denied = (Push(scan), Push(Piece("app", "bad-scan", "fallback")), Ask())
+    report = answer(*ALL_SCANS, *denied, Delete(scan), EXPIRY, Fail(path=Path("fallback")), Ask())
+
+    assert report.verdict is Verdict.DENY

@@ -19,6 +19,7 @@ class Descriptor:
 
     `data` is the content, if Sigward already has it and needs no request. Only Sigward sets it: the OCI field `data` of a
     descriptor from a registry is ignored. `in_fallback_tag` marks a referrer that the fallback tag lists, and not the API.
+    `in_both_listings` marks a referrer of the API that the fallback tag lists, too.
     """
 
     media_type: str
@@ -29,6 +30,7 @@ class Descriptor:
     platform: str = ""
     data: bytes | None = field(default=None, repr=False)
     in_fallback_tag: bool = field(default=False, compare=False)
+    in_both_listings: bool = field(default=False, compare=False)
 
 
 class Manifest(Struct, frozen=True):

@@ -139,12 +139,15 @@ class Answer(Struct, frozen=True, gc=False):
     @property
     def is_current(self) -> bool:
         """Whether this process has seen no change of the source since."""
+        has_deletions = False
         for reading in self.readings:
-            if not reading.is_latest or (reading.listing.deleted and self._removed_entries([reading])):
+            if not reading.is_latest:
                 return False
-            if self.evidence.gaps and not self.evidence.deletions(reading.name).keys() <= reading.listing.deleted.keys():
-                return False  # missing content has returned
-        return True
+            has_deletions |= bool(reading.listing.deleted)
+        if has_deletions and self._removed_entries():
+            return False
+        # Content that was missing may have returned.
+        return not self.evidence.gaps or self._changed_content(self.readings).isdisjoint(self.evidence.deletions())
 
     def is_younger_than(self, seconds: float, now: float) -> bool:
         """Whether it is younger. An answer from the future is not: the clock was set back."""
@@ -153,35 +156,32 @@ class Answer(Struct, frozen=True, gc=False):
     def remaining_evidence(self) -> FetchedEvidence:
         """Return the evidence without the entries that this process has since found removed or damaged."""
         listings = {reading.name: reading.listing for reading in self.readings}
-        removed = self._removed_entries(self.readings)
+        removed = self._removed_entries()
         for gap in self.evidence.gaps:
             for entry in (unread.listed for unread in gap.unread):
                 if entry.listing in listings and entry.key not in listings[entry.listing].entries:
                     removed.add(entry)
         return self.evidence.without(removed) if removed else self.evidence
 
-    def _removed_entries(self, readings: Iterable[Reading]) -> set[ListingEntryId]:
-        removed = set()
-        held = self.evidence.held_entries()
-        for reading in readings:
-            listing, own = reading.listing, self.evidence.deletions(reading.name)
-            lost = {key for key, missing in listing.deleted.items() if not missing <= own.get(key, frozenset())}
-            listed = (entry for entry in held if entry.listing == reading.name)
-            removed |= {entry for entry in listed if entry.key in lost or entry.key not in listing.entries}
-        return removed
+    def _removed_entries(self) -> set[ListingEntryId]:
+        listings, own = {reading.name: reading.listing for reading in self.readings}, self.evidence.deletions()
+        deleted = (pair for listing in listings.values() for pair in listing.deleted.items())
+        lost = {key for key, missing in deleted if not missing <= own.get(key, frozenset())}
+        held = (entry for entry in self.evidence.held_entries() if entry.listing in listings)
+        return {entry for entry in held if entry.key in lost or entry.key not in listings[entry.listing].entries}
 
     def has_latest_content(self, entry: ListingEntryId, first: "Answer") -> bool:
         """Whether no content of an older entry has gone or returned since this answer for it. `first` has listed it."""
-        readings = (reading for reading in first.readings if reading.name == entry.listing)
-        return all(entry.key not in self._changed_content(reading) for reading in readings)
+        return entry.key not in self._changed_content(first.readings)
 
-    def _changed_content(self, reading: Reading) -> set[EntryKey]:
-        """Return the entries of which content has gone or returned since."""
-        listing = reading.listing
-        if self.asked_by is AskedBy.THIS_PROCESS and self.since > listing.deleted_at:
-            return set()
-        own = self.evidence.deletions(reading.name)
-        return {key for key in (*own, *listing.deleted) if own.get(key) != listing.deleted.get(key)}
+    def _changed_content(self, readings: Iterable[Reading]) -> set[EntryKey]:
+        """Return the entries of these listings of which content has gone or returned since."""
+        own, changed = self.evidence.deletions(), set[EntryKey]()
+        for listing in (reading.listing for reading in readings):
+            if self.asked_by is not AskedBy.THIS_PROCESS or self.since <= listing.deleted_at:
+                keys = (key for key in (*own, *listing.deleted) if key in listing.entries)
+                changed.update(key for key in keys if own.get(key) != listing.deleted.get(key))
+        return changed
 
     def has_read(self, name: str) -> set[EntryKey]:
         """Return the entries of a listing that this answer has accounted for, with their pieces or with a final gap."""
@@ -197,13 +197,15 @@ class Answer(Struct, frozen=True, gc=False):
         reading = next((reading for reading in self.readings if reading.name == name), None)
         if reading is None:
             return set()
-        outdated = self._changed_content(reading)
+        outdated = self._changed_content(self.readings)
         for holder in () if is_holder_listing(name) else holders:
             if holder.lists_more_than(_HOLDER_SIGNATURE_PLACES, self.still_accounts_for(holder.name)):
                 is_index = holder.digest == reading.digest
                 outdated.update(reading.entries if is_index else [(holder.digest, 0)])
-        unread = {entry.listed.key for gap in self.evidence.gaps for entry in gap.unread if entry.listed.listing == name}
-        return (self.has_read(name) & reading.listing.entries.keys()) - (outdated - unread)
+        outdated -= {entry.listed.key for gap in self.evidence.gaps for entry in gap.unread}
+        # A referrer in two listings was read through one of them, and has left the evidence with it.
+        removed = {key for each in self.readings if not each.is_latest for key in each.entries.keys() - each.listing.entries}
+        return self.has_read(name) - outdated - removed
 
 
 def with_earlier_evidence(

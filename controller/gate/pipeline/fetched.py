@@ -66,11 +66,11 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         """Return the entries on which the pieces rest."""
         return {holding.entry for holding in (*self.holdings, *self.signature_holdings) if holding.entry}
 
-    def deletions(self, listing: str) -> dict[EntryKey, frozenset[Digest | None]]:
-        """Return the manifests and blobs that do not exist, by the entry of this listing that names them."""
+    def deletions(self) -> dict[EntryKey, frozenset[Digest | None]]:
+        """Return the manifests and blobs that do not exist, by the entry that names them. Several listings may have it."""
         missing: dict[EntryKey, frozenset[Digest | None]] = {}
         for gap in self.gaps:
-            if gap.listed and gap.is_deleted and gap.listed.listing == listing:
+            if gap.listed and gap.is_deleted:
                 missing[gap.listed.key] = missing.get(gap.listed.key, frozenset()) | {gap.unfetched[0]}
         return missing
 

@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from controller.base.concurrency.cache import LruCache
 from controller.base.errors import Code
-from controller.base.model.locations import Listed, Location
+from controller.base.model.locations import EntryKey, Listed, Location
 from controller.base.model.reference import Repository
 from controller.base.settings import CacheSettings
 from controller.base.structs import replace
@@ -106,27 +106,19 @@ class EvidenceStore:
     def note_contents(self, answer: Answer, readings: Iterable[Reading]) -> None:
         """Record which entries of these listings an answer has found served, and which missing."""
         evidence = answer.evidence
-        for reading in readings:
-            listing = reading.listing
+        for listing in (reading.listing for reading in readings):
             if not evidence.gaps and not listing.deleted:
                 continue
-            found = evidence.deletions(reading.name)
-            read = {entry.key for entry in evidence.held_entries() if entry.listing == reading.name} | found.keys()
-            for gap in evidence.gaps:
-                if gap.listed and gap.listed.listing == reading.name and not gap.is_final:
-                    # A failed request says nothing about its content, but a blob is requested only after its manifest.
-                    key, manifest = gap.listed.key, gap.listed.digest
-                    is_manifest_back = listing.deleted.get(key) == frozenset({manifest}) and gap.unfetched[0] != manifest
-                    read = read | {key} if is_manifest_back else read - {key}
-            deleted = dict(listing.deleted)
-            for key in read & deleted.keys() if answer.since >= listing.deleted_at else ():
+            found, deleted = evidence.deletions(), dict(listing.deleted)
+            for key in _requested_again(evidence, listing) if answer.since >= listing.deleted_at else ():
                 # Content is back only if this process has asked for it after it saw the deletion.
                 if answer.asked_by is AskedBy.THIS_PROCESS:
                     del deleted[key]
                 elif not deleted[key] <= found.get(key, frozenset()):
                     deleted[key] |= {None}
             for key, missing in found.items():
-                deleted[key] = missing | deleted.get(key, frozenset())
+                if key in listing.entries or key in listing.disputed:
+                    deleted[key] = missing | deleted.get(key, frozenset())
             listing.set_deleted(deleted, self._clock())
 
     def _listing(self, scope: str, listed: Listed, seen_at: float) -> Listing:
@@ -207,6 +199,18 @@ class EvidenceStore:
 
 def _key(scope: str, location: Location) -> Hashable:
     return scope, location.repository, location.digest, location.image_repository
+
+
+def _requested_again(evidence: FetchedEvidence, listing: Listing) -> set[EntryKey]:
+    """Return the entries in `listing.deleted` of which the evidence shows whether their content is still missing."""
+    keys = {entry.key for entry in evidence.held_entries()} | evidence.deletions().keys()
+    for gap in evidence.gaps:
+        if gap.listed and not gap.is_final:
+            # A failed request says nothing about its content, but a blob is requested only after its manifest.
+            key, manifest = gap.listed.key, gap.listed.digest
+            is_manifest_back = listing.deleted.get(key) == frozenset({manifest}) and gap.unfetched[0] != manifest
+            keys = keys | {key} if is_manifest_back else keys - {key}
+    return keys & listing.deleted.keys()
 
 
 def _with_partial(partials: Sequence[Answer], latest: Answer) -> tuple[Answer, ...]:

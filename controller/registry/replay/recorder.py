@@ -18,7 +18,7 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source, StoredSignature
 from controller.base.model.verified import StatusRequest
 from controller.registry.certificate_status import StatusSource
-from controller.registry.manifests import IN_FALLBACK_TAG, fallback_tag
+from controller.registry.manifests import IN_BOTH_LISTINGS, IN_FALLBACK_TAG, fallback_tag
 from controller.registry.replay.oci_layout import REF_NAME
 from controller.registry.replay.record_file import (
     FILE,
@@ -278,4 +278,6 @@ def _descriptor_json(entry: Descriptor) -> dict[str, Any]:
         document["annotations"] = dict(entry.annotations)
     if entry.in_fallback_tag:
         document[IN_FALLBACK_TAG] = True
+    if entry.in_both_listings:
+        document[IN_BOTH_LISTINGS] = True
     return document
