@@ -237,8 +237,12 @@ class _Judge:
         admission = self._admission
         if served.process != admission.process:
             return False
+        faults = self._faults_of_the_other_listing(served)
+        # Exception: a mirror that fails for one listing of the referrers is skipped for both.
+        if served.is_from_mirror and faults - {"late"}:
+            return False
         # Exception: the fallback tag is read only after the referrers API has answered or has had an outage.
-        if faults := self._faults_of_the_api_beside(served):
+        if served.location.part == "fallback" and faults:
             if 401 in faults:
                 return False
             if faults & _SLOW:
@@ -256,14 +260,15 @@ class _Judge:
             if served.read - LOOKUP_TIMEOUT < sent.at < served.read - 1
         )
 
-    def _faults_of_the_api_beside(self, served: Served) -> set[str | int]:
-        """How the referrers API has failed at the time when the fallback tag was served."""
-        if served.location.part != "fallback":
+    def _faults_of_the_other_listing(self, served: Served) -> set[str | int]:
+        """How the referrers API has failed at the time when the fallback tag was served, or the other way round."""
+        at = served.location
+        if at.part not in {"referrers", "fallback"}:
             return set()
-        of_api = Path("referrers", served.location.subject, served.location.repository)
+        other = Path("referrers" if at.part == "fallback" else "fallback", at.subject, at.repository)
         beside = (sent for sent in self._trace.requests if abs(sent.at - served.read) < READ_TIMEOUT)
         return {
-            sent.fault.how for sent in beside if sent.fault and sent.process == served.process and of_api.covers(sent.path)
+            sent.fault.how for sent in beside if sent.fault and sent.process == served.process and other.covers(sent.path)
         }
 
     def _is_out_of_reach(self, location: Location) -> bool:

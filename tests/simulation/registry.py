@@ -61,6 +61,7 @@ class Served(Struct, frozen=True):
     view: View
     read: float
     delivered: float
+    is_from_mirror: bool
 
 
 class Sent(Struct, frozen=True):
@@ -212,7 +213,8 @@ class Registry:
         if how != "late" and now() - read > (timeout.sock_connect or math.inf):
             raise TimeoutError  # a slow processor has not seen the answer in time
         if view is not None and path.part and path.subject is not None and path.repository:
-            self.ledger.append(Served(process, login, Location(path.part, path.subject, path.repository), view, read, now()))
+            location = Location(path.part, path.subject, path.repository)
+            self.ledger.append(Served(process, login, location, view, read, now(), is_from_mirror=path.host == "mirror"))
         yield response
 
     def _answer(self, path: Path, digest: str, login: str) -> tuple[_Response, View | None]:
