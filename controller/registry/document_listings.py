@@ -18,6 +18,7 @@ from controller.registry.gaps import gap_for_error
 from controller.registry.manifests import over_limit
 from controller.registry.reading_order import reading_order
 from controller.registry.referrer_entries import list_referrer_entries
+from controller.verify.formats.buildkit import platform_digest
 
 _ENTRY_BYTES: Final = 2 * KIB
 """The memory of an unread entry without its annotations."""
@@ -48,7 +49,7 @@ def unread_entries(
     for manifest, listed in manifests:
         origin = Origin(repository, manifest.digest, f"{noun} {manifest.digest.short}")
         # `is_referrer` says that the descriptor is a manifest and not a layer. So it is set for a child of an index, too.
-        entry = UnreadEntry(origin, manifest, listed, is_referrer=True)
+        entry = UnreadEntry(origin, manifest, listed, is_referrer=True, inherited_hash=str(platform_digest(manifest) or ""))
         entries[entry.id] = entry
     return list(entries.values())
 

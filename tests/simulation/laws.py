@@ -569,6 +569,10 @@ class _Judge:
             if at.part in {"referrers", "fallback"}
         ):
             return False
+        # Exception: the operator judges a configuration from memory. Only an answer of the registry renews the stored one.
+        has_faults = any(state.faults for state in since_then if state.since <= earlier.ended)
+        if earlier.process != admission.process and "config" in policy.requires and has_faults:
+            return False
         # Law 2: an entry that was deleted between its listing and its download does not count.
         if any(sent.is_gone and oldest <= sent.at <= admission.ended for sent in self._trace.requests):
             return False

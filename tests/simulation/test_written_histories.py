@@ -590,3 +590,11 @@ def test_a_scan_that_leaves_the_api_is_unread_while_the_fallback_tag_may_list_it
     report = answer(*ALL_SCANS, *denied, Delete(scan), EXPIRY, Fail(path=Path("fallback")), Ask())
 
     assert report.verdict is Verdict.DENY
+
+
+def test_an_older_referrer_stays_known_whichever_listing_names_it() -> None:
+    pushed = (Push(Piece("app", "sbom", "fallback")), Push(Piece("app", place="fallback")))
+    changed = (Push(Piece("app", "sbom", "referrers")), Push(Piece("app", place="referrers")), Fail(path=Path("content")))
+    history = (Apply(Policy("corp", ("sbom",))), *pushed, API_FAILS, Ask(), Heal(), *changed, Ask())
+
+    assert answer(*history, setup=SHORT_ROUNDS).verdict is Verdict.ALLOW

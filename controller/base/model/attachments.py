@@ -80,6 +80,7 @@ class UnreadEntry:
         artifact_type: The artifact type of a layer's manifest.
         inherited: The annotations of a layer's manifest.
         inherited_hash: A hash of `artifact_type` and `inherited`, for `id`. It is computed once for all layers of a tag.
+            For an attestation manifest in an index: the image that the index names for it.
     """
 
     origin: Origin
@@ -93,7 +94,10 @@ class UnreadEntry:
     @cached_property
     def id(self) -> str:
         """A hash of everything that determines the evidence. It stays the same when a tag gets further layers."""
-        fields = (str(self.origin), self.descriptor, self.inherited_hash)
+        descriptor = self.descriptor
+        # The API and the fallback tag may describe the same manifest differently, and only the manifest itself counts.
+        content = (descriptor.digest, descriptor.artifact_type) if self.is_referrer else descriptor
+        fields = (str(self.origin), content, self.inherited_hash)
         # `ascii` is `repr` with non-ASCII characters escaped, so that any text from a registry can be encoded.
         return hashlib.sha256(ascii(fields).encode()).hexdigest()
 
