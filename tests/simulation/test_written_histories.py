@@ -598,3 +598,11 @@ def test_an_older_referrer_stays_known_whichever_listing_names_it() -> None:
     history = (Apply(Policy("corp", ("sbom",))), *pushed, API_FAILS, Ask(), Heal(), *changed, Ask())
 
     assert answer(*history, setup=SHORT_ROUNDS).verdict is Verdict.ALLOW
+
+
+def test_a_fallback_tag_that_is_empty_for_every_login_shows_a_removal() -> None:
+    signature = Piece("app", place="fallback", repository="signatures")
+    shared = (Apply(Policy("corp", has_signature_repository=True)), Push(signature), Ask(), Ask(process="second"))
+    deleted = (Delete(signature), Wait(125), API_FAILS, Ask(process="second"))
+
+    assert answer(*shared, *deleted, setup=Setup("different", has_shared_cache=True)).verdict is Verdict.DENY

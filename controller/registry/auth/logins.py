@@ -178,7 +178,13 @@ class _Attempt(Struct, Generic[T]):
         for login, error in self.failures.items():
             if isinstance(error, PartialListing) and (error.listed or self.accepted_logins.is_accepted(self.access, login)):
                 raise error
-        raise self._most_helpful_error()
+        # So does an empty one that every login has got, unless it was rejected.
+        summary = self._most_helpful_error()
+        errors = [error for error in self.failures.values() if error.reason.code is not Code.UNAUTHORIZED]
+        are_from_tag = {error.is_from_tag if isinstance(error, PartialListing) else None for error in errors}
+        if isinstance(summary, Undecided) and are_from_tag in ({True}, {False}):
+            raise PartialListing(summary, (), is_from_tag=True in are_from_tag)
+        raise summary
 
     async def _try_login(self, login: Login) -> bool:
         """Call `read` with a login; return whether its answer is conclusive. Record the login's success or failure."""
