@@ -99,11 +99,12 @@ async def test_an_empty_sbom_does_not_replace_a_deleted_one(night: Nightly) -> N
 async def test_a_deletion_that_was_seen_in_a_partial_outage_counts(night: Nightly) -> None:
     referrers = [_attest(night, TYPE, {"ok": True, "number": number}) for number in range(2)]
     assert await night.result("All") == ADMITTED
-    for referrer, expected in zip(referrers, (ADMITTED, (Verdict.DENY, ["RegistryError"])), strict=True):
+    for deleted, expected in ((referrers[:1], ADMITTED), (referrers, (Verdict.DENY, ["RegistryError"]))):
         night.registry.heal()
         night.registry.inject(faults.status(503), Kind.BLOB)
         night.registry.inject(faults.status(503), path=".att")
-        _delete(night, referrer)
+        for referrer in deleted:
+            _delete(night, referrer)
         assert await night.result("All") == expected
         night.registry.heal()
         night.registry.inject(faults.status(503))
