@@ -550,6 +550,9 @@ class _Judge:
         locations = [location for name in policy.requires for location in _locations(policy, name, earlier.image)]
         if admission.name == "tag" and earlier.name == "tag" and not admission.report.tag_kept_by:  # Exception: kept tags.
             locations.append(THE_TAG)
+            # The earlier Pod may have been pinned in an outage, to a digest that has since expired or was seen replaced.
+            if {served.view for served in self._served(THE_TAG) if served.read >= oldest} != {(Piece(earlier.image),)}:
+                return False
         if earlier.image != admission.image and (admission.image or THE_TAG not in locations):
             return False
         results = results_of(earlier.report, policy).values()
