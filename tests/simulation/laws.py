@@ -83,6 +83,10 @@ class Result(Struct, frozen=True):
         return f"{self.outcome} ({', '.join((self.effect.name, *self.codes))})"
 
 
+def _denies(report: Report, policy: Policy) -> bool:
+    return any(result.policy.name == policy.name and result.effect is Effect.DENY for result in report.policies)
+
+
 def results_of(report: Report, policy: Policy) -> dict[Requirement, Result]:
     """A failure of the whole policy, such as an unresolved tag, is the result of each requirement without one."""
     (whole,) = (result for result in report.policies if result.policy.name == policy.name)
@@ -91,6 +95,10 @@ def results_of(report: Report, policy: Policy) -> dict[Requirement, Result]:
         parts: Sequence[RequirementResult | PolicyResult]
         parts = [part for part in whole.requirements if part.name == name] or [whole]
         outcomes = [part.outcome for part in parts]
+        if _denies(report, policy):  # Exception: a policy that denies reads no further round for a warning.
+            parts = [
+                replace(part, reason=None, enforced=min(Effect)) if part.outcome is Outcome.PASS else part for part in parts
+            ]
         codes = tuple(sorted({str(part.reason.code) for part in parts if part.reason}))
         effect = max(part.enforced for part in parts)
         of_failures = max((part.enforced for part in parts if part.outcome is not Outcome.PASS), default=min(Effect))
@@ -123,7 +131,8 @@ def _reference(admission: Admission, policy: Policy, name: Requirement, views: I
         if "/" in piece.subject or (piece.kind == "signature") == (name in _SIGNATURES)
     }
     ordered = tuple(sorted(pieces, key=astuple))
-    return _new_gate(Setup(), (alone,), Revoke(admission.revoked.keys), ordered, (), Ask((admission.image,)))[0][name]
+    result = _new_gate(Setup(), (alone,), Revoke(admission.revoked.keys), ordered, (), Ask((admission.image,)))[0][name]
+    return replace(result, effect=result.effect_of_failures) if _denies(admission.report, policy) else result
 
 
 def _locations(policy: Policy, name: Requirement, image: str) -> list[Location]:
