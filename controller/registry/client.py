@@ -291,7 +291,9 @@ class RegistryClient:
             except Undecided as error:
                 # A failure to list tags is ignored, because a login without that right might still read the evidence.
                 # `BUSY` is always raised: Sigward's own limits stopped the test, so it says nothing about the logins.
-                if holds_image or error.reason.code is Code.BUSY:
+                # But no test is needed if the lookup of another digest has found a login meanwhile (law 1).
+                has_login = self._transport.logins.accepted_among(access, logins)
+                if error.reason.code is Code.BUSY or (holds_image and not has_login):
                     raise
 
     def _login_proof(self, endpoint: Endpoint, repository: Repository, image: Digest) -> LoginProof:

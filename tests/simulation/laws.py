@@ -615,6 +615,10 @@ class _Judge:
                 # Exception: hanging requests fill the namespace's share. That may deny, but must never help.
                 if hangs and Code.BUSY in result.codes and result.effect >= alone[name].effect:
                     continue
+                # Exception: the search for a login is shared, so another policy's lookup may supply one that works.
+                is_search_hit = bool(admission.login) and any(fault.path.part == "manifest" for fault in state.faults)
+                if is_search_hit and alone[name].is_undecided and not result.is_undecided:
+                    continue
                 if (result.outcome, result.effect) != (alone[name].outcome, alone[name].effect):
                     how = "helps" if result.effect < alone[name].effect else "changes a result"
                     message = (

@@ -606,3 +606,12 @@ def test_a_fallback_tag_that_is_empty_for_every_login_shows_a_removal() -> None:
     deleted = (Delete(signature), Wait(125), API_FAILS, Ask(process="second"))
 
     assert answer(*shared, *deleted, setup=Setup("different", has_shared_cache=True)).verdict is Verdict.DENY
+
+
+def test_a_neighbour_does_not_make_a_policy_depend_on_a_failed_search_for_a_login() -> None:
+    lenient = Policy("corp", platforms="IndexOrEach", on_unavailable="Warn")
+    neighbour = Policy("tenant", namespace="shop", mode="Audit", platforms="Each")
+    fault = Fail(path=Path("manifest", "amd64", host="registry"))
+    steps = (Apply(lenient), Apply(neighbour), Push(Piece("arm64")), fault, Ask(("multi",)))
+
+    assert answer(*steps, setup=Setup("different", mirror="images")).verdict is Verdict.DENY
