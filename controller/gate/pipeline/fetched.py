@@ -19,7 +19,10 @@ ITEM_BYTES: Final = 256
 
 
 class Holding(Struct, frozen=True, gc=False):
-    """Says that an entry holds a piece, and which kinds of evidence that piece may be (empty: any)."""
+    """Says that an entry holds a piece, and which kinds of evidence that piece may be (empty: any).
+
+    An empty `piece_id` says only that the registry serves the entry.
+    """
 
     entry: ListingEntryId | None
     piece_id: str

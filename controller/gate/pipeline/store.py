@@ -34,8 +34,9 @@ class Remembered(Struct, gc=False):
         answer: The latest settled answer.
         older_entries: The answers for the entries that the first round has left unread, by `UnreadEntry.id`.
         partials: The lookups since `answer` that have failed, but have found something. They count as earlier evidence.
-        failed_readings: The listings that only failed lookups have read since. A `Listing` lasts only while something refers
-            to it, and it must outlast every answer that it corrects, also those in the operator's Secrets.
+        failed_readings: The listings that failed lookups have read, until a settled answer takes their place. A `Listing`
+            lasts only while something refers to it, and it must outlast every answer that it corrects, also those in the
+            operator's Secrets.
     """
 
     answer: Answer | None = None
@@ -44,7 +45,7 @@ class Remembered(Struct, gc=False):
     failed_readings: tuple[Reading, ...] = ()
 
     def keep_listings_of(self, failed: Answer) -> None:
-        """Add to `failed_readings`."""
+        """Keep the listings that a failed lookup has read. Of each listing, the latest reading stays."""
         self.failed_readings = tuple({each.name: each for each in (*self.failed_readings, *failed.readings)}.values())
 
 
