@@ -8,6 +8,8 @@ from tests.simulation import cluster, content, laws
 from tests.simulation.history import (
     EVIDENCE_TTL,
     PROOF_UNDER_LAG,
+    REFUSAL_TTL,
+    REQUEST_TIME,
     Apply,
     Ask,
     Delete,
@@ -615,3 +617,14 @@ def test_a_neighbour_does_not_make_a_policy_depend_on_a_failed_search_for_a_logi
     steps = (Apply(lenient), Apply(neighbour), Push(Piece("arm64")), fault, Ask(("multi",)))
 
     assert answer(*steps, setup=Setup("different", mirror="images")).verdict is Verdict.DENY
+
+
+@pytest.mark.parametrize(("has_lost_layers", "ttl"), [(False, EVIDENCE_TTL), (True, REFUSAL_TTL)])
+def test_an_older_entry_does_not_expire_while_a_request_waits_for_another_source(
+    *, has_lost_layers: bool, ttl: float
+) -> None:
+    pushed = (Push(Piece("app", place="fallback")), Push(Piece("app", "sbom", "fallback")))
+    asked = (Fail("hang", path=Path(".sig")), Ask(), Wait(ttl - REQUEST_TIME - 5.5), Ask())
+    setup = Setup(has_short_rounds=True, has_lost_layers=has_lost_layers)
+
+    assert answer(Apply(Policy("corp", ("signature", "sbom"))), *pushed, *asked, setup=setup).verdict is Verdict.ALLOW

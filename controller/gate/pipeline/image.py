@@ -124,7 +124,8 @@ class Evaluator(Struct, frozen=True):
 
         With `prepares_outage`, also read what the operator must store for an outage.
         """
-        known = Known(self.settings, image.reference, image.origin, resolved, self.clock(), requested)
+        now = self.clock()
+        known = Known(self.settings, image.reference, image.origin, resolved, started=now, now=now, requested=requested)
         known.has_secrets, known.may_ping = suppliers.secrets is not None, suppliers.pings is not None
         if self.hints and is_pass_final(image.policies.evaluated):
             known.first_places = self._first_places(self.hints, image, resolved.digest, caller.source.scope)

@@ -105,7 +105,8 @@ class Known(Struct):
         reference: The image's name.
         origin: The name after remapping.
         resolved: The digest, and the manifest if resolving the tag has read it.
-        now: The time of the latest step, in POSIX seconds.
+        started: When the evaluation started, in POSIX seconds.
+        now: The time of the latest step.
         requested: When the gate got the request, in event loop time.
         has_secrets: Whether `stored` needs can be answered.
         may_ping: Whether a `PingNeed` can be answered.
@@ -128,6 +129,7 @@ class Known(Struct):
     reference: Reference
     origin: Reference
     resolved: Resolved
+    started: float
     now: float
     requested: float
     has_secrets: bool = False

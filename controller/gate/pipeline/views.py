@@ -333,29 +333,31 @@ class View:
         )
 
     def _may_use_older(self, location: Location, entry: UnreadEntry, answer: Answer, first: Answer) -> bool:
-        """Whether the content of an older entry may come from memory."""
-        inquiry, cache, content = self._inquiry, self._known.settings.cache, answer.evidence
+        """Whether the content of an older entry may come from memory.
+
+        Its time in the cache counts up to the start of the evaluation. If it could expire during the wait for a slow
+        source, no time would be left to fetch it again.
+        """
+        known, inquiry, cache, content = self._known, self._inquiry, self._known.settings.cache, answer.evidence
         if any(piece.id in inquiry.refetched_ids for piece in content.pieces):
             return False
         if not answer.is_current or not answer.has_latest_content(entry.listed, first):
             return False
         if inquiry.uses_earlier:  # the earlier listing has the entry, and only the signatures of a holder can change
-            return not location.holds_documents or answer.is_younger_than(cache.max_stale, self._known.now)
+            return not location.holds_documents or answer.is_younger_than(cache.max_stale, known.now)
         ttl = cache.evidence_ttl if inquiry.refetches_expired else max(cache.evidence_ttl, cache.max_stale)
         if content.gaps:  # missing content may appear
             ttl = cache.refusal_ttl
         if location.holds_documents and content.pieces:  # the holder's signature may be removed
             ttl = min(ttl, cache.evidence_ttl)
-        elif location.holds_documents and not is_holder_signature_entry(
-            entry.listed
-        ):  # the holder may be signed at any time
-            ttl = min(ttl, cache.refusal_ttl)
-        return answer.is_younger_than(ttl, self._known.now)
+        elif location.holds_documents and not is_holder_signature_entry(entry.listed):
+            ttl = min(ttl, cache.refusal_ttl)  # the holder may be signed at any time
+        return answer.since <= known.now and known.started < answer.since + ttl
 
     def expired_ids(self) -> set[str]:
-        """Return the pieces of older entries that were fetched at least `cache.evidenceTtl` ago."""
-        ttl, now = self._known.settings.cache.evidence_ttl, self._known.now
-        return {piece_id for piece_id, since in self.older_since.items() if since + ttl <= now}
+        """Return the pieces of older entries that were fetched at least `cache.evidenceTtl` before the evaluation."""
+        ttl, started = self._known.settings.cache.evidence_ttl, self._known.started
+        return {piece_id for piece_id, since in self.older_since.items() if since + ttl <= started}
 
     # The input of the decision.
 
