@@ -1,5 +1,7 @@
 """Histories in which the verdict on the last request is easy to get wrong. Each also has to keep the laws."""
 
+from collections import Counter
+
 import pytest
 
 from controller.base.errors import Code
@@ -7,6 +9,7 @@ from controller.gate.decision.report import Report, Verdict
 from tests.simulation import cluster, content, laws
 from tests.simulation.history import (
     EVIDENCE_TTL,
+    MAX_STALE,
     PROOF_UNDER_LAG,
     REFUSAL_TTL,
     REQUEST_TIME,
@@ -628,3 +631,32 @@ def test_an_older_entry_does_not_expire_while_a_request_waits_for_another_source
     setup = Setup(has_short_rounds=True, has_lost_layers=has_lost_layers)
 
     assert answer(Apply(Policy("corp", ("signature", "sbom"))), *pushed, *asked, setup=setup).verdict is Verdict.ALLOW
+
+
+SIGNED_PLATFORMS = tuple(Push(Piece(subject)) for subject in ("multi", "amd64", "arm64"))
+RECHECK = Ask(("multi",), process="operator")
+READ_MANIFESTS = [Policy("corp", ("config",)), Policy("corp", ("signature", "config")), Policy("corp", platforms="Each")]
+
+
+@pytest.mark.parametrize("policy", READ_MANIFESTS)
+def test_the_operator_stores_an_image_again_that_the_secrets_have_dropped(policy: Policy) -> None:
+    # The Secrets drop their old answers when they get a new one.
+    pause = (Wait(MAX_STALE + 1), Ask(process="operator"), Wait(1))
+    outage = (Wait(10), Fail(), Ask(("multi",)))
+
+    report = answer(Apply(policy), *SIGNED_PLATFORMS, RECHECK, *pause, RECHECK, *outage, setup=Setup(has_operator=True))
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+@pytest.mark.parametrize("policy", READ_MANIFESTS)
+def test_the_operator_keeps_a_running_image_stored_without_reading_its_platforms_again(policy: Policy) -> None:
+    rounds = (RECHECK, Wait(MAX_STALE / 10), Ask(process="operator")) * 25
+    trace = cluster.run(
+        History((Apply(policy), *SIGNED_PLATFORMS, *rounds, Fail(), Ask(("multi",))), Setup(has_operator=True))
+    )
+
+    read = Counter(sent.path.subject for sent in trace.requests if sent.path.part == "manifest" and not sent.fault)
+    assert (read["amd64"], read["arm64"]) == (1, 1)
+    assert read["multi"] <= 10  # four times in each `cache.maxStale`
+    assert trace.admissions[-1].report.verdict is Verdict.ALLOW

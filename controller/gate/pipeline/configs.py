@@ -7,7 +7,6 @@ the digest in the manifest. The bytes of a digest never change, so the cache in 
 import asyncio
 from collections.abc import Callable, Hashable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -15,7 +14,7 @@ from controller.base.concurrency.cache import LruCache, SharedLookups
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import Code, Refused, Undecided
-from controller.base.model.reference import Reference, Repository
+from controller.base.model.reference import Repository
 from controller.base.model.source import Descriptor, Source
 from controller.base.settings import Settings
 from controller.gate.pipeline.lookups import AcceptedAnswers, Caller, SharedCache, registry_lookups
@@ -24,8 +23,6 @@ from controller.policy.predicates.image_config import ImageConfig
 
 _CACHE_SIZE_DIVISOR: Final = 4
 """The configurations may use a quarter of the memory that evidence may use."""
-_RENEWALS_PER_MAX_STALE: Final = 4
-"""How often within `cache.maxStale` the operator renews the stored manifest of an image without evidence."""
 
 
 class ImageConfigs:
@@ -37,37 +34,13 @@ class ImageConfigs:
         self._shared = shared
         cache = settings.cache
         self._configs: LruCache[Hashable, ImageConfig] = LruCache(cache.entries, cache.bytes // _CACHE_SIZE_DIVISOR)
-        # When `keep_stored` last requested each manifest. Only the time of an entry matters, so its value is None.
-        self._last_renewals: LruCache[Hashable, None] = LruCache(cache.entries, cache.entries * 1024)
         # `SharedLookups.join` starts a lookup, or waits for the running lookup with the same key.
         self._lookups: SharedLookups[Hashable, ImageConfig] = registry_lookups(settings.limits)
-        self._renewals: SharedLookups[Hashable, None] = registry_lookups(settings.limits)
         self._parser = ThreadPoolExecutor(1, thread_name_prefix="configs")
-
-    async def keep_stored(self, caller: Caller, reference: Reference) -> None:
-        """Request the manifest again from time to time, so that the configuration stays available for registry outages.
-
-        The operator stores the answers of registries, to use them during an outage (`outage.py`). It drops a stored
-        configuration unless the registry has recently answered a request about the image. But manifests and configurations
-        are cached in memory without a time limit, so they cause no further requests.
-        """
-        key, now = (caller.source.scope, reference), self._clock()
-        renewed = self._last_renewals.get(key)
-        if renewed and renewed.is_fresh(now, self._settings.cache.max_stale / _RENEWALS_PER_MAX_STALE):
-            return
-
-        async def renew() -> None:
-            await caller.source.resolve(reference)
-            self._last_renewals.put(key, None, now)
-
-        with suppress(Refused, Undecided):  # a failed renewal does not affect the verdict; the next call tries again
-            registry = reference.repository.registry
-            await self._renewals.join(key, renew, caller.deadline, registry=registry, namespace=caller.namespace)
 
     async def close(self) -> None:
         """Cancel all lookups."""
         await self._lookups.close()
-        await self._renewals.close()
         self._parser.shutdown(wait=False, cancel_futures=True)
 
     async def get(self, caller: Caller, repository: Repository, manifest: Resolved) -> ImageConfig | Refused | Undecided:
@@ -75,7 +48,7 @@ class ImageConfigs:
         if manifest.config is None:
             return Refused(Code.MALFORMED, "the manifest names no configuration", found=str(manifest.digest))
         key = (caller.source.scope, repository, manifest.config, manifest.config_size)
-        if cached := self._configs.get(key):
+        if (cached := self._configs.get(key)) and cached.since >= caller.not_before:
             return cached.value
         # A blob is fetched by its digest and size, so its media type is not needed.
         descriptor = Descriptor(media_type="", digest=manifest.config, size=manifest.config_size)

@@ -185,7 +185,7 @@ class DigestResolver:
         """
         key = (caller.source.scope, reference.repository, reference.digest)
         entry = self._manifests.get(key)
-        if entry:
+        if entry and entry.since >= caller.not_before:
             return entry.value
         lookup = partial(self._fetch_into_cache, caller, reference, key)
         registry = reference.repository.registry
@@ -263,7 +263,7 @@ class DigestResolver:
             self._manifests.put(key, classified, self._clock())
             return classified
 
-        if entry := self._manifests.get(key):
+        if (entry := self._manifests.get(key)) and entry.since >= caller.not_before:
             return entry.value.artifact_config is not None
         classified = await self._lookups.join(
             key, classify, caller.deadline, registry=repository.registry, namespace=caller.namespace

@@ -359,6 +359,10 @@ class Fetcher:
         self._known.contents[need] = content
         self._finish(job)
 
+    async def read_since(self, need: ContentNeed, not_before: float) -> Content:
+        """Return a manifest or configuration that was fetched at `not_before` or later. `known` does not change."""
+        return await self._content(need, self._suppliers.registry, self._caller._replace(not_before=not_before))
+
     async def _content(self, need: ContentNeed, readers: Readers, caller: Caller) -> Content:
         reference = self._known.reference
         try:

@@ -34,6 +34,7 @@ from controller.gate.pipeline.needs import ExplanationNeed, Known, ManifestNeed,
 from controller.gate.pipeline.place_hints import SIGNATURE_PLACES, PlaceHints, is_pass_final
 from controller.gate.pipeline.resolved import Resolved
 from controller.gate.pipeline.store import EvidenceStore
+from controller.gate.pipeline.stored_contents import StoredContents
 from controller.gate.pipeline.verification import PayloadDropped, Verification
 from controller.gate.pipeline.views import Inquiry, View
 from controller.policy.compile.compiled import CompiledPolicy
@@ -98,6 +99,7 @@ class Evaluator(Struct, frozen=True):
         store: The answers of sources.
         verification: Verifies evidence.
         config_checks: Evaluates the rules for configurations.
+        stored_contents: Keeps manifests and configurations in the operator's Secrets.
         hints: Where repositories usually have their signatures; None if every place is always asked.
         explains: Whether to read manifests only so that the reports can name the platforms of an index.
     """
@@ -107,6 +109,7 @@ class Evaluator(Struct, frozen=True):
     store: EvidenceStore
     verification: Verification
     config_checks: ConfigChecks
+    stored_contents: StoredContents
     hints: PlaceHints | None
     explains: bool
 
@@ -131,10 +134,6 @@ class Evaluator(Struct, frozen=True):
             known.first_places = self._first_places(self.hints, image, resolved.digest, caller.source.scope)
         if resolved.stale:  # the lookup of the tag has shown the outage, and may have used up half of the time
             known.is_down[image.reference.repository.registry] = known.is_half_time = True
-        if prepares_outage and _reads_only_configs(image.policies.evaluated):
-            await suppliers.registry.configs.keep_stored(
-                caller, Reference(image.reference.repository, digest=resolved.digest)
-            )
         return await _Evaluation(self, suppliers, image, known, caller, prepares_outage=prepares_outage).run()
 
     def _first_places(self, hints: PlaceHints, image: PendingImage, digest: Digest, scope: str) -> dict[Repository, Place]:
@@ -186,6 +185,7 @@ class _Evaluation:
         self._image = image
         self._known = known
         self._caller = caller
+        self._prepares_outage = prepares_outage
         policies = image.policies
         self._decision = Decision(image.container_image, image.reference, policies, evaluator.settings.unmatched_images)
         self._authorities = [authority for policy in policies.evaluated for authority in policy.verifiers]
@@ -221,7 +221,10 @@ class _Evaluation:
         finally:
             fetcher.close()
         self._suppliers.observe("verification", self._verification_seconds)
-        return self._finish(report)
+        evaluated = self._finish(report)
+        if self._prepares_outage:
+            await self._evaluator.stored_contents.renew(self._caller.source.scope, self._known, fetcher.read_since)
+        return evaluated
 
     def _select_views(self) -> list[Need]:
         """Build the view of every inquiry, and return what these views lack. Policies with equal sources share a view."""
@@ -432,8 +435,3 @@ class _Evaluation:
 
 def _may_use_manifest(case: _Case) -> bool:
     return case.live.depth > Depth.DIGEST or case.live.sources.reads_image_digests
-
-
-def _reads_only_configs(policies: Sequence[CompiledPolicy]) -> bool:
-    """Whether no lookup of evidence keeps the stored configuration of the image from expiring."""
-    return any(policy.sources.reads_configs for policy in policies) and not any(policy.evidence_kinds for policy in policies)

@@ -5,6 +5,7 @@ only a part of the lookups in flight, so that a slow registry or a busy tenant c
 """
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Hashable
 from typing import NamedTuple, Protocol, TypeVar
 
@@ -29,11 +30,13 @@ class Caller(NamedTuple):
         source: The registries, accessed with the request's credentials.
         namespace: The lookup counts towards the limits of this namespace. Empty: no limit per namespace applies.
         deadline: Event loop time.
+        not_before: A manifest or configuration that memory got before this time (POSIX seconds) is fetched again.
     """
 
     source: Source
     namespace: str
     deadline: float
+    not_before: float = -math.inf
 
     def with_time_share(self, fraction: float) -> "Caller":
         """Return the caller with an earlier deadline, which leaves this fraction of the remaining time."""
