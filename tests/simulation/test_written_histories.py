@@ -635,6 +635,8 @@ def test_an_older_entry_does_not_expire_while_a_request_waits_for_another_source
 
 SIGNED_PLATFORMS = tuple(Push(Piece(subject)) for subject in ("multi", "amd64", "arm64"))
 RECHECK = Ask(("multi",), process="operator")
+ROUND = (RECHECK, Wait(MAX_STALE / 10), Ask(process="operator"))
+OUTAGE = (Wait(10), Fail(), Ask(("multi",)))
 READ_MANIFESTS = [Policy("corp", ("config",)), Policy("corp", ("signature", "config")), Policy("corp", platforms="Each")]
 
 
@@ -642,16 +644,15 @@ READ_MANIFESTS = [Policy("corp", ("config",)), Policy("corp", ("signature", "con
 def test_the_operator_stores_an_image_again_that_the_secrets_have_dropped(policy: Policy) -> None:
     # The Secrets drop their old answers when they get a new one.
     pause = (Wait(MAX_STALE + 1), Ask(process="operator"), Wait(1))
-    outage = (Wait(10), Fail(), Ask(("multi",)))
 
-    report = answer(Apply(policy), *SIGNED_PLATFORMS, RECHECK, *pause, RECHECK, *outage, setup=Setup(has_operator=True))
+    report = answer(Apply(policy), *SIGNED_PLATFORMS, RECHECK, *pause, RECHECK, *OUTAGE, setup=Setup(has_operator=True))
 
     assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
 
 
 @pytest.mark.parametrize("policy", READ_MANIFESTS)
 def test_the_operator_keeps_a_running_image_stored_without_reading_its_platforms_again(policy: Policy) -> None:
-    rounds = (RECHECK, Wait(MAX_STALE / 10), Ask(process="operator")) * 25
+    rounds = ROUND * 25
     trace = cluster.run(
         History((Apply(policy), *SIGNED_PLATFORMS, *rounds, Fail(), Ask(("multi",))), Setup(has_operator=True))
     )
@@ -660,3 +661,21 @@ def test_the_operator_keeps_a_running_image_stored_without_reading_its_platforms
     assert (read["amd64"], read["arm64"]) == (1, 1)
     assert read["multi"] <= 10  # four times in each `cache.maxStale`
     assert trace.admissions[-1].report.verdict is Verdict.ALLOW
+
+
+@pytest.mark.parametrize("policy", READ_MANIFESTS)
+def test_the_operator_stores_the_platforms_again_after_a_rejected_login(policy: Policy) -> None:
+    rejected = (Fail(401), Wait(MAX_STALE / 4), RECHECK, Wait(1), Heal())
+    rounds = (*ROUND * 12, *rejected, *ROUND * 4)
+
+    report = answer(Apply(policy), *SIGNED_PLATFORMS, *rounds, *OUTAGE, setup=Setup("equal", has_operator=True))
+
+    assert report.verdict is Verdict.ALLOW
+
+
+def test_the_operator_renews_a_manifest_that_only_a_revocation_reads() -> None:
+    expiry = (Wait(1), Ask(("tag",), process="operator"))
+
+    report = answer(Revoke(images=("next",)), *ROUND * 15, *expiry, *OUTAGE, setup=Setup(has_operator=True))
+
+    assert report.verdict is Verdict.ALLOW

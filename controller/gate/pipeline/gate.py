@@ -48,7 +48,6 @@ from controller.gate.pipeline.place_hints import PlaceHints
 from controller.gate.pipeline.resolved import Resolved
 from controller.gate.pipeline.start_queue import StartQueue
 from controller.gate.pipeline.store import EvidenceStore
-from controller.gate.pipeline.stored_contents import StoredContents
 from controller.gate.pipeline.verification import Verification
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.certificate_status import StatusSource
@@ -131,10 +130,7 @@ class Gate:
         # answers that were fetched with different hints.
         hints = PlaceHints(settings.cache.entries) if uses_hints and shared is None else None
         config_checks = ConfigChecks(settings, clock)
-        stored_contents = StoredContents(settings.cache)
-        self._evaluator = Evaluator(
-            settings, clock, self._store, self._verification, config_checks, stored_contents, hints, explains
-        )
+        self._evaluator = Evaluator(settings, clock, self._store, self._verification, config_checks, hints, explains)
         self._reports: LRUCache[Hashable, Evaluated] = LRUCache(settings.cache.entries)
         self._index = PolicyIndex()
         self._indexed_snapshot: tuple[int, str] = (0, "")  # the number and fingerprint of the snapshot in `_index`

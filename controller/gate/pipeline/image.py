@@ -32,14 +32,15 @@ from controller.gate.pipeline.fetching import Fetcher, Suppliers
 from controller.gate.pipeline.lookups import Caller
 from controller.gate.pipeline.needs import ExplanationNeed, Known, ManifestNeed, Need, PingNeed, PlatformNeed, RoundNeed
 from controller.gate.pipeline.place_hints import SIGNATURE_PLACES, PlaceHints, is_pass_final
+from controller.gate.pipeline.renewal import renew_stored_contents
 from controller.gate.pipeline.resolved import Resolved
 from controller.gate.pipeline.store import EvidenceStore
-from controller.gate.pipeline.stored_contents import StoredContents
 from controller.gate.pipeline.verification import PayloadDropped, Verification
 from controller.gate.pipeline.views import Inquiry, View
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import config_rules
 from controller.policy.predicates.image_config import ImageConfig
+from controller.registry.replay.shared_answers import ObservedSource
 
 
 class PendingImage(Struct, frozen=True):
@@ -99,7 +100,6 @@ class Evaluator(Struct, frozen=True):
         store: The answers of sources.
         verification: Verifies evidence.
         config_checks: Evaluates the rules for configurations.
-        stored_contents: Keeps manifests and configurations in the operator's Secrets.
         hints: Where repositories usually have their signatures; None if every place is always asked.
         explains: Whether to read manifests only so that the reports can name the platforms of an index.
     """
@@ -109,7 +109,6 @@ class Evaluator(Struct, frozen=True):
     store: EvidenceStore
     verification: Verification
     config_checks: ConfigChecks
-    stored_contents: StoredContents
     hints: PlaceHints | None
     explains: bool
 
@@ -222,8 +221,8 @@ class _Evaluation:
             fetcher.close()
         self._suppliers.observe("verification", self._verification_seconds)
         evaluated = self._finish(report)
-        if self._prepares_outage:
-            await self._evaluator.stored_contents.renew(self._caller.source.scope, self._known, fetcher.read_since)
+        if self._prepares_outage and isinstance(source := self._caller.source, ObservedSource):
+            await renew_stored_contents(source, self._known, fetcher.read_since)
         return evaluated
 
     def _select_views(self) -> list[Need]:
@@ -428,7 +427,8 @@ class _Evaluation:
         if view.older_since:  # no outcome depends on the expired entries
             expired_ids = view.expired_ids()
             times += [since + cache.evidence_ttl for each, since in view.older_since.items() if each not in expired_ids]
-        if case.policy.sources.reads_configs:  # a missing configuration can still be pushed
+        # A missing configuration can still be pushed, and only an evaluation renews what the operator has stored.
+        if case.policy.sources.reads_configs or self._prepares_outage:
             times.append(self._evaluator.clock() + ttl)
         return min(times, default=math.inf)
 

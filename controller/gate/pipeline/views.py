@@ -335,8 +335,8 @@ class View:
     def _may_use_older(self, location: Location, entry: UnreadEntry, answer: Answer, first: Answer) -> bool:
         """Whether the content of an older entry may come from memory.
 
-        Its time in the cache counts up to the start of the evaluation. If it could expire during the wait for a slow
-        source, no time would be left to fetch it again.
+        Its age is measured at the start of the evaluation. If it could expire during the wait for a slow source, no
+        time would be left to fetch it again.
         """
         known, inquiry, cache, content = self._known, self._inquiry, self._known.settings.cache, answer.evidence
         if any(piece.id in inquiry.refetched_ids for piece in content.pieces):

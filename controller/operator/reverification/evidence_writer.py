@@ -104,6 +104,10 @@ class EvidenceWriter:
             return True
         return seconds_newer >= self._settings.cache.max_stale / _RENEWALS
 
+    def has(self, key: bytes) -> bool:
+        """Whether an answer is stored, whatever its age."""
+        return key in self._answers[secret_of(key)]
+
     def forget(self, key: bytes) -> None:
         """Remove a stored answer, so that no replica uses it. For example, a later response has shown it to be outdated."""
         if self._answers[secret_of(key)].pop(key, None):

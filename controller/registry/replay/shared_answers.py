@@ -51,6 +51,9 @@ class AnswerWriter(Protocol):
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
         """Store an answer in place of the earlier answer."""
 
+    def has(self, key: bytes) -> bool:
+        """Whether an answer is stored, whatever its age."""
+
     def forget(self, key: bytes) -> None:
         """Remove an answer."""
 
@@ -129,6 +132,14 @@ class ObservedSource(Struct, frozen=True):
     def as_of(self, source: Source, time: float) -> "ObservedSource":
         """Observe `source`, which repeats the answers that another replica received at `time`."""
         return ObservedSource(source, self.namespace, seen=_SeenEarlier(self.seen), writer=None, clock=lambda: time)
+
+    def stores_manifest(self, repository: Repository, digest: Digest) -> bool:
+        """Whether `writer` has an answer for a manifest."""
+        return self.writer is not None and self.writer.has(answer_key(self.scope, "manifest", repository, digest))
+
+    def stores_blob(self, repository: Repository, descriptor: Descriptor) -> bool:
+        """Whether `writer` has the content of a blob."""
+        return self.writer is not None and self.writer.has(blob_key(repository, descriptor))
 
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""

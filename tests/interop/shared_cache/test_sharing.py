@@ -188,6 +188,9 @@ class Secrets:
         raw, needs = content
         self.answers[key] = SharedAnswer(time, zlib.compress(raw), fingerprint(raw), needs, namespace)
 
+    def has(self, key: bytes) -> bool:
+        return key in self.answers
+
     def forget(self, key: bytes) -> None:
         self.answers.pop(key, None)
 
