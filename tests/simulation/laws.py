@@ -371,6 +371,9 @@ class _Judge:
         report, image = self._admission.report, self._admission.image
         if report.stale and not self._outages:
             yield "law 4: load brings earlier evidence", "the report is stale"
+        # Exception: a request that is denied anyway is evaluated twice, and its policies share the time.
+        is_one_retry = self._is_retry() and not self._is_denied_without_earlier_evidence()
+        bearable_turn = _BEARABLE_TURN_WITH_RETRY if is_one_retry else _BEARABLE_TURN
         for policy in self._admission.policies:
             results = results_of(report, policy)
             for name, result in results.items():
@@ -383,8 +386,19 @@ class _Judge:
                     locations = _locations(policy, name, image)
                     if not self._is_explained(policy, name, result, locations, even_if_replaced=True):
                         yield "law 4: load helps", f"{policy.name}/{name} is {result}, and no usable answers explain that"
-            if turn_seconds <= (_BEARABLE_TURN_WITH_RETRY if self._is_retry() else _BEARABLE_TURN):
+            if turn_seconds <= bearable_turn:
                 yield from self._check_bridging(policy, results)
+
+    def _is_denied_without_earlier_evidence(self) -> bool:
+        """Whether a policy denies an image of this request, and no earlier evidence would have helped it."""
+        admissions = self._trace.admissions
+        return any(
+            _denies(image.report, policy)
+            and not any(_Judge(self._trace, self._ledger, image)._bridges(earlier, policy) for earlier in admissions)
+            for image in admissions
+            if image.step == self._admission.step
+            for policy in image.policies
+        )
 
     def _is_retry(self) -> bool:
         """Whether the same request has met the same faults so long ago that the replica has had time to prove them."""

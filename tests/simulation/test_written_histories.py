@@ -679,3 +679,14 @@ def test_the_operator_renews_a_manifest_that_only_a_revocation_reads() -> None:
     report = answer(Revoke(images=("next",)), *ROUND * 15, *expiry, *OUTAGE, setup=Setup(has_operator=True))
 
     assert report.verdict is Verdict.ALLOW
+
+
+def test_a_policy_in_mode_audit_does_not_use_up_the_time_of_a_lagging_replica_in_an_outage() -> None:
+    corp = Policy("corp", ("newest-scan",), platforms="Each")
+    neighbour = Policy("audit", mode="Audit", platforms="IndexOrEach")
+    stored = (Apply(corp), Push(Piece("app", "scan", "referrers")), Ask(process="operator"))
+    outage = (Fail("hang"), SlowDown(0.1), Ask(), Wait(PROOF_UNDER_LAG), Ask())
+
+    report = answer(*stored, Apply(neighbour), *outage, setup=Setup(has_operator=True))
+
+    assert (report.verdict, report.stale) == (Verdict.AUDIT, True)

@@ -274,6 +274,11 @@ class PolicyResult(Struct, frozen=True, gc=False):
         return self.outcome is Outcome.UNDECIDED or any(each.outcome is Outcome.UNDECIDED for each in self.requirements)
 
     @property
+    def can_deny(self) -> bool:
+        """Whether the policy is enforced, or revokes digests."""
+        return self.mode is Mode.ENFORCE or self.revokes
+
+    @property
     def exceptions(self) -> tuple[TrustException, ...]:
         """The TrustExceptions that changed this result."""
         used = (self.exception, *(requirement.exception for requirement in self.requirements))
@@ -380,7 +385,7 @@ class Report(Struct, frozen=True, gc=False):
         The tag may move, so the node may pull an image that was not verified.
         """
         by_tag = self.container_image.in_pod and self.reference is not None and self.reference.digest is None
-        return by_tag and any(policy.mode is Mode.ENFORCE or policy.revokes for policy in self.policies)
+        return by_tag and any(policy.can_deny for policy in self.policies)
 
     @property
     def passed(self) -> bool:

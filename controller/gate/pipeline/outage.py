@@ -136,9 +136,10 @@ class OutageGate(Gate):
         silent = {registry for subject in subjects for registry in self._all_registries(subject, snapshot)}
         with not_awaiting(self.unawaited._replace(is_registry_down=silent.__contains__)):
             reports = await super().evaluate(subjects, snapshot, source, deadline)
-        # A report that is undecided does not count as admitted, even if `onUnavailable: Warn` or an exception would let the
-        # image in: waiting might still bring a real answer.
-        are_admitted = all(report.verdict is not Verdict.DENY and not report.undecided for report in reports)
+        # An undecided policy does not count as admitting, even if `onUnavailable: Warn` or an exception would let the image
+        # in: waiting might still bring a real answer. But if it cannot deny, it must not use up the time of the others.
+        is_open = any(policy.is_undecided and policy.can_deny for report in reports for policy in report.policies)
+        are_admitted = not is_open and all(report.verdict is not Verdict.DENY for report in reports)
         # Check the silence again, because a registry may have answered a probe during the evaluation.
         if are_admitted and all(self._has_only_silent_registries(subject, snapshot) for subject in subjects):
             return reports
