@@ -690,3 +690,13 @@ def test_a_policy_in_mode_audit_does_not_use_up_the_time_of_a_lagging_replica_in
     report = answer(*stored, Apply(neighbour), *outage, setup=Setup(has_operator=True))
 
     assert (report.verdict, report.stale) == (Verdict.AUDIT, True)
+
+
+def test_a_dropped_payload_counts_only_for_the_requirements_that_need_its_source() -> None:
+    policies = (Apply(Policy("corp")), Apply(Policy("tenant", ("optional-sbom", "signature"), "bank")))
+    shared = (Push(SIGNATURE), Ask(), Ask(process="second"))
+    failed = (Fail(path=Path(".sig")), Ask(namespace="bank", process="second"))
+
+    report = answer(*policies, *shared, *failed, setup=Setup(has_shared_cache=True, drops_payloads=True))
+
+    assert report.verdict is Verdict.ALLOW

@@ -46,6 +46,11 @@ class VerifiedPiece(Struct, frozen=True):
         results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
         return any(not isinstance(result, Refused) or result.predicate_type is not None for result in results)
 
+    def lacks_payload(self, verifiers: Iterable[EvidenceVerifier]) -> bool:
+        """Whether one of these authorities cannot verify the piece, because its source has not sent it again."""
+        results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
+        return any(isinstance(result, Undecided) and result.reason.code is Code.NOT_RECORDED for result in results)
+
 
 class VerifiedEvidence(Struct, frozen=True):
     """The verified evidence of a source. The fields have the same meaning as in `Findings`."""
@@ -119,10 +124,13 @@ class Findings(Struct, frozen=True):
         for location, evidence in self.evidence.items():
             if location.holds_documents or not policy.accepts(location):
                 continue
+            is_own = location.place in own_places
             for piece in evidence.pieces:
+                if not is_own and piece.lacks_payload(policy.verifiers):
+                    continue  # like a gap, this is a failure of its source (law 1)
                 if piece.evidence.defect is None or piece.may_be_trusted(policy.verifiers):
                     pieces.setdefault(piece.evidence.id, piece)
-            if location.place in own_places:
+            if is_own:
                 gaps += evidence.gaps
                 unreadable += evidence.unreadable
                 unused_documents = evidence.unused_documents + unused_documents
