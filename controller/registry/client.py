@@ -291,9 +291,10 @@ class RegistryClient:
             except Undecided as error:
                 # A failure to list tags is ignored, because a login without that right might still read the evidence.
                 # `BUSY` is always raised: Sigward's own limits stopped the test, so it says nothing about the logins.
-                # But no test is needed if the lookup of another digest has found a login meanwhile (law 1).
-                has_login = self._transport.logins.accepted_among(access, logins)
-                if error.reason.code is Code.BUSY or (holds_image and not has_login):
+                # But no test is needed if the lookup of another digest finds a login, whichever searches first (law 1).
+                if error.reason.code is Code.BUSY:
+                    raise
+                if holds_image and not await self._transport.logins.is_found_by_others(access, logins):
                     raise
 
     def _login_proof(self, endpoint: Endpoint, repository: Repository, image: Digest) -> LoginProof:

@@ -1,6 +1,7 @@
 """Histories in which the verdict on the last request is easy to get wrong. Each also has to keep the laws."""
 
 from collections import Counter
+from typing import Literal
 
 import pytest
 
@@ -700,3 +701,14 @@ def test_a_dropped_payload_counts_only_for_the_requirements_that_need_its_source
     report = answer(*policies, *shared, *failed, setup=Setup(has_shared_cache=True, drops_payloads=True))
 
     assert report.verdict is Verdict.ALLOW
+
+
+@pytest.mark.parametrize("on_unavailable", ["Deny", "Warn"])
+def test_it_does_not_matter_which_platform_searches_for_a_login_first(on_unavailable: Literal["Deny", "Warn"]) -> None:
+    corp = Policy("corp", ("optional-sbom",), platforms="IndexOrEach", on_unavailable=on_unavailable)
+    neighbour = Policy("audit", mode="Audit", platforms="Each")
+    fault = Fail(path=Path("manifest", "amd64", host="registry"))
+
+    report = answer(Apply(neighbour), Apply(corp), fault, Ask(("multi",)), setup=Setup("blind", mirror="images"))
+
+    assert codes(report) == {Code.NO_EVIDENCE}
