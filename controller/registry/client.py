@@ -17,7 +17,7 @@ from msgspec import Struct
 from yarl import URL
 
 from controller.base.concurrency.lookup import current_lookup
-from controller.base.errors import Code, Refused, Undecided
+from controller.base.errors import UNAVAILABLE, Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, StoredSignature
@@ -291,11 +291,18 @@ class RegistryClient:
             except Undecided as error:
                 # A failure to list tags is ignored, because a login without that right might still read the evidence.
                 # `BUSY` is always raised: Sigward's own limits stopped the test, so it says nothing about the logins.
-                # But no test is needed if the lookup of another digest finds a login, whichever searches first (law 1).
-                if error.reason.code is Code.BUSY:
+                if error.reason.code is Code.BUSY or (holds_image and not await self._gets_login(access, logins, error)):
                     raise
-                if holds_image and not await self._transport.logins.is_found_by_others(access, logins):
-                    raise
+
+    async def _gets_login(self, access: RepositoryAccess, logins: Logins, error: Undecided) -> bool:
+        """After a failed search, return whether the lookup of another digest finds a login, whichever is first (law 1).
+
+        A rejected login does not wait for that lookup: a timeout would turn the rejection into an outage (law 3).
+        """
+        accepted_logins = self._transport.logins
+        if error.reason.code in UNAVAILABLE and not accepted_logins.accepted_among(access, logins):
+            await accepted_logins.wait_for_running_search(access)
+        return bool(accepted_logins.accepted_among(access, logins))
 
     def _login_proof(self, endpoint: Endpoint, repository: Repository, image: Digest) -> LoginProof:
         """Return the `LoginProof` for a read of an image's evidence at a host. All such reads of a lookup share it.

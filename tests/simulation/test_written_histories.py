@@ -712,3 +712,15 @@ def test_it_does_not_matter_which_platform_searches_for_a_login_first(on_unavail
     report = answer(Apply(neighbour), Apply(corp), fault, Ask(("multi",)), setup=Setup("blind", mirror="images"))
 
     assert codes(report) == {Code.NO_EVIDENCE}
+
+
+def test_the_hanging_search_of_another_image_does_not_hide_a_rejected_login() -> None:
+    stored = (Apply(Policy("corp")), Push(SIGNATURE), Ask(process="operator"), Wait(10))
+    faults = (Fail(401), Fail("hang", path=Path("manifest", "next")))
+    history = History((*stored, *faults, Ask(overlaps=True), Ask(("next",))), Setup("equal", has_operator=True))
+
+    report = next(
+        each.report for each in cluster.run(history).admissions if (each.name, each.ask.process) == ("app", "first")
+    )
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.UNAUTHORIZED})

@@ -127,7 +127,7 @@ class Findings(Struct, frozen=True):
             is_own = location.place in own_places
             for piece in evidence.pieces:
                 if not is_own and piece.lacks_payload(policy.verifiers):
-                    continue  # like a gap, this is a failure of its source (law 1)
+                    continue  # a dropped payload counts only for the requirements that need its source (law 1)
                 if piece.evidence.defect is None or piece.may_be_trusted(policy.verifiers):
                     pieces.setdefault(piece.evidence.id, piece)
             if is_own:

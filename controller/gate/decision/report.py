@@ -275,7 +275,7 @@ class PolicyResult(Struct, frozen=True, gc=False):
 
     @property
     def can_deny(self) -> bool:
-        """Whether the policy is enforced, or revokes digests."""
+        """Whether the policy is enforced, or is a cluster policy that revokes digests."""
         return self.mode is Mode.ENFORCE or self.revokes
 
     @property

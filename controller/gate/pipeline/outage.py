@@ -128,7 +128,7 @@ class OutageGate(Gate):
     async def _evaluate_silent(
         self, subjects: Sequence[Subject], snapshot: Snapshot, source: Source, deadline: float
     ) -> tuple[Report, ...]:
-        """Evaluate without waiting. Unless earlier evidence admits all images, evaluate again and wait.
+        """Evaluate without waiting. If a policy that can deny needs an answer, evaluate again and wait.
 
         So an image is never denied only because Sigward did not wait.
         """
@@ -137,9 +137,9 @@ class OutageGate(Gate):
         with not_awaiting(self.unawaited._replace(is_registry_down=silent.__contains__)):
             reports = await super().evaluate(subjects, snapshot, source, deadline)
         # An undecided policy does not count as admitting, even if `onUnavailable: Warn` or an exception would let the image
-        # in: waiting might still bring a real answer. But if it cannot deny, it must not use up the time of the others.
-        is_open = any(policy.is_undecided and policy.can_deny for report in reports for policy in report.policies)
-        are_admitted = not is_open and all(report.verdict is not Verdict.DENY for report in reports)
+        # in: waiting might still bring a real answer. A policy that cannot deny causes no second evaluation.
+        needs_answer = any(policy.is_undecided and policy.can_deny for report in reports for policy in report.policies)
+        are_admitted = not needs_answer and all(report.verdict is not Verdict.DENY for report in reports)
         # Check the silence again, because a registry may have answered a probe during the evaluation.
         if are_admitted and all(self._has_only_silent_registries(subject, snapshot) for subject in subjects):
             return reports

@@ -15,7 +15,7 @@ from controller.gate.pipeline.needs import ConfigNeed, Content, ContentNeed, Kno
 from controller.registry.replay.shared_answers import ObservedSource
 
 _RENEWAL_SHARE: Final = 1 / 4
-"""Nothing is read again before this share of `cache.maxStale` has passed, even if it does not fit into the Secrets."""
+"""A manifest or configuration is read again only after this share of `cache.maxStale`, even if the Secrets lack it."""
 
 ReadSince = Callable[[ContentNeed, float], Awaitable[Content]]
 """Answers a need from the registry, unless memory has an answer from this time (POSIX seconds) or later."""

@@ -113,11 +113,10 @@ class AcceptedLogins:
             del self._searches[access]
             new_search.ended.set()
 
-    async def is_found_by_others(self, access: RepositoryAccess, logins: Logins) -> bool:
-        """Return whether a login is accepted, at the latest when the search that is running for the repository ends."""
-        if access in self._searches and not self.accepted_among(access, logins):
-            await self._wait_for_search(self._searches[access], access)
-        return bool(self.accepted_among(access, logins))
+    async def wait_for_running_search(self, access: RepositoryAccess) -> None:
+        """Wait for the search that is running for a repository, if there is one."""
+        if search := self._searches.get(access):
+            await self._wait_for_search(search, access)
 
     async def _wait_for_search(self, search: "_Search", access: RepositoryAccess) -> None:
         """Wait for the search that a concurrent request has started, at most until the deadline of the current lookup."""
