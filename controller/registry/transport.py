@@ -215,9 +215,10 @@ class RegistryTransport:
         sent: float | None = None  # when it left the queue
         route = None
         log_result = log_request(call.method, url)
+        lookup_time = asyncio.timeout_at(lookup.deadline)
         try:
             with lookup.waiting(host):
-                async with asyncio.timeout_at(lookup.deadline), self._request_slot(host, lookup, is_long=call.is_long):
+                async with lookup_time, self._request_slot(host, lookup, is_long=call.is_long):
                     sent = now()
                     if self._routes:
                         route = await self._find_proxy_route(self._routes, call, url)
@@ -230,9 +231,11 @@ class RegistryTransport:
             log_result(type(error).__name__)
             # Four causes are raised, in this order: a delay in Sigward's own queues, its lag, a failure of the proxy, and an
             # error that a repetition would not cure. Anything else is a broken connection, which `fetch` may repeat.
-            timeout = self.limits.lookup_timeout
             has_left_queue = sent is not None
-            failure = busy_error(call, host, error, lookup.requesters, lookup_timeout=timeout, has_left_queue=has_left_queue)
+            # The request's own timeout starts after the queue, so an earlier wait has taken none of that time.
+            is_own_timeout = has_left_queue and not lookup_time.expired()
+            timeout = self.limits.read_timeout if is_own_timeout else self.limits.lookup_timeout
+            failure = busy_error(call, host, error, lookup.requesters, timeout=timeout, has_left_queue=has_left_queue)
             if failure is None and sent is not None and may_be_impatience(error, now() - sent, self.limits):
                 failure = lag_error(host, now() - sent, REQUEST_LAG_SHARE)
             if failure is None and route:

@@ -724,3 +724,14 @@ def test_the_hanging_search_of_another_image_does_not_hide_a_rejected_login() ->
     )
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.UNAUTHORIZED})
+
+
+def test_a_short_wait_in_the_queue_does_not_turn_a_read_timeout_into_busy() -> None:
+    corp = Policy("corp", ("optional-sbom",), platforms="IndexOrEach")
+    fill_the_queue = (Apply(Policy("signed", mode="Audit")), Apply(Policy("stored", ("stored-sbom",), mode="Audit")))
+    both = Ask(("tag", "multi"))
+    outage = (Wait(125), Fail("hang", path=Path(subject="arm64")), both, Ask(("multi",)))
+
+    report = answer(Apply(corp), *fill_the_queue, Push(Piece("multi", "sbom")), both, *outage)
+
+    assert (codes(report), report.stale) == (set(), True)

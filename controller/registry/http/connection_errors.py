@@ -26,7 +26,7 @@ _PLAIN_HTTP_REASONS: Final = frozenset({"WRONG_VERSION_NUMBER", "RECORD_LAYER_FA
 
 
 def busy_error(
-    call: Call, host: str, error: Exception, requesters: Requesters, *, lookup_timeout: float, has_left_queue: bool
+    call: Call, host: str, error: Exception, requesters: Requesters, *, timeout: float, has_left_queue: bool
 ) -> Undecided | None:
     """Return the error `Busy` if Sigward itself held the request up; else None. Such a failure is no outage of the host.
 
@@ -37,12 +37,12 @@ def busy_error(
         host: The host that was to be called.
         error: The exception that ended the request.
         requesters: Has recorded when and why the request waited inside Sigward.
-        lookup_timeout: The seconds allowed. A timeout is Sigward's fault if its waits left the host less than half of them.
+        timeout: The seconds allowed. A timeout is Sigward's fault if its waits left the host less than half of them.
         has_left_queue: Whether the wait in the queue had ended before the error.
     """
     if not isinstance(error, TimeoutError):
         return shortage_error(call.what, host, error)
-    delay_reason = requesters.delay_within(lookup_timeout)
+    delay_reason = requesters.delay_within(timeout)
     if not delay_reason:  # the host had enough time
         return None
     message = f"too little time was left for {host} after the queue" if has_left_queue else _not_sent(host)
