@@ -9,8 +9,9 @@ import threading
 
 import pytest
 
-from controller.base.concurrency.requesters import Requesters
-from controller.base.errors import Code, Refused
+from controller.base.concurrency.lookup import begin_shared_lookup
+from controller.base.concurrency.requesters import InternalDelay, Requesters
+from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.attachments import Attachment
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Digest
@@ -19,12 +20,14 @@ from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.base.units import KIB
 from controller.gate.decision.report import Report, Verdict
 from controller.gate.pipeline.verification import Verification
+from controller.registry.ping import ping_call
+from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.verify import formats
 from tests.support.builders.evidence import IMAGE, signature
-from tests.support.drivers.clocks import PATIENT, timed_out
+from tests.support.drivers.clocks import PATIENT, set_forward, timed_out
 from tests.support.drivers.gates import START as NOW
 from tests.support.drivers.gates import RunningGate, authority, codes, local, policy, snapshot
 from tests.support.drivers.webhook_in_cluster import until
@@ -148,3 +151,26 @@ async def test_evidence_that_is_slow_to_parse_is_denied(registry: EmbeddedRegist
         finally:
             done.set()
         assert (await running_gate.evaluate(image.reference, BILL)).undecided is False
+
+
+@pytest.mark.parametrize(
+    ("queued", "left_to_host", "code"), [(10, 101, Code.UNREACHABLE), (530, 71, Code.BUSY)], ids=["read", "lookup"]
+)
+async def test_a_timeout_after_a_queue_is_an_outage_only_if_the_host_had_its_time(
+    faulty_registry: FaultyRegistry, queued: int, left_to_host: int, code: Code
+) -> None:
+    silent = faulty_registry.inject(faults.hang(), path="/v2/")
+    limits = Limits(read_timeout=100, lookup_timeout=600, retries=0)
+    transport = RegistryTransport(local(faulty_registry.host, limits=limits))
+    (endpoint,) = transport.endpoints.of(faulty_registry.host)
+    requesters = Requesters()
+    try:
+        with begin_shared_lookup(limits.lookup_timeout, requesters):
+            with requesters.waiting(InternalDelay("a tenant has filled the queue")):
+                set_forward(queued)
+            with pytest.raises(Undecided) as raised:
+                await timed_out(transport.fetch(ping_call(endpoint, limits)), left_to_host, lambda: silent.hits)
+    finally:
+        await transport.close()
+
+    assert raised.value.reason.code is code
