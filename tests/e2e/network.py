@@ -2,11 +2,14 @@
 
 No kube-proxy runs, so `Network` replaces it: a new connection goes to a ready endpoint, and a change of readiness
 does not affect existing connections. As for the kubelet, a replica is ready if its `/readyz` answers so.
+
+The endpoint is chosen at random, as by kube-proxy with iptables. The API server has separate connections for `/mutate` and
+`/validate`, and renews them alternately. If two replicas took turns, one of them could get no `/validate` call for minutes.
 """
 
 import asyncio
 import contextlib
-import itertools
+import random
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final, Self
@@ -36,7 +39,7 @@ class Network:
     def __init__(self, loop: Loop, listen: Address, targets: Callable[[], Sequence[Address]]) -> None:
         self._loop = loop
         self._targets = targets
-        self._turns = itertools.count()
+        self._random = random.Random(0)
         self._writers: set[asyncio.StreamWriter] = set()
         self._server: asyncio.Server | None = None
         self.place = listen
@@ -87,7 +90,7 @@ class Network:
             writer.transport.abort()
             return
         try:
-            there, back = await asyncio.open_connection(*places[next(self._turns) % len(places)])
+            there, back = await asyncio.open_connection(*self._random.choice(places))
         except OSError:
             writer.transport.abort()
             return
