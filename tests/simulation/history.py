@@ -179,7 +179,7 @@ class Wait(Value, frozen=True):
 class Fail(Value, frozen=True):
     """Until `Heal`, answer with a status, fail to connect in one of three ways, never answer, or answer late."""
 
-    how: Literal[401, 429, 503, "refuse", "no route", "no name", "hang", "late"] = 503
+    how: Literal[401, 404, 429, 503, "refuse", "no route", "no name", "hang", "late"] = 503
     path: Path = Path()
 
 

@@ -674,6 +674,19 @@ def test_the_operator_stores_the_platforms_again_after_a_rejected_login(policy: 
     assert report.verdict is Verdict.ALLOW
 
 
+@pytest.mark.parametrize("policy", READ_MANIFESTS)
+def test_a_manifest_in_memory_still_counts_after_the_registry_has_deleted_it(policy: Policy) -> None:
+    deleted = (Fail(404, Path("manifest", "multi")), Wait(MAX_STALE / 2))
+    asked = (RECHECK, Ask(("multi",)))
+    new_replica = Ask(("multi",), process="second")
+
+    steps = (Apply(policy), *SIGNED_PLATFORMS, *asked, *deleted, *asked, new_replica)
+    admissions = cluster.run(History(steps, Setup(has_operator=True))).admissions
+
+    last = {each.ask.process: each.report.verdict for each in admissions}
+    assert [last["operator"], last["first"], last["second"]] == [Verdict.ALLOW, Verdict.ALLOW, Verdict.DENY]
+
+
 def test_the_operator_renews_a_manifest_that_only_a_revocation_reads() -> None:
     expiry = (Wait(1), Ask(("tag",), process="operator"))
 
