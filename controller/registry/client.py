@@ -295,9 +295,10 @@ class RegistryClient:
                     raise
 
     async def _gets_login(self, access: RepositoryAccess, logins: Logins, error: Undecided) -> bool:
-        """After a failed search, return whether the lookup of another digest finds a login, whichever is first (law 1).
+        """After a failed search, return whether the lookup of another digest finds a login.
 
-        A rejected login does not wait for that lookup: a timeout would turn the rejection into an outage (law 3).
+        The result does not depend on which of the two searches ends first (law 1). If the registry has rejected the login,
+        do not wait for the other lookup: a timeout would turn the rejection into an outage (law 3).
         """
         accepted_logins = self._transport.logins
         if error.reason.code in UNAVAILABLE and not accepted_logins.accepted_among(access, logins):

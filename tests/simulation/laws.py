@@ -539,7 +539,7 @@ class _Judge:
         is_partial = not all(any(fault.path == Path() for fault in state.faults) for state in self._states(REFUSAL_TTL))
         # The same if slow answers leave too little time for the next step. A registry that answers has no outage.
         is_slow = any(fault.how == "late" for fault in self._faults)
-        # Nor has one that has recovered, although the requests that still hang may fill the queue (ADR 0023).
+        # A registry that has recovered has no outage either, although hanging requests may still fill the queue (ADR 0023).
         has_recovered = not any(state.faults for state in self._states(0))
         may_be_busy = tries_logins or is_slow or has_recovered or (self._trace.setup.has_short_rounds and is_partial)
         if may_be_busy and all(Code.BUSY in result.codes for result in denying):

@@ -47,7 +47,7 @@ class VerifiedPiece(Struct, frozen=True):
         return any(not isinstance(result, Refused) or result.predicate_type is not None for result in results)
 
     def lacks_payload(self, verifiers: Iterable[EvidenceVerifier]) -> bool:
-        """Whether one of these authorities cannot verify the piece, because its source has not sent it again."""
+        """Whether one of these authorities cannot verify the piece: its payload was dropped, and no source has resent it."""
         results = [self.results.get(verifier.fingerprint) for verifier in verifiers]
         return any(isinstance(result, Undecided) and result.reason.code is Code.NOT_RECORDED for result in results)
 
