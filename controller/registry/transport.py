@@ -231,11 +231,9 @@ class RegistryTransport:
             log_result(type(error).__name__)
             # Four causes are raised, in this order: a delay in Sigward's own queues, its lag, a failure of the proxy, and an
             # error that a repetition would not cure. Anything else is a broken connection, which `fetch` may repeat.
-            has_left_queue = sent is not None
-            # The request's own timeout starts after the queue, so an earlier wait has taken none of that time.
-            is_own_timeout = has_left_queue and not lookup_time.expired()
-            timeout = self.limits.read_timeout if is_own_timeout else self.limits.lookup_timeout
-            failure = busy_error(call, host, error, lookup.requesters, timeout=timeout, has_left_queue=has_left_queue)
+            # The timeouts for connecting and reading start after the queue, so an earlier wait has taken none of their time.
+            timeout = self.limits.lookup_timeout if sent is None or lookup_time.expired() else now() - sent
+            failure = busy_error(call, host, error, lookup.requesters, timeout=timeout, has_left_queue=sent is not None)
             if failure is None and sent is not None and may_be_impatience(error, now() - sent, self.limits):
                 failure = lag_error(host, now() - sent, REQUEST_LAG_SHARE)
             if failure is None and route:

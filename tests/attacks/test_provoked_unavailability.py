@@ -5,6 +5,7 @@ or by running a registry at an address that must not be called.
 """
 
 import asyncio
+import socket
 import threading
 
 import pytest
@@ -174,3 +175,19 @@ async def test_a_timeout_after_a_queue_is_an_outage_only_if_the_host_had_its_tim
         await transport.close()
 
     assert raised.value.reason.code is code
+
+
+async def test_a_brief_wait_in_a_queue_does_not_turn_a_connect_timeout_into_busy() -> None:
+    # The listener has a full backlog, and so does not complete a connection.
+    with socket.create_server(("127.0.0.1", 0), backlog=0) as full, socket.create_connection(full.getsockname()):
+        host = f"127.0.0.1:{full.getsockname()[1]}"
+        limits = Limits(connect_timeout=0.1, read_timeout=100, lookup_timeout=600, retries=0)
+        requesters = Requesters()
+        async with RegistryTransport(local(host, limits=limits)) as transport:
+            with begin_shared_lookup(limits.lookup_timeout, requesters):
+                with requesters.waiting(InternalDelay("a tenant has filled the queue")):
+                    await asyncio.sleep(0)
+                with pytest.raises(Undecided) as raised:
+                    await transport.fetch(ping_call(transport.endpoints.of(host)[0], limits))
+
+    assert raised.value.reason.code is Code.UNREACHABLE
