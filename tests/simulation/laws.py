@@ -320,9 +320,6 @@ class _Judge:
         image, path = self._admission.image, fault.path
         if path.part in {None, "token"} or image is None:
             return True
-        # Exception: with several logins, the requests for a repository wait for one search for a login that works.
-        if self._admission.login and fault.how == "hang" and path.part in {"tag", "manifest"}:
-            return True
         if path.part == "tag":
             return self._admission.name == "tag"
         if path.subject and path.subject not in content.family(image):
@@ -621,7 +618,7 @@ class _Judge:
         if any(fault.how == "late" or fault.path.host == "mirror" for fault in state.faults):
             return
         hangs = any(fault.how == "hang" for fault in state.faults)
-        # Exception: with several logins, the requests for a repository wait for one search for a login that works.
+        # Exception: the policies share the search for a login that can read a digest, which may hang.
         if hangs and admission.login:
             return
         together = self._on_a_new_gate(admission.policies, state)
@@ -631,7 +628,7 @@ class _Judge:
                 # Exception: hanging requests fill the namespace's share. That may deny, but must never help.
                 if hangs and Code.BUSY in result.codes and result.effect >= alone[name].effect:
                     continue
-                # Exception: the search for a login is shared, so another policy's lookup may supply one that works.
+                # Exception: another policy's lookup may supply a login that works.
                 is_search_hit = bool(admission.login) and any(fault.path.part == "manifest" for fault in state.faults)
                 if is_search_hit and alone[name].is_undecided and not result.is_undecided:
                     continue

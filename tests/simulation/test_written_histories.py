@@ -727,16 +727,41 @@ def test_it_does_not_matter_which_platform_searches_for_a_login_first(on_unavail
     assert codes(report) == {Code.NO_EVIDENCE}
 
 
-def test_the_hanging_search_of_another_image_does_not_hide_a_rejected_login() -> None:
-    stored = (Apply(Policy("corp")), Push(SIGNATURE), Ask(process="operator"), Wait(10))
-    faults = (Fail(401), Fail("hang", path=Path("manifest", "next")))
-    history = History((*stored, *faults, Ask(overlaps=True), Ask(("next",))), Setup("equal", has_operator=True))
+STORED = (Apply(Policy("corp")), Push(SIGNATURE), Ask(process="operator"), Wait(10))
+FAILING_MIRROR = Fail(path=Path("manifest", "app", host="mirror"))
 
-    report = next(
-        each.report for each in cluster.run(history).admissions if (each.name, each.ask.process) == ("app", "first")
-    )
 
-    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.UNAUTHORIZED})
+@pytest.mark.parametrize("is_first", [True, False], ids=["first", "second"])
+@pytest.mark.parametrize("how", ["hang", "late", 429])
+@pytest.mark.parametrize(
+    ("before", "mirror", "expected"),
+    [
+        pytest.param((*STORED, Fail(401)), "none", (Verdict.DENY, {Code.UNAUTHORIZED}, False), id="rejected"),
+        pytest.param((*STORED, Fail()), "none", (Verdict.ALLOW, set(), True), id="outage"),
+        pytest.param((*STORED, FAILING_MIRROR), "images", (Verdict.ALLOW, set(), False), id="signed"),
+        pytest.param(
+            (*STORED, Delete(SIGNATURE), FAILING_MIRROR), "images", (Verdict.DENY, {Code.NO_EVIDENCE}, False), id="deleted"
+        ),
+        pytest.param(
+            (Apply(Policy("corp", on_unavailable="Warn")),), "none", (Verdict.DENY, {Code.NO_EVIDENCE}, False), id="unsigned"
+        ),
+    ],
+)
+def test_another_images_search_for_a_login_changes_no_verdict(
+    before: tuple[Step, ...],
+    mirror: Literal["none", "images"],
+    expected: tuple[Verdict, set[Code], bool],
+    how: Literal["hang", "late", 429],
+    *,
+    is_first: bool,
+) -> None:
+    first, second = ("app", "next") if is_first else ("next", "app")
+    steps = (*before, Fail(how, Path("manifest", "next")), Ask((first,), overlaps=True), Ask((second,)), Wait(REQUEST_TIME))
+    trace = cluster.run(History(steps, Setup("equal", mirror=mirror, has_operator=True)))
+
+    (report,) = (each.report for each in trace.admissions if (each.name, each.ask.process) == ("app", "first"))
+    assert (report.verdict, codes(report), report.stale) == expected
+    assert list(laws.check(trace)) == []
 
 
 def test_a_short_wait_in_the_queue_does_not_turn_a_read_timeout_into_busy() -> None:

@@ -10,10 +10,8 @@ a login without rights. So a login is *accepted* only after it has read content 
 an accepted login ends the search at once. A login is a `Credential`, or None for the anonymous request.
 """
 
-import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractContextManager, nullcontext, suppress
-from dataclasses import dataclass, field
+from contextlib import AbstractContextManager, nullcontext
 from typing import Final, Generic, NamedTuple, TypeVar
 
 import msgspec
@@ -21,7 +19,7 @@ from cachetools import TTLCache
 from msgspec import Struct
 
 from controller.base.concurrency.lookup import current_lookup, current_requesters
-from controller.base.concurrency.requesters import InternalDelay, Requesters
+from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.model.reference import Repository
 from controller.base.model.source import PartialListing
@@ -57,7 +55,6 @@ class AcceptedLogins:
         self._limits = limits
         # The value is `(login,)`, so that a missing entry differs from the anonymous login None.
         self._accepted: TTLCache[RepositoryAccess, tuple[Login]] = TTLCache(limits.tokens, _ACCEPTED_SECONDS)
-        self._searches: dict[RepositoryAccess, _Search] = {}
 
     def accepted_among(self, access: RepositoryAccess, logins: Logins) -> tuple[Login, ...]:
         """Return `(login,)` if a login among `logins` is accepted for the repository, else an empty tuple."""
@@ -71,13 +68,8 @@ class AcceptedLogins:
         """Remember that `login` has read content of the repository."""
         self._accepted[access] = (login,)
 
-    @property
-    def searches(self) -> int:
-        """The number of running searches."""
-        return len(self._searches)
-
     async def try_logins(
-        self, access: RepositoryAccess, logins: Logins, read: Callable[[Login], Awaitable[T | None]], *, search: bool
+        self, access: RepositoryAccess, logins: Logins, read: Callable[[Login], Awaitable[T | None]]
     ) -> T | None:
         """Call `read` with the accepted login, then with the remaining logins, until an answer is conclusive.
 
@@ -87,8 +79,8 @@ class AcceptedLogins:
         3. After a rejection (`Unauthorized` or a rate limit) the next login is tried. The same applies to any failure of a
            login that is not accepted: a tenant can write a login that makes the registry fail.
 
-        Trying the remaining logins is a *search*. With `search=True`, concurrent calls for a repository wait for the first
-        call's search, so that a wrong login is tried only once. With `search=False`, the call searches on its own.
+        Trying the remaining logins is a *search*. A call never waits for the search of a concurrent call: that reads other
+        content, and its timeout would count as an outage of this content (law 1). They do share the requests for tokens.
 
         Raises:
             Undecided: No answer is conclusive. The message gives the number of logins that were tried.
@@ -97,45 +89,7 @@ class AcceptedLogins:
         attempt = _Attempt(self, access, logins, read, self._limits.lookup_timeout)
         if await attempt.try_accepted():
             return attempt.answer
-        # Another request is already searching for this repository's login. Wait for it, and try the login that it found.
-        if search and access in self._searches:
-            await self._wait_for_search(self._searches[access], access)
-            if await attempt.try_accepted():
-                return attempt.answer
-        # If yet another search has started during the wait, do not wait again: try the logins alongside it.
-        if not search or access in self._searches:
-            return await attempt.try_remaining()
-        # Register our own search, so that concurrent requests wait for it.
-        new_search = self._searches[access] = _Search(current_requesters())
-        try:
-            return await attempt.try_remaining()
-        finally:
-            del self._searches[access]
-            new_search.ended.set()
-
-    async def wait_for_running_search(self, access: RepositoryAccess) -> None:
-        """Wait for the search that is running for a repository, if there is one."""
-        if search := self._searches.get(access):
-            await self._wait_for_search(search, access)
-
-    async def _wait_for_search(self, search: "_Search", access: RepositoryAccess) -> None:
-        """Wait for the search that a concurrent request has started, at most until the deadline of the current lookup."""
-        with (
-            current_lookup(self._limits.lookup_timeout) as lookup,
-            lookup.waiting(access.repository.registry),
-            lookup.requesters.depending_on(search.requesters),
-            suppress(TimeoutError),
-        ):
-            async with asyncio.timeout_at(lookup.deadline):
-                await search.ended.wait()
-
-
-@dataclass(slots=True, eq=False)
-class _Search:
-    """A running search for the login of a repository, and the requesters of the lookup that makes it."""
-
-    requesters: Requesters
-    ended: asyncio.Event = field(default_factory=asyncio.Event)
+        return await attempt.try_remaining()
 
 
 class _Attempt(Struct, Generic[T]):
