@@ -17,7 +17,7 @@ from msgspec import Struct
 from yarl import URL
 
 from controller.base.concurrency.lookup import current_lookup
-from controller.base.errors import Code, Refused, Undecided
+from controller.base.errors import UNAVAILABLE, Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, StoredSignature
@@ -254,7 +254,11 @@ class RegistryClient:
         access = RepositoryAccess(self.scope, requests.repository)
         if evidence_of and len(logins.candidates) > 1 and not accepted_logins.accepted_among(access, logins):
             await self._find_login_for_image(requests, access, logins, evidence_of, holds_image=holds_image)
-        return await accepted_logins.try_logins(access, logins, lambda login: read(requests.with_login(login)))
+        # With `search`, only one read at a time tries the logins, and concurrent reads wait for its result. Reads of
+        # evidence do not need this, because their search is `_find_login_for_image` above.
+        return await accepted_logins.try_logins(
+            access, logins, lambda login: read(requests.with_login(login)), search=evidence_of is None
+        )
 
     async def _find_login_for_image(
         self, requests: RepositoryRequests, access: RepositoryAccess, logins: Logins, image: Digest, *, holds_image: bool
@@ -270,7 +274,7 @@ class RegistryClient:
             return await requests.with_login(login).can_list_tags()
 
         async def search_logins() -> None:
-            await self._transport.logins.try_logins(access, logins, test_login)
+            await self._transport.logins.try_logins(access, logins, test_login, search=True)
 
         with current_lookup(self._limits.lookup_timeout) as lookup:
             search = lookup.login_searches.get((access, image))
@@ -287,10 +291,19 @@ class RegistryClient:
             except Undecided as error:
                 # A failure to list tags is ignored, because a login without that right might still read the evidence.
                 # `BUSY` is always raised: Sigward's own limits stopped the test, so it says nothing about the logins.
-                # A concurrent lookup may have found a login meanwhile, and then the test is not needed.
-                has_login = self._transport.logins.accepted_among(access, logins)
-                if error.reason.code is Code.BUSY or (holds_image and not has_login):
+                if error.reason.code is Code.BUSY or (holds_image and not await self._gets_login(access, logins, error)):
                     raise
+
+    async def _gets_login(self, access: RepositoryAccess, logins: Logins, error: Undecided) -> bool:
+        """After a failed search, return whether the lookup of another digest finds a login.
+
+        The result does not depend on which of the two searches ends first (law 1). If the registry has rejected the login,
+        do not wait for the other lookup: a timeout would turn the rejection into an outage (law 3).
+        """
+        accepted_logins = self._transport.logins
+        if error.reason.code in UNAVAILABLE and not accepted_logins.accepted_among(access, logins):
+            await accepted_logins.wait_for_running_search(access)
+        return bool(accepted_logins.accepted_among(access, logins))
 
     def _login_proof(self, endpoint: Endpoint, repository: Repository, image: Digest) -> LoginProof:
         """Return the `LoginProof` for a read of an image's evidence at a host. All such reads of a lookup share it.

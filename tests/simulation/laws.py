@@ -618,7 +618,7 @@ class _Judge:
         if any(fault.how == "late" or fault.path.host == "mirror" for fault in state.faults):
             return
         hangs = any(fault.how == "hang" for fault in state.faults)
-        # Exception: the policies share the search for a login that can read a digest, which may hang.
+        # Exception: the policies share the search for a login that works, which may hang.
         if hangs and admission.login:
             return
         together = self._on_a_new_gate(admission.policies, state)

@@ -680,8 +680,8 @@ def test_a_manifest_in_memory_still_counts_after_the_registry_has_deleted_it(pol
     asked = (RECHECK, Ask(("multi",)))
     new_replica = Ask(("multi",), process="second")
 
-    steps = (Apply(policy), *SIGNED_PLATFORMS, *asked, *deleted, *asked, new_replica)
-    admissions = cluster.run(History(steps, Setup(has_operator=True))).admissions
+    history = History((Apply(policy), *SIGNED_PLATFORMS, *asked, *deleted, *asked, new_replica), Setup(has_operator=True))
+    admissions = cluster.run(history).admissions
 
     last = {each.ask.process: each.report.verdict for each in admissions}
     assert [last["operator"], last["first"], last["second"]] == [Verdict.ALLOW, Verdict.ALLOW, Verdict.DENY]

@@ -10,8 +10,9 @@ a login without rights. So a login is *accepted* only after it has read content 
 an accepted login ends the search at once. A login is a `Credential`, or None for the anonymous request.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Final, Generic, NamedTuple, TypeVar
 
 import msgspec
@@ -19,7 +20,7 @@ from cachetools import TTLCache
 from msgspec import Struct
 
 from controller.base.concurrency.lookup import current_lookup, current_requesters
-from controller.base.concurrency.requesters import InternalDelay
+from controller.base.concurrency.requesters import InternalDelay, Requesters
 from controller.base.errors import Code, SigwardError, Undecided
 from controller.base.model.reference import Repository
 from controller.base.model.source import PartialListing
@@ -34,6 +35,11 @@ _ACCEPTED_SECONDS: Final = 600.0
 
 GitHub answers 404 to a login that has lost its rights. Within this time, such a 404 still counts as the absence of
 evidence."""
+_SEARCH_PATIENCE: Final = 2.0
+"""Seconds for which others wait for a search after its start, and after each login that turns out to be wrong.
+
+A search reads the image of its own lookup. If only that image hangs, a longer wait would look like an outage of the other
+images (law 1). Without any wait, a burst would repeat every wrong login, and the registry might lock the account."""
 _REJECTION_CODES: Final = frozenset({Code.UNAUTHORIZED, Code.RATE_LIMITED})
 """Codes for an answer in which the registry rejects or limits the login."""
 _LOGIN_INDEPENDENT_CODES: Final = frozenset({Code.BUSY, Code.ADDRESS_NOT_ALLOWED, Code.BLOCKED})
@@ -55,6 +61,7 @@ class AcceptedLogins:
         self._limits = limits
         # The value is `(login,)`, so that a missing entry differs from the anonymous login None.
         self._accepted: TTLCache[RepositoryAccess, tuple[Login]] = TTLCache(limits.tokens, _ACCEPTED_SECONDS)
+        self._searches: dict[RepositoryAccess, _Search] = {}
 
     def accepted_among(self, access: RepositoryAccess, logins: Logins) -> tuple[Login, ...]:
         """Return `(login,)` if a login among `logins` is accepted for the repository, else an empty tuple."""
@@ -68,8 +75,13 @@ class AcceptedLogins:
         """Remember that `login` has read content of the repository."""
         self._accepted[access] = (login,)
 
+    @property
+    def searches(self) -> int:
+        """The number of running searches."""
+        return len(self._searches)
+
     async def try_logins(
-        self, access: RepositoryAccess, logins: Logins, read: Callable[[Login], Awaitable[T | None]]
+        self, access: RepositoryAccess, logins: Logins, read: Callable[[Login], Awaitable[T | None]], *, search: bool
     ) -> T | None:
         """Call `read` with the accepted login, then with the remaining logins, until an answer is conclusive.
 
@@ -79,8 +91,9 @@ class AcceptedLogins:
         3. After a rejection (`Unauthorized` or a rate limit) the next login is tried. The same applies to any failure of a
            login that is not accepted: a tenant can write a login that makes the registry fail.
 
-        Trying the remaining logins is a *search*. A call never waits for the search of a concurrent call: that reads other
-        content, and its timeout would count as an outage of this content (law 1). They do share the requests for tokens.
+        Trying the remaining logins is a *search*. With `search=True`, concurrent calls for a repository wait for the first
+        call's search while that advances, so that a wrong login is tried only once. With `search=False`, the call searches
+        on its own.
 
         Raises:
             Undecided: No answer is conclusive. The message gives the number of logins that were tried.
@@ -89,7 +102,57 @@ class AcceptedLogins:
         attempt = _Attempt(self, access, logins, read, self._limits.lookup_timeout)
         if await attempt.try_accepted():
             return attempt.answer
-        return await attempt.try_remaining()
+        # Another request is already searching for this repository's login. Wait for it, and try the login that it found.
+        if search and access in self._searches:
+            await self._wait_for_search(self._searches[access], access)
+            if await attempt.try_accepted():
+                return attempt.answer
+        # If that search is stuck, or another has started during the wait, do not wait again: try the logins alongside it.
+        if not search or access in self._searches:
+            return await attempt.try_remaining()
+        # Register our own search, so that concurrent requests wait for it.
+        new_search = self._searches[access] = _Search(current_requesters())
+        try:
+            return await attempt.try_remaining(on_advance=new_search.advance)
+        finally:
+            del self._searches[access]
+            new_search.ended.set()
+
+    async def wait_for_running_search(self, access: RepositoryAccess) -> None:
+        """Wait for the search that is running for a repository, if there is one."""
+        if search := self._searches.get(access):
+            await self._wait_for_search(search, access)
+
+    async def _wait_for_search(self, search: "_Search", access: RepositoryAccess) -> None:
+        """Wait for the search of a concurrent request, until it ends or is stuck, or the current lookup has no time left."""
+        now = asyncio.get_running_loop().time
+        with current_lookup(self._limits.lookup_timeout) as lookup:
+            while not search.ended.is_set() and (until := min(search.stuck_at, lookup.deadline)) > now():
+                with (
+                    lookup.waiting(access.repository.registry),
+                    lookup.requesters.depending_on(search.requesters),
+                    suppress(TimeoutError),
+                ):
+                    async with asyncio.timeout_at(until):
+                        await search.ended.wait()
+
+
+class _Search:
+    """A running search for the login of a repository.
+
+    Attributes:
+        requesters: Those of the lookup that makes the search.
+        stuck_at: The event loop time from which no request waits for the search, unless it advances.
+    """
+
+    def __init__(self, requesters: Requesters) -> None:
+        self.requesters = requesters
+        self.ended = asyncio.Event()
+        self.advance()
+
+    def advance(self) -> None:
+        """Note that the search has started, or has found a login to be wrong."""
+        self.stuck_at = asyncio.get_running_loop().time() + _SEARCH_PATIENCE
 
 
 class _Attempt(Struct, Generic[T]):
@@ -122,11 +185,14 @@ class _Attempt(Struct, Generic[T]):
                 return await self._try_login(login)
         return False
 
-    async def try_remaining(self) -> T | None:
-        """Try all logins that have not failed yet; return the conclusive answer."""
+    async def try_remaining(self, on_advance: Callable[[], None] = lambda: None) -> T | None:
+        """Try all logins that have not failed yet; return the conclusive answer. A wrong login calls `on_advance`."""
         for login in self.logins.candidates:
-            if login not in self.failures and await self._try_login(login):
+            # A concurrent request may have found the login meanwhile.
+            if await self.try_accepted() or (login not in self.failures and await self._try_login(login)):
                 return self.answer
+            if login not in self.failures or self.failures[login].reason.code is Code.UNAUTHORIZED:
+                on_advance()
         if self.logins.read_failure:  # a pull secret could not be read, and may have the right login
             raise self.logins.read_failure
         # No login got content. The content is absent only if all failures are `Unauthorized`: a login that failed in
@@ -175,17 +241,19 @@ class _Attempt(Struct, Generic[T]):
             return was_accepted and code not in _REJECTION_CODES
 
     def _count_as_internal_delay(self) -> AbstractContextManager[None]:
-        """Once the registry has rejected a login, it is known to be up. So count further requests as a delay by Sigward.
+        """Once the registry has rejected a login or answered 404, it is up. So further requests count as Sigward's delay.
 
         Otherwise a tenant could use up the time of an admission with wrong logins. The registry would count as unavailable,
         and `onUnavailable: Warn` would admit the image.
         """
         rejections = sum(error.reason.code in _REJECTION_CODES for error in self.failures.values())
-        if not rejections:
+        if rejections:
+            what = f"{rejections} of the logins were refused"
+        elif self.empty_answers:
+            what = f"{len(self.empty_answers)} of the logins found nothing"
+        else:
             return nullcontext()
-        return current_requesters().waiting(
-            InternalDelay(f"{rejections} of the logins were refused, and others are being tried")
-        )
+        return current_requesters().waiting(InternalDelay(f"{what}, and others are being tried"))
 
     def _most_helpful_error(self) -> SigwardError:
         """Return the failure that helps most to find the cause, with the number of logins that were tried.

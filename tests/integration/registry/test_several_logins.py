@@ -11,6 +11,7 @@ from aiohttp import web
 from controller.base.concurrency.lookup import begin_lookup
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Repository
+from controller.base.model.source import Manifest
 from controller.registry.auth.credentials import Anonymous, DockerConfig
 from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
 from controller.registry.client import RegistryClient
@@ -21,7 +22,7 @@ from controller.tools.demo.signer import Signer
 from tests.support.builders.pullsecrets import BANK, SHOP, account, own_config, pull_secret, shown, workload_verdict
 from tests.support.drivers import clients
 from tests.support.drivers.clients import transport
-from tests.support.drivers.clocks import PATIENT
+from tests.support.drivers.clocks import PATIENT, set_forward, timed_out
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook_in_cluster import QUICK, put, until, webhook_in_cluster
@@ -132,7 +133,7 @@ async def test_the_accepted_login_is_cached(closed: FaultyRegistry) -> None:
     assert sorted(request.status for request in closed.requests) == [200, 200, 404]
 
 
-async def test_simultaneous_requests_show_a_wrong_login_to_the_token_service_once(closed: FaultyRegistry) -> None:
+async def test_simultaneous_requests_try_a_wrong_login_once(closed: FaultyRegistry) -> None:
     images = [signed(closed, tag=str(number)) for number in range(20)]
     closed.inject(faults.slow(0.02), Kind.MANIFEST, before_authentication=True)
     async with transport(closed) as connections:
@@ -140,6 +141,7 @@ async def test_simultaneous_requests_show_a_wrong_login_to_the_token_service_onc
         found = await asyncio.gather(*(client.resolve(image.reference) for image in images))
     assert [manifest.digest for manifest in found] == [image.digest for image in images]
     assert shown(closed) == ["old", "shop"]
+    assert len(closed.requests.of(Kind.MANIFEST)) == len(images) + 2
 
 
 async def test_lookups_of_one_image_share_the_login_search(api: ApiServer, tmp_path: Path, closed: FaultyRegistry) -> None:
@@ -151,28 +153,90 @@ async def test_lookups_of_one_image_share_the_login_search(api: ApiServer, tmp_p
 
 async def test_a_login_search_ends_when_its_lookup_is_cancelled(closed: FaultyRegistry) -> None:
     image = signed(closed)
-    hanging = closed.inject(faults.hang(), Kind.MANIFEST, before_authentication=True)
+    closed.inject(faults.hang(), Kind.MANIFEST, before_authentication=True)
+    async with transport(closed) as connections:
+        client = RegistryClient(connections, of_accounts(closed, OLD, SHOP))
+        question = asyncio.create_task(client.referrers(image.repository, image.digest))
+        await until(lambda: connections.logins.searches)
+        question.cancel()
+        await until(lambda: not connections.logins.searches)
+
+
+async def test_lookups_that_wait_for_each_others_login_search_end_at_the_deadline(closed: FaultyRegistry) -> None:
+    """A lookup searches a login for a repository and waits for a second lookup's search, and vice versa. Both time out."""
+    repositories = [Repository(closed.host, f"shop/{name}") for name in ("a", "b")]
+    closed.inject(faults.hang(), before_authentication=True)
     async with transport(closed, limits=PATIENTLY) as connections:
         client = RegistryClient(connections, of_accounts(closed, OLD, SHOP))
-        with begin_lookup(60) as lookup:
-            question = asyncio.create_task(client.referrers(image.repository, image.digest))
-            await until(lambda: hanging.hits)
-            question.cancel()
-        (search,) = lookup.login_searches.values()
-        await until(search.cancelled)
+
+        begun: list[Repository] = []
+
+        async def ask(*order: Repository) -> list[BaseException | Manifest | None]:
+            with begin_lookup(60):
+                questions = []
+                for repository in order:
+                    begun.append(repository)
+                    questions.append(asyncio.create_task(client.manifest(repository, "1")))
+                    await until(
+                        lambda: connections.logins.searches == len(repositories)
+                    )  # wait until the other lookup has begun
+                return await asyncio.gather(*questions, return_exceptions=True)
+
+        both = asyncio.gather(ask(*repositories), ask(*reversed(repositories)))
+        found = await timed_out(both, 60, lambda: len(begun) == 4)
+    assert [isinstance(each, Undecided) for answers in found for each in answers] == [True] * 4
 
 
-async def test_a_hanging_login_search_holds_up_no_other_image(closed: FaultyRegistry) -> None:
+async def test_a_stuck_login_search_holds_up_another_image_only_briefly(closed: FaultyRegistry) -> None:
     stuck, healthy = signed(closed, tag="stuck"), signed(closed, tag="healthy")
     hanging = closed.inject(faults.hang(), Kind.MANIFEST, path="/stuck$", before_authentication=True)
     async with transport(closed, limits=PATIENTLY) as connections:
         client = RegistryClient(connections, of_accounts(closed, OLD, SHOP))
         first = asyncio.create_task(client.resolve(stuck.reference))
         await until(lambda: hanging.hits)
-        second = asyncio.create_task(client.resolve(healthy.reference))
-        await until(second.done)
-        assert (second.result().digest, first.done()) == (healthy.digest, False)
+        found = await timed_out(client.resolve(healthy.reference), 2)
+        assert (found.digest, first.done()) == (healthy.digest, False)
         first.cancel()
+
+
+async def test_a_long_login_search_is_awaited_while_it_finds_wrong_logins(closed: FaultyRegistry) -> None:
+    first, second = signed(closed, tag="first"), signed(closed, tag="second")
+    wrong = [Account(f"wrong{number}", "x") for number in range(4)]
+
+    async def take_a_second(call: Call) -> web.StreamResponse:
+        set_forward(1)
+        return await call.proceed()
+
+    closed.inject(take_a_second, Kind.TOKEN, times=len(wrong), before_authentication=True)
+    async with transport(closed, limits=PATIENTLY) as connections:
+        client = RegistryClient(connections, of_accounts(closed, *wrong, SHOP))
+        await asyncio.gather(client.resolve(first.reference), client.resolve(second.reference))
+    assert [request.status for request in closed.requests if request.path.endswith("/second")] == [200]
+
+
+async def test_a_login_search_takes_the_login_that_was_accepted_meanwhile(closed: FaultyRegistry) -> None:
+    slow, quick = signed(closed, tag="slow"), signed(closed, tag="quick")
+    released = asyncio.Event()
+    held = closed.inject(faults.held_until(released), Kind.MANIFEST, path="/slow$", times=1, before_authentication=True)
+    async with transport(closed, limits=PATIENTLY) as connections:
+        client = RegistryClient(connections, of_accounts(closed, OLD, OLDER, SHOP))
+        first = asyncio.create_task(client.resolve(slow.reference))
+        await until(lambda: held.hits)
+        await timed_out(client.resolve(quick.reference), 2)
+        released.set()
+        assert (await first).digest == slow.digest
+    assert shown(closed).count("older") == 1
+
+
+async def test_logins_that_find_nothing_cannot_fake_an_outage(closed: FaultyRegistry) -> None:
+    image = signed(closed)
+    closed.inject(faults.status(404), Kind.MANIFEST, times=1, before_authentication=True)
+    hanging = closed.inject(faults.hang(), Kind.MANIFEST, before_authentication=True)
+    async with transport(closed, limits=PATIENTLY) as connections:
+        client = RegistryClient(connections, of_accounts(closed, BANK, SHOP))
+        with begin_lookup(60), pytest.raises(Undecided, match="1 of the logins found nothing") as caught:
+            await timed_out(client.resolve(image.reference), 60, lambda: hanging.hits)
+    assert caught.value.reason.code is Code.BUSY
 
 
 async def test_the_next_login_is_tried_after_the_accepted_login_is_revoked(closed: FaultyRegistry) -> None:
