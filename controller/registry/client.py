@@ -297,12 +297,12 @@ class RegistryClient:
     async def _gets_login(self, access: RepositoryAccess, logins: Logins, error: Undecided) -> bool:
         """After a failed search, return whether the lookup of another digest finds a login.
 
-        The result does not depend on which of the two searches ends first (law 1). If the registry has rejected the login,
-        do not wait for the other lookup: a timeout would turn the rejection into an outage (law 3).
+        So it does not matter which of two advancing searches ran first (law 1). After a rejected login, the wait is a delay
+        by Sigward: otherwise a timeout would turn the rejection into an outage (law 3).
         """
         accepted_logins = self._transport.logins
-        if error.reason.code in UNAVAILABLE and not accepted_logins.accepted_among(access, logins):
-            await accepted_logins.wait_for_running_search(access)
+        if not accepted_logins.accepted_among(access, logins):
+            await accepted_logins.wait_for_running_search(access, is_own_delay=error.reason.code not in UNAVAILABLE)
         return bool(accepted_logins.accepted_among(access, logins))
 
     def _login_proof(self, endpoint: Endpoint, repository: Repository, image: Digest) -> LoginProof:

@@ -727,6 +727,16 @@ def test_it_does_not_matter_which_platform_searches_for_a_login_first(on_unavail
     assert codes(report) == {Code.NO_EVIDENCE}
 
 
+def test_it_does_not_matter_whether_a_rejected_index_searches_for_a_login_first() -> None:
+    corp = Policy("corp", ("stored-sbom",), platforms="IndexOrEach", on_unavailable="Warn")
+    neighbour = Policy("a-neighbour", ("stored-sbom",), platforms="Each")
+    fault = Fail(401, Path("manifest", "multi", host="registry"))
+
+    report = answer(Apply(neighbour), Apply(corp), fault, Ask(("multi",)), setup=Setup("equal", mirror="images"))
+
+    assert codes(report) == {Code.NO_EVIDENCE}
+
+
 STORED = (Apply(Policy("corp")), Push(SIGNATURE), Ask(process="operator"), Wait(10))
 FAILING_MIRROR = Fail(path=Path("manifest", "app", host="mirror"))
 

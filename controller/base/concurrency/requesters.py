@@ -154,6 +154,10 @@ class Requesters:
         finally:
             self._preparation = _Preparation(what, started, ended=loop.time())
 
+    def note_delay(self, reason: str) -> None:
+        """Record that the time until now was a delay by Sigward, which was not known when it began."""
+        self._last_delay = _LatestDelay(asyncio.get_running_loop().time(), reason)
+
     @contextmanager
     def waiting(self, delay: Delay) -> Iterator[None]:
         """Record the time inside the block as a delay by Sigward. Namespaces that are added meanwhile join the delay."""

@@ -11,7 +11,7 @@ an accepted login ends the search at once. A login is a `Credential`, or None fo
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Final, Generic, NamedTuple, TypeVar
 
@@ -103,25 +103,28 @@ class AcceptedLogins:
         if await attempt.try_accepted():
             return attempt.answer
         # Another request is already searching for this repository's login. Wait for it, and try the login that it found.
-        if search and access in self._searches:
-            await self._wait_for_search(self._searches[access], access)
+        if search and (running := self._searches.get(access)):
+            await self._wait_for_search(running, access)
             if await attempt.try_accepted():
                 return attempt.answer
+            attempt.doubted = running.wrong
         # If that search is stuck, or another has started during the wait, do not wait again: try the logins alongside it.
         if not search or access in self._searches:
             return await attempt.try_remaining()
         # Register our own search, so that concurrent requests wait for it.
         new_search = self._searches[access] = _Search(current_requesters())
         try:
-            return await attempt.try_remaining(on_advance=new_search.advance)
+            return await attempt.try_remaining(on_wrong=new_search.advance)
         finally:
             del self._searches[access]
             new_search.ended.set()
 
-    async def wait_for_running_search(self, access: RepositoryAccess) -> None:
-        """Wait for the search that is running for a repository, if there is one."""
+    async def wait_for_running_search(self, access: RepositoryAccess, *, is_own_delay: bool) -> None:
+        """Wait for the running search for a repository, if there is one. With `is_own_delay`, a timeout is `Busy`."""
         if search := self._searches.get(access):
-            await self._wait_for_search(search, access)
+            delay = InternalDelay("the logins were refused, and are being tried for another image")
+            with current_requesters().waiting(delay) if is_own_delay else nullcontext():
+                await self._wait_for_search(search, access)
 
     async def _wait_for_search(self, search: "_Search", access: RepositoryAccess) -> None:
         """Wait for the search of a concurrent request, until it ends or is stuck, or the current lookup has no time left."""
@@ -142,17 +145,21 @@ class _Search:
 
     Attributes:
         requesters: Those of the lookup that makes the search.
+        wrong: The logins that were rejected, or have found nothing.
         stuck_at: The event loop time from which no request waits for the search, unless it advances.
     """
 
     def __init__(self, requesters: Requesters) -> None:
         self.requesters = requesters
         self.ended = asyncio.Event()
-        self.advance()
+        self.wrong: list[Login] = []
+        self._now = asyncio.get_running_loop().time
+        self.stuck_at = self._now() + _SEARCH_PATIENCE
 
-    def advance(self) -> None:
-        """Note that the search has started, or has found a login to be wrong."""
-        self.stuck_at = asyncio.get_running_loop().time() + _SEARCH_PATIENCE
+    def advance(self, wrong: Login) -> None:
+        """Note that a login has turned out to be wrong."""
+        self.wrong.append(wrong)
+        self.stuck_at = self._now() + _SEARCH_PATIENCE
 
 
 class _Attempt(Struct, Generic[T]):
@@ -164,6 +171,7 @@ class _Attempt(Struct, Generic[T]):
         logins: The logins to try.
         read: Sends the request with a login.
         timeout: The seconds for a lookup.
+        doubted: The logins that were wrong for another request. They are tried after the other credentials.
         answer: The latest answer.
         empty_answers: The answers without content to logins that are not accepted.
         failures: The error for every login that has failed.
@@ -174,6 +182,7 @@ class _Attempt(Struct, Generic[T]):
     logins: Logins
     read: Callable[[Login], Awaitable[T | None]]
     timeout: float
+    doubted: Sequence[Login] = ()
     answer: T | None = None
     empty_answers: list[T | None] = msgspec.field(default_factory=list)
     failures: dict[Login, SigwardError] = msgspec.field(default_factory=dict)
@@ -185,14 +194,14 @@ class _Attempt(Struct, Generic[T]):
                 return await self._try_login(login)
         return False
 
-    async def try_remaining(self, on_advance: Callable[[], None] = lambda: None) -> T | None:
-        """Try all logins that have not failed yet; return the conclusive answer. A wrong login calls `on_advance`."""
-        for login in self.logins.candidates:
+    async def try_remaining(self, on_wrong: Callable[[Login], None] = lambda _: None) -> T | None:
+        """Try all logins that have not failed yet; return the conclusive answer. `on_wrong` gets each wrong login."""
+        for login in sorted(self.logins.candidates, key=lambda each: (each is None, each in self.doubted)):
             # A concurrent request may have found the login meanwhile.
             if await self.try_accepted() or (login not in self.failures and await self._try_login(login)):
                 return self.answer
             if login not in self.failures or self.failures[login].reason.code is Code.UNAUTHORIZED:
-                on_advance()
+                on_wrong(login)
         if self.logins.read_failure:  # a pull secret could not be read, and may have the right login
             raise self.logins.read_failure
         # No login got content. The content is absent only if all failures are `Unauthorized`: a login that failed in
@@ -229,6 +238,9 @@ class _Attempt(Struct, Generic[T]):
             return True
         # "Not found" may only mean that this login lacks rights.
         self.empty_answers.append(self.answer)
+        # A tenant could use up the time with such logins, too. Every lookup may need one login and the request without one.
+        if login is not None and len(self.empty_answers) > 1:
+            current_requesters().note_delay(f"{len(self.empty_answers)} of the logins found nothing")
         return False
 
     def _ends_search(self, error: SigwardError, *, was_accepted: bool) -> bool:
@@ -241,19 +253,17 @@ class _Attempt(Struct, Generic[T]):
             return was_accepted and code not in _REJECTION_CODES
 
     def _count_as_internal_delay(self) -> AbstractContextManager[None]:
-        """Once the registry has rejected a login or answered 404, it is up. So further requests count as Sigward's delay.
+        """Once the registry has rejected a login, it is known to be up. So count further requests as a delay by Sigward.
 
         Otherwise a tenant could use up the time of an admission with wrong logins. The registry would count as unavailable,
         and `onUnavailable: Warn` would admit the image.
         """
         rejections = sum(error.reason.code in _REJECTION_CODES for error in self.failures.values())
-        if rejections:
-            what = f"{rejections} of the logins were refused"
-        elif self.empty_answers:
-            what = f"{len(self.empty_answers)} of the logins found nothing"
-        else:
+        if not rejections:
             return nullcontext()
-        return current_requesters().waiting(InternalDelay(f"{what}, and others are being tried"))
+        return current_requesters().waiting(
+            InternalDelay(f"{rejections} of the logins were refused, and others are being tried")
+        )
 
     def _most_helpful_error(self) -> SigwardError:
         """Return the failure that helps most to find the cause, with the number of logins that were tried.

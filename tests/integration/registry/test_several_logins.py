@@ -22,7 +22,7 @@ from controller.tools.demo.signer import Signer
 from tests.support.builders.pullsecrets import BANK, SHOP, account, own_config, pull_secret, shown, workload_verdict
 from tests.support.drivers import clients
 from tests.support.drivers.clients import transport
-from tests.support.drivers.clocks import PATIENT, set_forward, timed_out
+from tests.support.drivers.clocks import PATIENT, set_forward, settled, timed_out
 from tests.support.drivers.commandline import sigward
 from tests.support.drivers.gates import authority, local, policy
 from tests.support.drivers.webhook_in_cluster import QUICK, put, until, webhook_in_cluster
@@ -38,6 +38,13 @@ OLD, OLDER = Account("old", "expired"), Account("older", "expired")
 EVERYBODY = Account("", "", pull=("public/*",), push=())
 PATIENTLY = clients.QUICK.model_copy(update=PATIENT)
 FRESH = QUICK.model_copy(update={"pull_secret_age": 0.0})
+LONG_PATIENCE = 12.0
+
+
+@pytest.fixture
+def long_patience(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a slow test machine from making a search for a login look stuck."""
+    monkeypatch.setattr("controller.registry.auth.logins._SEARCH_PATIENCE", LONG_PATIENCE)
 
 
 @pytest.fixture
@@ -133,6 +140,7 @@ async def test_the_accepted_login_is_cached(closed: FaultyRegistry) -> None:
     assert sorted(request.status for request in closed.requests) == [200, 200, 404]
 
 
+@pytest.mark.usefixtures("long_patience")
 async def test_simultaneous_requests_try_a_wrong_login_once(closed: FaultyRegistry) -> None:
     images = [signed(closed, tag=str(number)) for number in range(20)]
     closed.inject(faults.slow(0.02), Kind.MANIFEST, before_authentication=True)
@@ -199,15 +207,50 @@ async def test_a_stuck_login_search_holds_up_another_image_only_briefly(closed: 
         first.cancel()
 
 
+async def test_a_login_that_a_stuck_search_saw_rejected_is_not_tried_first_again(closed: FaultyRegistry) -> None:
+    stuck, healthy = signed(closed, tag="stuck"), signed(closed, tag="healthy")
+    hanging = closed.inject(faults.hang(), Kind.MANIFEST, path="/stuck$")
+    async with transport(closed, limits=PATIENTLY) as connections:
+        client = RegistryClient(connections, of_accounts(closed, OLD, SHOP))
+        first = asyncio.create_task(client.resolve(stuck.reference))
+        await until(lambda: hanging.hits)
+        assert (await timed_out(client.resolve(healthy.reference), 2)).digest == healthy.digest
+        first.cancel()
+    assert shown(closed) == ["old", "shop"]
+
+
+@pytest.mark.usefixtures("long_patience")
+async def test_the_wait_for_another_search_after_a_rejected_login_is_sigwards_own_delay(closed: FaultyRegistry) -> None:
+    rejected, stuck = signed(closed, tag="rejected"), signed(closed, tag="stuck")
+    released = asyncio.Event()
+    hanging = closed.inject(faults.hang(), Kind.MANIFEST, path="/stuck$", before_authentication=True)
+    held = closed.inject(faults.held_until(released), Kind.MANIFEST, times=1, before_authentication=True)
+    async with transport(closed, limits=PATIENTLY) as connections:
+        client = RegistryClient(connections, of_accounts(closed, OLD))
+        with begin_lookup(600) as lookup:
+            first = asyncio.create_task(client.referrers(rejected.repository, rejected.digest))
+        await until(lambda: held.hits)
+        second = asyncio.create_task(client.resolve(stuck.reference))
+        await settled()
+        released.set()
+        await until(lambda: hanging.hits)
+        assert "another image" in lookup.requesters.delay
+        with pytest.raises(Undecided) as caught:
+            await timed_out(first, LONG_PATIENCE)
+        second.cancel()
+    assert caught.value.reason.code is Code.UNAUTHORIZED
+
+
+@pytest.mark.usefixtures("long_patience")
 async def test_a_long_login_search_is_awaited_while_it_finds_wrong_logins(closed: FaultyRegistry) -> None:
     first, second = signed(closed, tag="first"), signed(closed, tag="second")
     wrong = [Account(f"wrong{number}", "x") for number in range(4)]
 
-    async def take_a_second(call: Call) -> web.StreamResponse:
-        set_forward(1)
+    async def answer_slowly(call: Call) -> web.StreamResponse:
+        set_forward(LONG_PATIENCE / 2)
         return await call.proceed()
 
-    closed.inject(take_a_second, Kind.TOKEN, times=len(wrong), before_authentication=True)
+    closed.inject(answer_slowly, Kind.TOKEN, times=len(wrong), before_authentication=True)
     async with transport(closed, limits=PATIENTLY) as connections:
         client = RegistryClient(connections, of_accounts(closed, *wrong, SHOP))
         await asyncio.gather(client.resolve(first.reference), client.resolve(second.reference))
@@ -228,15 +271,27 @@ async def test_a_login_search_takes_the_login_that_was_accepted_meanwhile(closed
     assert shown(closed).count("older") == 1
 
 
-async def test_logins_that_find_nothing_cannot_fake_an_outage(closed: FaultyRegistry) -> None:
+@pytest.mark.parametrize(
+    ("blind", "seconds_each", "code"),
+    [(4, 10, Code.BUSY), (4, 1, Code.UNREACHABLE), (1, 40, Code.UNREACHABLE)],
+    ids=["they use up the time", "they are quick", "the registry is slow"],
+)
+async def test_logins_that_find_nothing_cannot_fake_an_outage(
+    closed: FaultyRegistry, blind: int, seconds_each: int, code: Code
+) -> None:
+    async def find_nothing(_: Call) -> web.StreamResponse:
+        set_forward(seconds_each)
+        return web.Response(status=404)
+
     image = signed(closed)
-    closed.inject(faults.status(404), Kind.MANIFEST, times=1, before_authentication=True)
+    closed.inject(find_nothing, Kind.MANIFEST, times=blind, before_authentication=True)
     hanging = closed.inject(faults.hang(), Kind.MANIFEST, before_authentication=True)
-    async with transport(closed, limits=PATIENTLY) as connections:
-        client = RegistryClient(connections, of_accounts(closed, BANK, SHOP))
-        with begin_lookup(60), pytest.raises(Undecided, match="1 of the logins found nothing") as caught:
-            await timed_out(client.resolve(image.reference), 60, lambda: hanging.hits)
-    assert caught.value.reason.code is Code.BUSY
+    accounts = [Account(f"blind{number}", "x") for number in range(blind)]
+    async with transport(closed, limits=PATIENTLY.model_copy(update={"lookup_timeout": 60})) as connections:
+        client = RegistryClient(connections, of_accounts(closed, *accounts, SHOP))
+        with begin_lookup(60), pytest.raises(Undecided) as caught:
+            await timed_out(client.resolve(image.reference), 60 - blind * seconds_each, lambda: hanging.hits)
+    assert caught.value.reason.code is code
 
 
 async def test_the_next_login_is_tried_after_the_accepted_login_is_revoked(closed: FaultyRegistry) -> None:
