@@ -384,6 +384,61 @@ def test_what_a_further_round_has_read_after_a_failed_lookup_bridges_an_outage()
     assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
 
 
+OLDER_SBOM = Piece("app", "sbom", "fallback")
+BURIED = (Apply(Policy("corp", ("sbom",))), Push(OLDER_SBOM), Push(Piece("app", place="fallback")))
+OLDER_BLOB = Path("content", digest="4285bf2f")
+ATT_FAILS = Fail(path=Path(".att"))
+
+
+@pytest.mark.parametrize("how", [503, 429, "hang"])
+@pytest.mark.parametrize("has_lost_layers", [False, True])
+@pytest.mark.parametrize("reader", ["first", "operator"])
+def test_an_older_entry_bridges_an_interrupted_round_if_another_source_shows_the_outage(
+    how: Literal[503, 429, "hang"], reader: Process, *, has_lost_layers: bool
+) -> None:
+    setup = Setup(has_short_rounds=True, has_lost_layers=has_lost_layers, has_operator=reader == "operator")
+    report = answer(*BURIED, ATT_FAILS, Ask(process=reader), EXPIRY, Fail(how, OLDER_BLOB), Ask(), setup=setup)
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+def test_an_interrupted_round_alone_is_no_outage() -> None:
+    report = answer(*BURIED, Ask(), EXPIRY, Fail(path=OLDER_BLOB), Ask(), setup=SHORT_ROUNDS)
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.BUSY})
+
+
+@pytest.mark.parametrize("has_short_rounds", [False, True])
+@pytest.mark.parametrize(("reader", "witness"), [("first", "first"), ("operator", "first"), ("operator", "operator")])
+def test_a_login_that_is_rejected_for_a_blob_ends_earlier_evidence_until_it_works_again(
+    reader: Process, witness: Process, *, has_short_rounds: bool
+) -> None:
+    setup = Setup("equal", has_short_rounds=has_short_rounds, has_operator=reader == "operator")
+    rejected = (*BURIED, Ask(process=reader), EXPIRY, Fail(401, OLDER_BLOB), Ask(process=witness), Heal(), EXPIRY)
+
+    assert answer(*rejected, Fail(), Ask(), setup=setup).verdict is Verdict.DENY
+    assert answer(*rejected, Ask(process=witness), EXPIRY, Fail(), Ask(), setup=setup).verdict is Verdict.ALLOW
+
+
+@pytest.mark.parametrize("reader", ["first", "operator"])
+def test_another_failing_source_does_not_hide_that_a_further_round_is_rejected(reader: Process) -> None:
+    setup = Setup("equal", has_short_rounds=True, has_operator=reader == "operator")
+    report = answer(*BURIED, Ask(process=reader), EXPIRY, Fail(401, OLDER_BLOB), ATT_FAILS, Ask(), setup=setup)
+
+    assert report.verdict is Verdict.DENY
+
+
+@pytest.mark.parametrize("outage", [ATT_FAILS, Fail()], ids=["partial", "whole"])
+@pytest.mark.parametrize(("age", "verdict"), [(MAX_STALE - 20, Verdict.ALLOW), (MAX_STALE + 20, Verdict.DENY)])
+def test_a_deciding_older_entry_counts_for_max_stale_whatever_the_age_of_its_listing(
+    age: float, verdict: Verdict, outage: Fail
+) -> None:
+    listed_again = (Wait(MAX_STALE / 2), Fail(path=OLDER_BLOB), Ask())
+    report = answer(*BURIED, Ask(), *listed_again, Wait(age - MAX_STALE / 2), outage, Ask(), setup=SHORT_ROUNDS)
+
+    assert report.verdict is verdict
+
+
 def test_a_failed_lookup_does_not_erase_what_another_failed_lookup_has_found() -> None:
     pushed = (Push(Piece("app", place="fallback")), Push(Piece("app", place="referrers", key="stranger")))
     flapping = (API_FAILS, Ask(), Heal(), Fail(path=Path("fallback")), Ask())

@@ -7,7 +7,7 @@ verifies what has arrived, and starts its next needs while there is time for the
 import asyncio
 import math
 import time
-from collections.abc import Callable, Coroutine, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from controller.base.concurrency.cache import wait_for_all
 from controller.base.concurrency.unawaited import not_awaiting
-from controller.base.errors import Code, Reason, Refused, Undecided
+from controller.base.errors import UNANSWERED, Code, Reason, Refused, Undecided
 from controller.base.model.attachments import Gap
 from controller.base.model.locations import REFERRERS, Location
 from controller.base.model.reference import Reference
@@ -400,29 +400,31 @@ class Fetcher:
                 result = await self._suppliers.registry.evidence.further_round(
                     self._rounds_caller, first_answers, need.entries, self._authorities
                 )
-            problem = self._take_round(need, result)
+            problems = self._take_round(need, result)
         except Undecided as error:
-            problem = error.reason
-        if problem:
+            problems = [error.reason]
+        if problems:
+            rounds.rejection = next((each for each in problems if each.code not in UNANSWERED), None)
+            problem = rounds.rejection or problems[0]
             # Never an outage: an attacker could cause one by pushing evidence until the time or the quota is used up.
             reason = Reason(Code.BUSY, "older evidence is not read yet, the next attempt continues", found=str(problem))
             rounds.interruption = Gap(str(location.repository), reason, is_final=False)
         del self._jobs[need]
 
-    def _take_round(self, need: RoundNeed, result: Round) -> Reason | None:
-        """Record the complete entries of a round. Return why an entry of the needed source is not complete."""
+    def _take_round(self, need: RoundNeed, result: Round) -> list[Reason]:
+        """Record the complete entries of a round. Return why entries of the needed source are not complete."""
         known = self._known
-        problem = None
+        problems = []
         for location, answers in result.answers.items():
             rounds = known.rounds.setdefault((location, need.stored), Rounds())
             for entry_id, answer in answers.items():
-                if reason := _find_interruption(answer, result):
-                    problem = problem or (reason if location == need.location else None)
+                if reasons := list(_interruptions(answer, result)):
+                    problems += reasons if location == need.location else []
                 else:
                     rounds.answers[entry_id] = answer
                     for piece in answer.evidence.pieces:
                         known.results[piece.id, location.digest] = result.results[piece.id]
-        return problem
+        return problems
 
     async def _ping(self, need: PingNeed, job: _Job) -> None:
         pings = self._suppliers.pings
@@ -431,13 +433,12 @@ class Fetcher:
         self._finish(job)
 
 
-def _find_interruption(answer: Answer, round_result: Round) -> Reason | None:
-    """Return why an entry was not fetched, or not verified in time; None if it is complete."""
+def _interruptions(answer: Answer, round_result: Round) -> Iterator[Reason]:
+    """Yield why an entry was not fetched, or not verified in time."""
     for gap in answer.evidence.gaps:
         if not gap.is_final:
-            return gap.reason
+            yield gap.reason
     for piece in answer.evidence.pieces:
         for result in round_result.results[piece.id].values():
             if isinstance(result, Undecided) and result.reason.code is Code.DEADLINE:
-                return result.reason
-    return None
+                yield result.reason

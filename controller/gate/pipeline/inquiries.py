@@ -182,13 +182,13 @@ def _may_change(requirement: CompiledRequirement, result: RequirementResult) -> 
 def _without_expired_entries(
     inquiry: Inquiry, view: View, result: PolicyResult, decide_without: DecideWithout
 ) -> Inquiry | None:
-    """Fetch older entries again after `cache.evidenceTtl`, if an outcome depends on them.
+    """Fetch expired older entries again, if an outcome depends on them.
 
     A registry may still list an entry whose content was deleted, so only fetching it shows that it exists. Usually no
     outcome depends on them, so hundreds of old scans come from memory.
     """
     expired_ids = view.expired_ids()
-    if not expired_ids or inquiry.uses_earlier or inquiry.refetches_expired:
+    if not expired_ids or inquiry.refetches_expired:
         return None
     deciding_ids = expired_ids & {each for part in result.requirements for each in part.deciding_evidence.evidence}
     if deciding_ids and not inquiry.refetches_deciding:

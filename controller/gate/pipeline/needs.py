@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct, field
 
-from controller.base.errors import Refused, Undecided
+from controller.base.errors import Reason, Refused, Undecided
 from controller.base.model.attachments import Gap, UnreadEntry
 from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
@@ -89,12 +89,14 @@ class Rounds(Struct):
     Attributes:
         count: How many have run.
         answers: Their answers by `UnreadEntry.id`.
-        interruption: Why the last did not finish. No round follows it.
+        interruption: Says that the last did not finish. No round follows it.
+        rejection: Its cause, unless that may be an outage. A rejected login is an example.
     """
 
     count: int = 0
     answers: dict[str, Answer] = field(default_factory=dict)
     interruption: Gap | None = None
+    rejection: Reason | None = None
 
 
 class Known(Struct):

@@ -44,9 +44,14 @@ class Remembered(Struct, gc=False):
     partials: tuple[Answer, ...] = ()
     failed_readings: tuple[Reading, ...] = ()
 
-    def keep_listings_of(self, failed: Answer) -> None:
-        """Keep the listings that a failed lookup has read. Of each listing, the latest reading stays."""
+    def note_failure(self, failed: Answer) -> None:
+        """Keep the listings that a failed lookup has read. Of each listing, the latest reading stays.
+
+        A rejected login discards all answers: no outage may bring back what these logins are not allowed to read.
+        """
         self.failed_readings = tuple({each.name: each for each in (*self.failed_readings, *failed.readings)}.values())
+        if _is_rejected(failed):
+            self.answer, self.partials, self.older_entries = None, (), None
 
 
 _Sources = dict[Location, Remembered]
@@ -130,18 +135,13 @@ class EvidenceStore:
         return listing
 
     def put(self, scope: str, answers: Mapping[Location, Answer]) -> None:
-        """Keep answers for one digest in one repository. An answer with a temporary gap replaces no earlier answer.
-
-        But a rejected login discards it: no outage may bring back what these logins are not allowed to read.
-        """
+        """Keep answers for one digest in one repository. An answer with a temporary gap replaces no earlier answer."""
         sources: _Sources = {}
         for location, answer in answers.items():
             remembered = sources[location] = self.find(scope, location)
             if not answer.evidence.is_settled:
-                remembered.keep_listings_of(answer)
-                if any(gap.reason.code is Code.UNAUTHORIZED for gap in answer.evidence.gaps):
-                    remembered.answer, remembered.partials, remembered.older_entries = None, (), None
-                elif not answer.evidence.has_only_failures:
+                remembered.note_failure(answer)
+                if not _is_rejected(answer) and not answer.evidence.has_only_failures:
                     shortened = answer.evidence.without_long_payloads(self._settings.payload_kept_bytes)
                     remembered.partials = _with_partial(remembered.partials, replace(answer, evidence=shortened))
             elif self._is_newer(answer, remembered.answer):
@@ -166,7 +166,7 @@ class EvidenceStore:
         settled = {entry_id: answer for entry_id, answer in answers.items() if answer.evidence.is_settled}
         remembered.older_entries = {**(remembered.older_entries or {}), **settled}
         for entry_id in answers.keys() - settled.keys():
-            remembered.keep_listings_of(answers[entry_id])
+            remembered.note_failure(answers[entry_id])
         self._save(scope, {location: remembered})
 
     def drop_long_payloads(self, scope: str, location: Location) -> None:
@@ -200,6 +200,10 @@ class EvidenceStore:
 
 def _key(scope: str, location: Location) -> Hashable:
     return scope, location.repository, location.digest, location.image_repository
+
+
+def _is_rejected(answer: Answer) -> bool:
+    return any(gap.reason.code is Code.UNAUTHORIZED for gap in answer.evidence.gaps)
 
 
 def _requested_again(evidence: FetchedEvidence, listing: Listing) -> set[EntryKey]:

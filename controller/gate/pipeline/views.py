@@ -52,7 +52,7 @@ class Inquiry(Struct, frozen=True):
         with_older: The sources whose entries beyond the first round count.
         refetched_ids: The older entries that must not come from memory, by the IDs of their pieces.
         refetches_deciding: Whether `refetched_ids` has the expired entries that have decided a result.
-        refetches_expired: Whether no older entry may come from memory after `cache.evidenceTtl`.
+        refetches_expired: Whether no expired older entry may come from memory.
         uses_earlier: Whether earlier evidence stands in for the sources that do not answer (law 3).
     """
 
@@ -309,20 +309,30 @@ class View:
         """Replace unread entries by their content, as far as it is known."""
         known = self._known
         rounds = known.rounds.get((location, False)) or Rounds()
-        stored_rounds = known.rounds.get((location, True)) if self._inquiry.uses_earlier else None
+        uses_earlier = self._inquiry.uses_earlier and not rounds.rejection
+        stored_rounds = known.rounds.get((location, True)) if uses_earlier else None
         stored = stored_rounds.answers if stored_rounds else {}
         remembered = known.remembered[location].older_entries or {}
         contents: dict[str, FetchedEvidence] = {}
+        origins: set[AskedBy] = set()
         for entry in (entry for gap in evidence.gaps for entry in gap.unread):
             if answer := rounds.answers.get(entry.id):
                 contents[entry.id] = answer.evidence
                 self.older_readings += answer.readings
-            elif (answer := remembered.get(entry.id)) and self._may_use_older(location, entry, answer, first):
+            elif (answer := remembered.get(entry.id)) and self._may_use_older(location, entry, answer, first, rounds):
                 contents[entry.id] = answer.evidence
+                origins.add(answer.asked_by)
                 self.older_readings += answer.readings
                 self.older_since.update((piece.id, answer.since) for piece in answer.evidence.pieces)
             elif (answer := stored.get(entry.id)) and answer.is_current and answer.has_latest_content(entry.listed, first):
                 contents[entry.id] = answer.evidence
+                origins.add(answer.asked_by)
+        registry, is_of_image = location.repository.registry, not location.is_signature_repository
+        if rounds.rejection:
+            self.failures.append(Failure(registry, rounds.rejection, is_of_image, is_overdue=False))
+        elif rounds.interruption and uses_earlier and origins:  # it is `Busy`, so another failure must prove the outage
+            self.bridged.append(Failure(registry, rounds.interruption.reason, is_of_image, is_overdue=False))
+            self.earlier_from |= origins
         gaps = remaining_gaps(evidence.gaps, contents)
         if rounds.interruption and any(gap.unread for gap in gaps):
             gaps.append(rounds.interruption)
@@ -332,7 +342,7 @@ class View:
             unreadable=(*evidence.unreadable, *(gap for content in contents.values() for gap in content.unreadable)),
         )
 
-    def _may_use_older(self, location: Location, entry: UnreadEntry, answer: Answer, first: Answer) -> bool:
+    def _may_use_older(self, location: Location, entry: UnreadEntry, answer: Answer, first: Answer, rounds: Rounds) -> bool:
         """Whether the content of an older entry may come from memory.
 
         Its age is measured at the start of the evaluation. If it could expire during the wait for a slow source, no
@@ -343,8 +353,10 @@ class View:
             return False
         if not answer.is_current or not answer.has_latest_content(entry.listed, first):
             return False
-        if inquiry.uses_earlier:  # the earlier listing has the entry, and only the signatures of a holder can change
-            return not location.holds_documents or answer.is_younger_than(cache.max_stale, known.now)
+        if inquiry.uses_earlier and not rounds.rejection:
+            # Complete content never changes, so its age matters only if an outcome depends on it.
+            has_age_limit = inquiry.refetches_expired or location.holds_documents or content.gaps
+            return not has_age_limit or answer.is_younger_than(cache.max_stale, known.now)
         ttl = cache.evidence_ttl if inquiry.refetches_expired else max(cache.evidence_ttl, cache.max_stale)
         if content.gaps:  # missing content may appear
             ttl = cache.refusal_ttl
@@ -355,8 +367,9 @@ class View:
         return answer.since <= known.now and known.started < answer.since + ttl
 
     def expired_ids(self) -> set[str]:
-        """Return the pieces of older entries that were fetched at least `cache.evidenceTtl` before the evaluation."""
-        ttl, started = self._known.settings.cache.evidence_ttl, self._known.started
+        """Return the pieces of older entries that have outlived `cache.evidenceTtl`; in an outage, `cache.maxStale`."""
+        cache, started = self._known.settings.cache, self._known.started
+        ttl = cache.max_stale if self._inquiry.uses_earlier else cache.evidence_ttl
         return {piece_id for piece_id, since in self.older_since.items() if since + ttl <= started}
 
     # The input of the decision.

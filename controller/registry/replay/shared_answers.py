@@ -226,6 +226,13 @@ class ObservedSource(Struct, frozen=True):
                     self.writer.note_absence(blob_key(repository, descriptor), absence)
                     await self.writer.put(absence, ABSENT, self.clock(), self.namespace)
             raise
+        except Undecided as error:
+            # The stored content serves all logins. Without an answer under its absence key, it is unknown to this one.
+            if error.reason.code is Code.UNAUTHORIZED:
+                self._forget(absence)
+                if self.writer:
+                    self.writer.note_absence(blob_key(repository, descriptor), absence)
+            raise
         self.seen.note(absence, fingerprint(PRESENT.raw), asked_at, self.clock())
         if self.writer:
             self.writer.forget(absence)
