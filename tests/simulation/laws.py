@@ -354,7 +354,11 @@ class _Judge:
             for policy in admission.policies
             for result in results_of(report, policy).values()
         ]
-        if admission.revoked.images and any(fault.path.part in {None, "token", "tag", "manifest"} for fault in self._faults):
+        if admission.revoked.images and admission.image is None:
+            effects.append(Effect.DENY)  # the revoking policy admits no tag that cannot be resolved
+        elif admission.revoked.images and any(
+            fault.path.part in {None, "token", "tag", "manifest"} for fault in self._faults
+        ):
             effects += [result.effect for result in report.policies if result.revokes]
         if report.verdict is not VERDICTS[max(effects)]:
             yield "law 1: the verdict is not that of the strictest policy", f"{report.verdict}, not {VERDICTS[max(effects)]}"

@@ -838,3 +838,15 @@ def test_a_short_wait_in_the_queue_does_not_turn_a_read_timeout_into_busy() -> N
     report = answer(Apply(corp), *fill_the_queue, Push(Piece("multi", "sbom")), both, *outage)
 
     assert (codes(report), report.stale) == (set(), True)
+
+
+@pytest.mark.parametrize("kind", ["Pod", "Deployment"])
+@pytest.mark.parametrize("mode", ["Audit", "Warn"])
+@pytest.mark.parametrize("cause", [MoveTag(None), Fail(), Fail(401)], ids=["deleted", "outage", "rejected"])
+def test_a_tag_that_cannot_be_resolved_is_denied_if_digests_are_revoked(
+    cause: Step, mode: Literal["Audit", "Warn"], kind: Literal["Pod", "Deployment"]
+) -> None:
+    lenient, ask = Apply(Policy("corp", mode=mode)), Ask(("tag",), kind=kind)
+
+    assert answer(lenient, Revoke(images=("next",)), cause, ask).verdict is Verdict.DENY
+    assert answer(lenient, Revoke(keys=("b",)), cause, ask).verdict is not Verdict.DENY
