@@ -72,15 +72,15 @@ async def fetch_signatures(
         attachments.append(replace(attachment, listed=listed))
     gaps = []
     older_referrers = None
-    for gap in discovery.gaps:
+    for found in discovery.gaps:
+        gap = replace(found, listed=_qualify_with_holder(found.listed, holder)) if found.listed else found
         if holder.is_index and gap.unread and gap.unread[0].is_referrer:
             # The index has more referrers than a round reads. Keep the rest for `fetch_older_signatures`.
             unread = tuple(replace(entry, listed=_qualify_with_holder(entry.listed, holder)) for entry in gap.unread)
             older_referrers = replace(gap, unread=unread, hides_attestations=True, holder=holder.digest)
-        elif gap.listed and gap.is_deleted:
+        elif gap.is_deleted:
             # A listed signature was deleted. That hides nothing, but a cache that has the signature must forget it.
-            listed = _qualify_with_holder(gap.listed, holder)
-            gaps.append(Gap(gap.source, gap.reason, is_final=True, unfetched=gap.unfetched, listed=listed))
+            gaps.append(Gap(gap.source, gap.reason, is_final=True, unfetched=gap.unfetched, listed=gap.listed))
         elif _may_hide_signature(gap):
             gaps.append(_to_document_gap(gap, holder, limits))
     return HolderSignatures(holder, tuple(attachments), tuple(gaps), older_referrers)
@@ -165,7 +165,7 @@ def _to_document_gap(gap: Gap, holder: Manifest, limits: Limits) -> Gap:
     if gap.unread:  # the reason names a limit that `_limits_for_holder` has lowered: name the actual setting instead
         what = f"the list of signatures of {holder.digest.short}"
         reason = over_limit(what, "limits.signaturesPerDocument", limits.signatures_per_document, "more").reason
-    if not gap.is_final:  # an outage
-        return Gap(gap.source, reason, is_final=False)
+    if not gap.is_final:  # an outage. Without `listed`, a cache would take a deleted layer of the entry for served again
+        return Gap(gap.source, reason, is_final=False, unfetched=gap.unfetched, listed=gap.listed)
     # Content that an attacker pushed may have caused a final gap, in order to hide documents.
     return Gap(gap.source, reason, is_final=True, hides_attestations=True, holder=holder.digest)

@@ -355,7 +355,7 @@ class _Judge:
             for result in results_of(report, policy).values()
         ]
         if admission.revoked.images and admission.image is None:
-            effects.append(Effect.DENY)  # the revoking policy admits no tag that cannot be resolved
+            effects.append(Effect.DENY)  # a policy that revokes digests denies an unresolved tag
         elif admission.revoked.images and any(
             fault.path.part in {None, "token", "tag", "manifest"} for fault in self._faults
         ):

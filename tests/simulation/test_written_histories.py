@@ -60,6 +60,10 @@ def codes(report: Report, policy: str = "corp") -> set[Code]:
     )
 
 
+def blob_of(piece: Piece) -> Path:
+    return Path("content", digest=content.blobs_of(piece)[-1].digest[7:15])
+
+
 def test_an_outage_does_not_bring_back_a_signature_that_a_neighbour_saw_deleted() -> None:
     report = answer(
         Apply(Policy("corp")),
@@ -386,14 +390,14 @@ def test_what_a_further_round_has_read_after_a_failed_lookup_bridges_an_outage()
 
 OLDER_SBOM = Piece("app", "sbom", "fallback")
 BURIED = (Apply(Policy("corp", ("sbom",))), Push(OLDER_SBOM), Push(Piece("app", place="fallback")))
-OLDER_BLOB = Path("content", digest="4285bf2f")
+OLDER_BLOB = blob_of(OLDER_SBOM)
 ATT_FAILS = Fail(path=Path(".att"))
 
 
 @pytest.mark.parametrize("how", [503, 429, "hang"])
 @pytest.mark.parametrize("has_lost_layers", [False, True])
 @pytest.mark.parametrize("reader", ["first", "operator"])
-def test_an_older_entry_bridges_an_interrupted_round_if_another_source_shows_the_outage(
+def test_an_older_entry_counts_in_an_interrupted_round_if_another_source_shows_the_outage(
     how: Literal[503, 429, "hang"], reader: Process, *, has_lost_layers: bool
 ) -> None:
     setup = Setup(has_short_rounds=True, has_lost_layers=has_lost_layers, has_operator=reader == "operator")
@@ -426,6 +430,35 @@ def test_another_failing_source_does_not_hide_that_a_further_round_is_rejected(r
     report = answer(*BURIED, Ask(process=reader), EXPIRY, Fail(401, OLDER_BLOB), ATT_FAILS, Ask(), setup=setup)
 
     assert report.verdict is Verdict.DENY
+
+
+def test_a_rejected_login_does_not_make_a_replica_forget_a_deletion() -> None:
+    policies = (Apply(Policy("corp")), Apply(Policy("tenant", ("sbom",), "bank")))
+    seen = (Push(SIGNATURE), Ask(process="second"), Delete(SIGNATURE), Ask(namespace="bank"))
+    rejected = (Fail(401), Wait(REFUSAL_TTL + 1), Ask(namespace="bank"), Heal(), Wait(30))
+    report = answer(*policies, *seen, *rejected, Ask(), setup=Setup("equal", has_shared_cache=True))
+
+    assert report.verdict is Verdict.DENY
+
+
+def test_a_rejected_round_does_not_make_a_replica_forget_a_deletion() -> None:
+    signature = Piece("app", place="fallback")
+    others = (Piece("app", place="fallback", key="stranger", age=2), Piece("app", place="fallback", key="b", age=1))
+    policies = (Apply(Policy("corp")), Apply(Policy("tenant", ("sbom",), "bank")))
+    shared = (Push(signature), Push(others[0]), Push(others[1]), Ask(process="second"), Delete(signature))
+    seen = (Fail(path=Path(".sig")), Fail(401, blob_of(others[0])), Ask(namespace="bank"), Heal())
+    report = answer(*policies, *shared, *seen, Ask(), setup=Setup("equal", has_short_rounds=True, has_shared_cache=True))
+
+    assert report.verdict is Verdict.DENY
+
+
+def test_a_neighbours_rejected_round_leaves_the_other_older_entries_in_use() -> None:
+    approval = Piece("app", "approval", "fallback", age=3)
+    admitted = (*BURIED, Apply(Policy("audit", ("approval",), mode="Audit")), Ask())
+    rejected = (Push(approval), Fail(401, blob_of(approval)), Wait(REFUSAL_TTL + 1))
+    report = answer(*admitted, *rejected, Ask(), setup=Setup("equal", has_short_rounds=True))
+
+    assert report.verdict is Verdict.AUDIT
 
 
 @pytest.mark.parametrize("outage", [ATT_FAILS, Fail()], ids=["partial", "whole"])
@@ -850,3 +883,22 @@ def test_a_tag_that_cannot_be_resolved_is_denied_if_digests_are_revoked(
 
     assert answer(lenient, Revoke(images=("next",)), cause, ask).verdict is Verdict.DENY
     assert answer(lenient, Revoke(keys=("b",)), cause, ask).verdict is not Verdict.DENY
+
+
+@pytest.mark.parametrize("slow", [429, "hang", "late"])
+def test_a_slow_source_does_not_let_an_expired_older_signature_count(slow: Literal[429, "hang", "late"]) -> None:
+    older = Piece("app", place="fallback", key="b")
+    signed = (Apply(Policy("corp", ("two-signatures",))), Push(Piece("app", place="fallback")), Push(older), Ask(), EXPIRY)
+    asked = (Fail(slow, Path(".sig")), Ask())
+
+    assert verdicts(*signed, *asked, setup=SHORT_ROUNDS) == [Verdict.ALLOW, Verdict.ALLOW]
+    assert verdicts(*signed, Lose(older), *asked, setup=SHORT_ROUNDS) == [Verdict.ALLOW, Verdict.DENY]
+
+
+@pytest.mark.parametrize("then", [(), (Ask(), Fail())], ids=["partial outage", "outage"])
+def test_a_failed_request_does_not_count_as_the_return_of_a_layer_of_a_holders_signature(then: tuple[Step, ...]) -> None:
+    signature = Piece("app/document", place="fallback")
+    admitted = (Apply(Policy("corp", ("stored-sbom",))), Push(signature), Push(Piece("app", "document", "referrers")), Ask())
+    report = answer(*admitted, EXPIRY, Fail(path=Path("content", digest="6c12e067")), *then, Ask(), setup=LOST_LAYERS)
+
+    assert (report.verdict, report.stale) == (Verdict.ALLOW, True)

@@ -434,7 +434,7 @@ class Fetcher:
 
 
 def _interruptions(answer: Answer, round_result: Round) -> Iterator[Reason]:
-    """Yield why an entry was not fetched, or not verified in time."""
+    """Yield each reason why an entry was not fetched, or not verified in time."""
     for gap in answer.evidence.gaps:
         if not gap.is_final:
             yield gap.reason

@@ -282,7 +282,11 @@ class _Evaluation:
         view = case.view = self._views[case.live]
         case.result, case.findings = self._result(policy, case.live)
         if view.overdue and self._evaluator.hints and case.result.outcome is Outcome.PASS and is_pass_final([policy]):
-            return ()  # no further signature could change the result, so the slow source is not awaited
+            # No further signature could change the result, so the slow source is not awaited.
+            decide_without = partial(self._decide_without, policy, view)
+            if wider := inquiries.without_expired_entries(case.live, view, case.result, decide_without):
+                case.live, self._has_widened = wider, True
+            return ()
         is_queued = bool(known.queued) and not known.queued.isdisjoint(view.overdue)
         step = None if is_queued else self._next_step(policy, case.live, case.result)
         if isinstance(step, Inquiry):

@@ -69,7 +69,7 @@ def next_step(
         return replace(inquiry, uses_hints=False)
     if step := _with_unread_entries(policy, inquiry, view, result, known):
         return step
-    if view.older_since and (wider := _without_expired_entries(inquiry, view, result, decide_without)):
+    if view.older_since and (wider := without_expired_entries(inquiry, view, result, decide_without)):
         return wider
     # Hints apply to the platforms again, unless a source has failed: a further step would then start too late.
     if not passed and (depth := needed_depth(result)) > view.depth:
@@ -179,7 +179,7 @@ def _may_change(requirement: CompiledRequirement, result: RequirementResult) -> 
     return not has_failing_statement
 
 
-def _without_expired_entries(
+def without_expired_entries(
     inquiry: Inquiry, view: View, result: PolicyResult, decide_without: DecideWithout
 ) -> Inquiry | None:
     """Fetch expired older entries again, if an outcome depends on them.

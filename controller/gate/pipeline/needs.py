@@ -89,8 +89,8 @@ class Rounds(Struct):
     Attributes:
         count: How many have run.
         answers: Their answers by `UnreadEntry.id`.
-        interruption: Says that the last did not finish. No round follows it.
-        rejection: Its cause, unless that may be an outage. A rejected login is an example.
+        interruption: Set if the last round did not finish. No round follows it.
+        rejection: The cause of the interruption if it cannot be an outage, such as a rejected login.
     """
 
     count: int = 0

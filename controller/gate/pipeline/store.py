@@ -44,14 +44,15 @@ class Remembered(Struct, gc=False):
     partials: tuple[Answer, ...] = ()
     failed_readings: tuple[Reading, ...] = ()
 
-    def note_failure(self, failed: Answer) -> None:
-        """Keep the listings that a failed lookup has read. Of each listing, the latest reading stays.
-
-        A rejected login discards all answers: no outage may bring back what these logins are not allowed to read.
-        """
+    def keep_listings_of(self, failed: Answer) -> None:
+        """Keep the listings that a failed or discarded lookup has read. One reading of each listing is enough."""
         self.failed_readings = tuple({each.name: each for each in (*self.failed_readings, *failed.readings)}.values())
-        if _is_rejected(failed):
-            self.answer, self.partials, self.older_entries = None, (), None
+
+    def discard_answers(self) -> None:
+        """Discard all answers, but not what they have shown to be removed."""
+        for answer in filter(None, (self.answer, *(self.older_entries or {}).values())):
+            self.keep_listings_of(answer)
+        self.answer, self.partials, self.older_entries = None, (), None
 
 
 _Sources = dict[Location, Remembered]
@@ -135,13 +136,18 @@ class EvidenceStore:
         return listing
 
     def put(self, scope: str, answers: Mapping[Location, Answer]) -> None:
-        """Keep answers for one digest in one repository. An answer with a temporary gap replaces no earlier answer."""
+        """Keep answers for one digest in one repository. An answer with a temporary gap replaces no earlier answer.
+
+        But a rejected login discards it: no outage may bring back what these logins are not allowed to read.
+        """
         sources: _Sources = {}
         for location, answer in answers.items():
             remembered = sources[location] = self.find(scope, location)
             if not answer.evidence.is_settled:
-                remembered.note_failure(answer)
-                if not _is_rejected(answer) and not answer.evidence.has_only_failures:
+                remembered.keep_listings_of(answer)
+                if _is_rejected(answer):
+                    remembered.discard_answers()
+                elif not answer.evidence.has_only_failures:
                     shortened = answer.evidence.without_long_payloads(self._settings.payload_kept_bytes)
                     remembered.partials = _with_partial(remembered.partials, replace(answer, evidence=shortened))
             elif self._is_newer(answer, remembered.answer):
@@ -161,12 +167,17 @@ class EvidenceStore:
         return answer.since >= kept.since and (answer.is_current or not kept.is_current)
 
     def put_older_entries(self, scope: str, location: Location, answers: Mapping[str, Answer]) -> None:
-        """Keep the settled answers for entries of a further round."""
+        """Keep the settled answers for entries of a further round. A rejected login discards the entry's earlier answer."""
         remembered = self.find(scope, location)
-        settled = {entry_id: answer for entry_id, answer in answers.items() if answer.evidence.is_settled}
-        remembered.older_entries = {**(remembered.older_entries or {}), **settled}
-        for entry_id in answers.keys() - settled.keys():
-            remembered.note_failure(answers[entry_id])
+        older = dict(remembered.older_entries or {})
+        for entry_id, answer in answers.items():
+            if answer.evidence.is_settled:
+                older[entry_id] = answer
+                continue
+            if _is_rejected(answer) and entry_id in older:
+                remembered.keep_listings_of(older.pop(entry_id))
+            remembered.keep_listings_of(answer)
+        remembered.older_entries = older
         self._save(scope, {location: remembered})
 
     def drop_long_payloads(self, scope: str, location: Location) -> None:

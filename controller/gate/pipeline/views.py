@@ -52,7 +52,7 @@ class Inquiry(Struct, frozen=True):
         with_older: The sources whose entries beyond the first round count.
         refetched_ids: The older entries that must not come from memory, by the IDs of their pieces.
         refetches_deciding: Whether `refetched_ids` has the expired entries that have decided a result.
-        refetches_expired: Whether no expired older entry may come from memory.
+        refetches_expired: Whether every expired older entry must be fetched again.
         uses_earlier: Whether earlier evidence stands in for the sources that do not answer (law 3).
     """
 
@@ -330,7 +330,7 @@ class View:
         registry, is_of_image = location.repository.registry, not location.is_signature_repository
         if rounds.rejection:
             self.failures.append(Failure(registry, rounds.rejection, is_of_image, is_overdue=False))
-        elif rounds.interruption and uses_earlier and origins:  # it is `Busy`, so another failure must prove the outage
+        elif rounds.interruption and uses_earlier and origins:  # `Busy`: another failure must show the outage
             self.bridged.append(Failure(registry, rounds.interruption.reason, is_of_image, is_overdue=False))
             self.earlier_from |= origins
         gaps = remaining_gaps(evidence.gaps, contents)
@@ -367,7 +367,7 @@ class View:
         return answer.since <= known.now and known.started < answer.since + ttl
 
     def expired_ids(self) -> set[str]:
-        """Return the pieces of older entries that have outlived `cache.evidenceTtl`; in an outage, `cache.maxStale`."""
+        """Return the piece IDs of the entries that are older than `cache.evidenceTtl` (`cache.maxStale` in an outage)."""
         cache, started = self._known.settings.cache, self._known.started
         ttl = cache.max_stale if self._inquiry.uses_earlier else cache.evidence_ttl
         return {piece_id for piece_id, since in self.older_since.items() if since + ttl <= started}

@@ -114,10 +114,10 @@ class EvidenceWriter:
             self._schedule_write(secret_of(key))
 
     def note_absence(self, blob: bytes, absence: bytes) -> None:
-        """Record that the registry answered "not found" for a stored blob to a login (a set of credentials), or rejected it.
+        """Record that the registry rejected a login (a set of credentials) for a stored blob, or answered "not found".
 
-        The blob stays stored, because this login may only lack a permission. The key of the "not found" answer is added to
-        the blob's `needs`. A replica with the same login finds that key there, and does not use the blob.
+        The blob stays stored, because this login may only lack a permission. The login's absence key is added to the
+        blob's `needs`. A replica with the same login finds that key there, and does not use the blob.
 
         Args:
             blob: The key of the stored blob.

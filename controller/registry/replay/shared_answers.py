@@ -227,7 +227,7 @@ class ObservedSource(Struct, frozen=True):
                     await self.writer.put(absence, ABSENT, self.clock(), self.namespace)
             raise
         except Undecided as error:
-            # The stored content serves all logins. Without an answer under its absence key, it is unknown to this one.
+            # All logins share the stored blob. With no answer under the absence key, this login treats it as unknown.
             if error.reason.code is Code.UNAUTHORIZED:
                 self._forget(absence)
                 if self.writer:
