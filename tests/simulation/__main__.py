@@ -38,6 +38,8 @@ def main() -> int:
                 if arguments.only in violation.check:
                     failures.setdefault(violation.check, search.Failure(seed, history, violation))
         seeds += 1
+        if seeds % 100 == 0:
+            gc.collect()  # the collections during a history skip the garbage of earlier ones
         for check, failure in failures.items():
             if check not in failed_seeds:
                 write(f"\nFAILED after {seeds} seeds and {time.process_time():.1f} processor seconds\n")
