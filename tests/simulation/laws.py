@@ -164,6 +164,12 @@ def _hits(fault: Fail, location: Location) -> bool:
     return replace(fault.path, host=None).covers(Path(location.part, location.subject, location.repository))
 
 
+def _hits_a_search_for_a_login(fault: Fail) -> bool:
+    """The search reads the manifest whose evidence is wanted. That is an image, or a document with signatures."""
+    documents = {content.manifest_of(subject).digest[7:15] for subject in content.SUBJECTS if "/" in subject}
+    return fault.path.part == "manifest" or fault.path.digest in documents
+
+
 def _is_enough_without_the_rest(name: Requirement, image: str) -> bool:
     """Whether evidence that meets the requirement is enough, whatever else there is."""
     return name in _SIGNATURES or name == "approval" or (name in {"sbom", "optional-sbom"} and image != "multi")
@@ -633,7 +639,7 @@ class _Judge:
                 if hangs and Code.BUSY in result.codes and result.effect >= alone[name].effect:
                     continue
                 # Exception: another policy's lookup may supply a login that works.
-                is_search_hit = bool(admission.login) and any(fault.path.part == "manifest" for fault in state.faults)
+                is_search_hit = bool(admission.login) and any(map(_hits_a_search_for_a_login, state.faults))
                 if is_search_hit and alone[name].is_undecided and not result.is_undecided:
                     continue
                 if (result.outcome, result.effect) != (alone[name].outcome, alone[name].effect):

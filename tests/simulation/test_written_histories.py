@@ -23,6 +23,7 @@ from tests.simulation.history import (
     Listed,
     Lose,
     MoveTag,
+    Namespace,
     Path,
     Piece,
     Place,
@@ -459,6 +460,17 @@ def test_a_neighbours_rejected_round_leaves_the_other_older_entries_in_use() -> 
     report = answer(*admitted, *rejected, Ask(), setup=Setup("equal", has_short_rounds=True))
 
     assert report.verdict is Verdict.AUDIT
+
+
+@pytest.mark.parametrize("namespace", ["shop", "bank"])
+def test_a_neighbours_rejected_round_leaves_the_earlier_evidence_of_other_sources_in_use(namespace: Namespace) -> None:
+    approval = Piece("app", "approval", "fallback", age=3)
+    policies = (Apply(Policy("corp", ("sbom",))), Apply(Policy("audit", ("approval",), namespace, mode="Audit")))
+    admitted = (Push(Piece("app", "sbom")), Push(Piece("app", "scan", "fallback")), Push(approval), Ask(), EXPIRY)
+    faults = (ATT_FAILS, Fail(401, blob_of(approval)), Ask(namespace=namespace))
+    report = answer(*policies, *admitted, *faults, Ask(), setup=Setup("equal", has_short_rounds=True))
+
+    assert (codes(report), report.stale) == (set(), True)
 
 
 @pytest.mark.parametrize("outage", [ATT_FAILS, Fail()], ids=["partial", "whole"])
@@ -902,3 +914,13 @@ def test_a_failed_request_does_not_count_as_the_return_of_a_layer_of_a_holders_s
     report = answer(*admitted, EXPIRY, Fail(path=Path("content", digest="6c12e067")), *then, Ask(), setup=LOST_LAYERS)
 
     assert (report.verdict, report.stale) == (Verdict.ALLOW, True)
+
+
+def test_a_neighbour_may_find_the_login_that_the_search_at_a_document_does_not() -> None:
+    document = content.manifest_of("multi/document").digest[7:15]
+    pushed = (Push(Piece("multi/document")), Push(Piece("multi", "document", "referrers")), Push(Piece("multi", "approval")))
+    steps = (Apply(Policy("corp", ("stored-sbom",))), *pushed, Fail(path=Path(host="registry", digest=document)))
+    setup = Setup("different", mirror="everything")
+
+    assert codes(answer(*steps, Ask(("multi",)), setup=setup)) == {Code.REGISTRY_ERROR}
+    assert codes(answer(*steps, Apply(Policy("signed", mode="Audit")), Ask(("multi",)), setup=setup)) == set()

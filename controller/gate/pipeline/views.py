@@ -327,10 +327,8 @@ class View:
             elif (answer := stored.get(entry.id)) and answer.is_current and answer.has_latest_content(entry.listed, first):
                 contents[entry.id] = answer.evidence
                 origins.add(answer.asked_by)
-        registry, is_of_image = location.repository.registry, not location.is_signature_repository
-        if rounds.rejection:
-            self.failures.append(Failure(registry, rounds.rejection, is_of_image, is_overdue=False))
-        elif rounds.interruption and uses_earlier and origins:  # `Busy`: another failure must show the outage
+        if rounds.interruption and uses_earlier and origins:  # it is `Busy`, so another failure must show the outage
+            registry, is_of_image = location.repository.registry, not location.is_signature_repository
             self.bridged.append(Failure(registry, rounds.interruption.reason, is_of_image, is_overdue=False))
             self.earlier_from |= origins
         gaps = remaining_gaps(evidence.gaps, contents)
