@@ -924,3 +924,15 @@ def test_a_neighbour_may_find_the_login_that_the_search_at_a_document_does_not()
 
     assert codes(answer(*steps, Ask(("multi",)), setup=setup)) == {Code.REGISTRY_ERROR}
     assert codes(answer(*steps, Apply(Policy("signed", mode="Audit")), Ask(("multi",)), setup=setup)) == set()
+
+
+@pytest.mark.parametrize("how", [503, "hang"])
+def test_the_operator_sees_a_tag_move_although_it_cannot_read_the_new_manifest(how: Literal[503, "hang"]) -> None:
+    by_operator, setup = Ask(("tag",), process="operator"), Setup(has_operator=True)
+    stored = (Apply(Policy("corp", mode="Audit")), Push(SIGNATURE), by_operator, EXPIRY)
+    unreadable = (Fail(how, Path("manifest")), by_operator)
+    outage = (Fail(), Ask(("tag",)))
+
+    assert str(answer(*stored, MoveTag("next"), *unreadable, setup=setup).digest) == content.manifest_of("next").digest
+    assert answer(*stored, MoveTag("next"), *unreadable, *outage, setup=setup).digest is None
+    assert str(answer(*stored, *unreadable, *outage, setup=setup).digest) == content.manifest_of("app").digest

@@ -22,7 +22,7 @@ from controller.base.concurrency.sightings import Sighting, next_sighting
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import Source
+from controller.base.model.source import Manifest, Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.pipeline import runnable
@@ -32,6 +32,7 @@ from controller.gate.pipeline.resolved import PlatformManifest, Resolved
 from controller.registry.blocks import is_block
 from controller.registry.manifests import unsupported_digest
 from controller.registry.nested_indexes import nested_indexes
+from controller.registry.replay.shared_answers import ObservedSource
 
 
 class DigestResolver:
@@ -320,7 +321,9 @@ class DigestResolver:
         """Ask the registry, and record whether it blocks the image. With `digest_suffices`, an announced digest will do."""
         asked_at = self._clock()
         try:
-            manifest = await (source.resolve_tag(reference) if digest_suffices else source.resolve(reference))
+            manifest = await (
+                self._resolve_tag(reference, source, asked_at) if digest_suffices else source.resolve(reference)
+            )
         except Refused as error:
             await self._forget_image(reference, source, error, asked_at)
             raise
@@ -335,6 +338,18 @@ class DigestResolver:
             nested = await nested_indexes(source, reference.repository, manifest, self._settings.limits)
             resolved = Resolved.of(manifest, nested)
         return resolved
+
+    async def _resolve_tag(self, reference: Reference, source: Source, asked_at: float) -> Manifest | Digest:
+        """Ask for the digest of a tag. The operator goes on to read the manifest, so a move is recorded before that."""
+        if not isinstance(source, ObservedSource):
+            return await source.resolve_tag(reference)
+        key = _tag_key(source, reference)
+
+        def note_if_moved(digest: Digest) -> None:
+            if (sighting := self._last_sighting(key)) and sighting.content != digest:
+                self._note_tag(key, Resolved(digest), asked_at)
+
+        return await source.resolve_tag(reference, on_announced=note_if_moved)
 
     async def _forget_image(self, reference: Reference, source: Source, error: Refused, asked_at: float) -> None:
         """Forget an image that the registry has blocked or deleted, so that an outage cannot bring it back."""

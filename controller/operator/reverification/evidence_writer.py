@@ -113,6 +113,12 @@ class EvidenceWriter:
         if self._answers[secret_of(key)].pop(key, None):
             self._schedule_write(secret_of(key))
 
+    def forget_if_outdated(self, key: bytes) -> None:
+        """Remove a stored answer if the registry has since given this process a different one."""
+        stored = self._answers[secret_of(key)].get(key)
+        if stored and self._seen.contradict(key, stored):
+            self.forget(key)
+
     def note_absence(self, blob: bytes, absence: bytes) -> None:
         """Record that the registry rejected a login (a set of credentials) for a stored blob, or answered "not found".
 

@@ -57,6 +57,9 @@ class AnswerWriter(Protocol):
     def forget(self, key: bytes) -> None:
         """Remove an answer."""
 
+    def forget_if_outdated(self, key: bytes) -> None:
+        """Remove an answer if this process has seen a different one since."""
+
     def note_absence(self, blob: bytes, absence: bytes) -> None:
         """Mark a stored blob as missing in the registry: add its absence key to its `needs`. Both arguments are keys."""
 
@@ -145,26 +148,33 @@ class ObservedSource(Struct, frozen=True):
         """Return the manifest of an image."""
         return await self._observe_image(reference, self.source.resolve(reference))
 
-    async def resolve_tag(self, reference: Reference) -> Manifest | Digest:
+    async def resolve_tag(
+        self, reference: Reference, on_announced: Callable[[Digest], None] = lambda _: None
+    ) -> Manifest | Digest:
         """Return a tag's manifest or digest.
 
         With a `writer`, the manifest is always fetched, so that replicas that replay it can compute the digest themselves.
+        That request may fail or hang. So `on_announced` gets the digest before it is sent: the tag may have moved (law 2).
         """
-        if self.writer:
-            return await self._observe_image(reference, self._tagged_manifest(reference))
         repository = reference.repository
         key = answer_key(self.scope, "manifest", repository, reference.wanted_tag or "")
-        asked_at = self.clock()
-        answer = await self._forget_if_refused(key, self.source.resolve_tag(reference))
-        digest = answer if isinstance(answer, Digest) else answer.digest
-        self.seen.note(key, answer_key(self.scope, "manifest", repository, digest), asked_at, self.clock())
-        return answer
 
-    async def _tagged_manifest(self, reference: Reference) -> Manifest:
-        answer = await self.source.resolve_tag(reference)
-        if isinstance(answer, Manifest):
+        async def ask_for_tag() -> Manifest | Digest:
+            asked_at = self.clock()
+            answer = await self._forget_if_refused(key, self.source.resolve_tag(reference))
+            digest = answer if isinstance(answer, Digest) else answer.digest
+            self.seen.note(key, answer_key(self.scope, "manifest", repository, digest), asked_at, self.clock())
             return answer
-        return await self.source.resolve(Reference(reference.repository, tag=None, digest=answer))
+
+        async def read_manifest_of_tag(writer: AnswerWriter) -> Manifest:
+            answer = await ask_for_tag()
+            if isinstance(answer, Manifest):
+                return answer
+            writer.forget_if_outdated(key)
+            on_announced(answer)
+            return await self.source.resolve(Reference(repository, tag=None, digest=answer))
+
+        return await (self._observe_image(reference, read_manifest_of_tag(self.writer)) if self.writer else ask_for_tag())
 
     async def _observe_image(self, reference: Reference, request: Awaitable[Manifest]) -> Manifest:
         repository = reference.repository

@@ -194,6 +194,9 @@ class Secrets:
     def forget(self, key: bytes) -> None:
         self.answers.pop(key, None)
 
+    def forget_if_outdated(self, key: bytes) -> None:
+        """No request fails between a tag and its manifest here, so `put` replaces the answer."""
+
     def note_absence(self, blob: bytes, absence: bytes) -> None:
         """Nothing is evicted here, so the answer `absence` is enough."""
 
