@@ -933,6 +933,46 @@ def test_the_operator_sees_a_tag_move_although_it_cannot_read_the_new_manifest(h
     unreadable = (Fail(how, Path("manifest")), by_operator)
     outage = (Fail(), Ask(("tag",)))
 
-    assert str(answer(*stored, MoveTag("next"), *unreadable, setup=setup).digest) == content.manifest_of("next").digest
+    assert answer(*stored, MoveTag("next"), *unreadable, setup=setup).digest is None
     assert answer(*stored, MoveTag("next"), *unreadable, *outage, setup=setup).digest is None
     assert str(answer(*stored, *unreadable, *outage, setup=setup).digest) == content.manifest_of("app").digest
+
+
+def test_the_operator_stores_a_moved_tag_as_soon_as_it_can_read_the_manifest() -> None:
+    by_operator = Ask(("tag",), process="operator", kind="Deployment")
+    moved = (Apply(Policy("corp")), Push(SIGNATURE), Push(Piece("next")), by_operator, EXPIRY, MoveTag("next"))
+    healed = (Fail(path=Path("manifest")), by_operator, Heal(), by_operator, Wait(1))
+    report = answer(*moved, *healed, Fail(), Ask(("tag",)), setup=Setup(has_operator=True))
+
+    assert (report.verdict, str(report.digest)) == (Verdict.ALLOW, content.manifest_of("next").digest)
+
+
+def test_a_late_answer_does_not_store_the_earlier_digest_of_a_tag_again() -> None:
+    by_operator = Ask(("tag",), process="operator", kind="Deployment")
+    stored = (Apply(Policy("corp")), Push(SIGNATURE), by_operator, EXPIRY)
+    late = (Fail("late", Path("tag")), Ask(("tag",), process="operator", overlaps=True), Wait(0.5), Heal())
+    moved = (MoveTag("next"), Fail(path=Path("manifest")), by_operator, Wait(10))
+
+    assert answer(*stored, *late, *moved, Fail(), Ask(("tag",)), setup=Setup(has_operator=True)).digest is None
+
+
+@pytest.mark.parametrize("later", [(), (Heal(), EXPIRY, Fail(), Ask())], ids=["at once", "in an outage"])
+@pytest.mark.parametrize("process", ["first", "operator"])
+def test_a_rejected_older_entry_does_not_count_from_a_first_round_of_the_past(
+    process: Process, later: tuple[Step, ...]
+) -> None:
+    admitted = (Apply(Policy("corp", ("sbom",))), Push(OLDER_SBOM), Ask(process=process))
+    buried = (Push(Piece("app", "scan", "fallback")), EXPIRY, API_FAILS)
+    setup = Setup("equal", has_short_rounds=True, has_operator=process == "operator")
+
+    assert answer(*admitted, *buried, Ask(), *later, setup=setup).verdict is Verdict.ALLOW
+    assert answer(*admitted, *buried, Fail(401, OLDER_BLOB), Ask(), *later, setup=setup).verdict is Verdict.DENY
+
+
+def test_a_further_round_does_not_use_up_the_time_in_which_a_silent_registry_shows_its_outage() -> None:
+    policies = (Apply(Policy("corp", ("sbom",))), Apply(Policy("signed", mode="Audit")))
+    pushed = (Push(OLDER_SBOM), Push(Piece("app", place="fallback", key="stranger")))
+    setup = Setup(has_short_rounds=True, has_lost_layers=True)
+    report = answer(*policies, *pushed, Ask(), Fail("hang"), Wait(REFUSAL_TTL + 1), Ask(), setup=setup)
+
+    assert (codes(report), report.stale) == (set(), True)

@@ -308,7 +308,7 @@ class DigestResolver:
         return entry.value if entry else None
 
     def _note_tag(self, key: Hashable, resolved: Resolved | None, asked_at: float) -> None:
-        """Record what a tag names; None if it is deleted or blocked. If overlapping lookups disagree, none is cached."""
+        """Record what a tag names; None if it was refused. If overlapping lookups disagree, none is cached."""
         now = self._clock()
         sighting = next_sighting(self._last_sighting(key), resolved.digest if resolved else None, asked_at, now)
         self._tag_sightings.put(key, sighting, now)
@@ -324,14 +324,13 @@ class DigestResolver:
             manifest = await (
                 self._resolve_tag(reference, source, asked_at) if digest_suffices else source.resolve(reference)
             )
+            _check_is_image(manifest)
         except Refused as error:
             await self._forget_image(reference, source, error, asked_at)
             raise
         self._blocked.remove(source, reference)
         if isinstance(manifest, Digest):  # only announced
             return Resolved(manifest)
-        if manifest.media_type == media_types.OCI_ARTIFACT:
-            raise Refused(Code.WRONG_FORMAT, "manifest is neither an image nor an index", found=manifest.media_type)
         resolved = Resolved.of(manifest)
         # Nested indexes are read only in a lookup by digest. To resolve a tag, the outer manifest is enough.
         if resolved.lacks_nested and reference.digest:
@@ -340,20 +339,21 @@ class DigestResolver:
         return resolved
 
     async def _resolve_tag(self, reference: Reference, source: Source, asked_at: float) -> Manifest | Digest:
-        """Ask for the digest of a tag. The operator goes on to read the manifest, so a move is recorded before that."""
+        """Ask for the digest of a tag. The operator goes on to read the manifest, so an outdated digest is dropped first."""
         if not isinstance(source, ObservedSource):
             return await source.resolve_tag(reference)
         key = _tag_key(source, reference)
 
-        def note_if_moved(digest: Digest) -> None:
+        def drop_if_moved(digest: Digest) -> None:
             if (sighting := self._last_sighting(key)) and sighting.content != digest:
                 self._note_tag(key, Resolved(digest), asked_at)
+                self._tags.forget(key)  # the new digest is cached only with its manifest, so that a failed read is repeated
 
-        return await source.resolve_tag(reference, on_announced=note_if_moved)
+        return await source.resolve_tag(reference, on_announced=drop_if_moved)
 
     async def _forget_image(self, reference: Reference, source: Source, error: Refused, asked_at: float) -> None:
-        """Forget an image that the registry has blocked or deleted, so that an outage cannot bring it back."""
-        if not is_block(error) and error.reason.code is not Code.NOT_FOUND:
+        """Forget a blocked or deleted image, and a tag that names a refused manifest, so that no outage brings it back."""
+        if reference.digest and not is_block(error) and error.reason.code is not Code.NOT_FOUND:
             return
         earlier = None
         if reference.digest:
@@ -373,6 +373,11 @@ class DigestResolver:
     async def close(self) -> None:
         """Cancel all lookups."""
         await self._lookups.close()
+
+
+def _check_is_image(manifest: Manifest | Digest) -> None:
+    if isinstance(manifest, Manifest) and manifest.media_type == media_types.OCI_ARTIFACT:
+        raise Refused(Code.WRONG_FORMAT, "manifest is neither an image nor an index", found=manifest.media_type)
 
 
 def _tag_key(source: Source, reference: Reference) -> Hashable:

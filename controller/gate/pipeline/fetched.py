@@ -5,6 +5,7 @@ from typing import Final
 
 from msgspec import Struct
 
+from controller.base.errors import Code
 from controller.base.model.attachments import EvidenceKind, Gap, ListingEntryId
 from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Evidence
@@ -68,6 +69,14 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
     def held_entries(self) -> set[ListingEntryId]:
         """Return the entries on which the pieces rest."""
         return {holding.entry for holding in (*self.holdings, *self.signature_holdings) if holding.entry}
+
+    def holds_any(self, keys: Container[EntryKey]) -> bool:
+        """Whether a piece rests on one of these entries, in whichever listing."""
+        return any(entry.key in keys for entry in self.held_entries())
+
+    def rejected_entries(self) -> set[EntryKey]:
+        """Return the entries for which the registry has rejected the login."""
+        return {gap.listed.key for gap in self.gaps if gap.listed and gap.reason.code is Code.UNAUTHORIZED}
 
     def deletions(self) -> dict[EntryKey, frozenset[Digest | None]]:
         """Return the manifests and blobs that do not exist, by the entry that names them. Several listings may have it."""

@@ -420,6 +420,7 @@ class Fetcher:
             for entry_id, answer in answers.items():
                 if reasons := list(_interruptions(answer, result)):
                     problems += reasons if location == need.location else []
+                    rounds.rejected_entries |= answer.evidence.rejected_entries()
                 else:
                     rounds.answers[entry_id] = answer
                     for piece in answer.evidence.pieces:

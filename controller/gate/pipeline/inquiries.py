@@ -14,7 +14,7 @@ A policy starts with the narrowest `Inquiry`. `next_step` tries these steps in o
 If no step is left and a source has failed, a second inquiry tries the earlier evidence (law 3). This module does no I/O.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 
 from controller.base.errors import UNANSWERED, UNAVAILABLE, Code
 from controller.base.model.document_places import StoredAs
@@ -68,13 +68,16 @@ def next_step(
     if not passed and view.skips_places:
         return replace(inquiry, uses_hints=False)
     if step := _with_unread_entries(policy, inquiry, view, result, known):
+        if isinstance(step, RoundNeed) and not passed and not inquiry.uses_earlier:
+            # A further round shows no outage, and a silent registry would leave no time to ask for the listing after it.
+            return _with_renewed_answers(inquiry, view, [step.location], known) or step
         return step
     if view.older_since and (wider := without_expired_entries(inquiry, view, result, decide_without)):
         return wider
     # Hints apply to the platforms again, unless a source has failed: a further step would then start too late.
     if not passed and (depth := needed_depth(result)) > view.depth:
         return replace(inquiry, depth=depth, uses_hints=bool(known.first_places) and not view.failures)
-    return None if passed else _with_renewed_answers(inquiry, view, known)
+    return None if passed else _with_renewed_answers(inquiry, view, view.answers, known)
 
 
 def needed_depth(result: PolicyResult) -> Depth:
@@ -202,7 +205,7 @@ def _outcomes(result: PolicyResult) -> list[Outcome]:
     return [requirement.outcome for requirement in result.requirements]
 
 
-def _with_renewed_answers(inquiry: Inquiry, view: View, known: Known) -> Inquiry | None:
+def _with_renewed_answers(inquiry: Inquiry, view: View, locations: Container[Location], known: Known) -> Inquiry | None:
     """Ask the registry before a policy fails with an answer that may lack a signature that was just added.
 
     That is an answer of another replica, or one that is older than `cache.refusalTtl`.
@@ -210,7 +213,8 @@ def _with_renewed_answers(inquiry: Inquiry, view: View, known: Known) -> Inquiry
     renewed = {
         location
         for location, answer in view.answers.items()
-        if answer.evidence.is_settled
+        if location in locations
+        and answer.evidence.is_settled
         and (
             answer.asked_by is AskedBy.REPLICA
             or (

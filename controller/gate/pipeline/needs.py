@@ -10,7 +10,7 @@ from msgspec import Struct, field
 
 from controller.base.errors import Reason, Refused, Undecided
 from controller.base.model.attachments import Gap, UnreadEntry
-from controller.base.model.locations import Location, Place
+from controller.base.model.locations import EntryKey, Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.settings import Settings
 from controller.gate.decision.findings import VerificationResult
@@ -91,12 +91,14 @@ class Rounds(Struct):
         answers: Their answers by `UnreadEntry.id`.
         interruption: Set if the last round did not finish. No round follows it.
         rejection: The cause of the interruption if it cannot be an outage, such as a rejected login.
+        rejected_entries: The entries for which the login was rejected.
     """
 
     count: int = 0
     answers: dict[str, Answer] = field(default_factory=dict)
     interruption: Gap | None = None
     rejection: Reason | None = None
+    rejected_entries: set[EntryKey] = field(default_factory=set)
 
 
 class Known(Struct):

@@ -4,7 +4,7 @@ The store does not decide how old an answer may be. It keeps answers beyond thei
 """
 
 import itertools
-from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
@@ -53,6 +53,13 @@ class Remembered(Struct, gc=False):
         for answer in filter(None, (self.answer, *(self.older_entries or {}).values())):
             self.keep_listings_of(answer)
         self.answer, self.partials, self.older_entries = None, (), None
+
+    def discard_first_rounds_with(self, entries: Container[EntryKey]) -> None:
+        """Discard the first rounds that hold one of these entries. Leaving out only the entry could hide a failing scan."""
+        if self.answer and self.answer.evidence.holds_any(entries):
+            self.keep_listings_of(self.answer)
+            self.answer = None
+        self.partials = tuple(answer for answer in self.partials if not answer.evidence.holds_any(entries))
 
 
 _Sources = dict[Location, Remembered]
@@ -167,7 +174,7 @@ class EvidenceStore:
         return answer.since >= kept.since and (answer.is_current or not kept.is_current)
 
     def put_older_entries(self, scope: str, location: Location, answers: Mapping[str, Answer]) -> None:
-        """Keep the settled answers for entries of a further round. A rejected login discards the entry's earlier answer."""
+        """Keep the settled answers for entries of a further round. A rejected login discards every answer with the entry."""
         remembered = self.find(scope, location)
         older = dict(remembered.older_entries or {})
         for entry_id, answer in answers.items():
@@ -176,6 +183,7 @@ class EvidenceStore:
                 continue
             if _is_rejected(answer) and entry_id in older:
                 remembered.keep_listings_of(older.pop(entry_id))
+            remembered.discard_first_rounds_with(answer.evidence.rejected_entries())
             remembered.keep_listings_of(answer)
         remembered.older_entries = older
         self._save(scope, {location: remembered})

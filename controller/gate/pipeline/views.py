@@ -303,6 +303,9 @@ class View:
             stored = known.answers[stored_need]
             if stored and not stored.evidence.has_only_failures:
                 answers.append(stored)
+        # An entry that a further round has found rejected may once have been new enough for a first round.
+        if (rounds := known.rounds.get((location, False))) and rounds.rejected_entries:
+            return [answer for answer in answers if not answer.evidence.holds_any(rounds.rejected_entries)]
         return answers
 
     def _with_older(self, location: Location, first: Answer, evidence: FetchedEvidence) -> FetchedEvidence:

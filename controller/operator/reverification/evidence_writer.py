@@ -4,7 +4,7 @@ While a registry is unavailable, the replicas of the webhook verify images with 
 
 An "answer" is a response of a registry, such as a manifest, a blob or a list of referrers. Its `needs` are the keys of
 related answers, such as the manifest of a tag or a "not found" answer for a blob. The answers are spread over a fixed set of
-Secrets by their key. `put`, `forget` and `note_absence` change a copy in memory, and `run` writes the changed Secrets.
+Secrets by their key. Every change goes to a copy in memory, and `run` writes the changed Secrets.
 """
 
 import asyncio
@@ -87,8 +87,11 @@ class EvidenceWriter:
             # The answer stays charged to its first namespace. Eviction hits the namespace that uses most, so a namespace
             # that could take over an answer could also have it evicted, by filling the Secret.
             namespace = stored.namespace
-        self._answers[secret_index][key] = SharedAnswer(time, packed, content_fingerprint, content.needs, namespace)
-        if _size(self._answers[secret_index][key]) > self._bytes_per_secret:
+        answer = SharedAnswer(time, packed, content_fingerprint, content.needs, namespace)
+        if not stored and self._seen.contradict(key, answer):
+            return  # a slow request must not bring back what a later one has removed
+        self._answers[secret_index][key] = answer
+        if _size(answer) > self._bytes_per_secret:
             self._drop(secret_index, key)  # it can never fit, so evict no other answer for it
         self._evict_until_fits(secret_index)
         self._schedule_write(secret_index)
