@@ -5,7 +5,7 @@ A policy starts with the narrowest `Inquiry`. `next_step` tries these steps in o
     the result                                    the step
     rests on a piece that has lost its payload    fetch the piece again
     does not pass with the hinted place alone     read the second place of signatures (ADR 0056)
-    may change with unread entries                read them from memory, or in a further round (ADR 0026)
+    may change with unread entries                read them from memory, or renew their listing and read a round (ADR 0026)
     passes, but may outvote an unread document    the same (ADR 0060)
     rests on an expired older entry               fetch the entry again
     needs the manifest or the platforms           read deeper
@@ -68,9 +68,6 @@ def next_step(
     if not passed and view.skips_places:
         return replace(inquiry, uses_hints=False)
     if step := _with_unread_entries(policy, inquiry, view, result, known):
-        if isinstance(step, RoundNeed) and not passed and not inquiry.uses_earlier:
-            # A further round shows no outage, and a silent registry would leave no time to ask for the listing after it.
-            return _with_renewed_answers(inquiry, view, [step.location], known) or step
         return step
     if view.older_since and (wider := without_expired_entries(inquiry, view, result, decide_without)):
         return wider
@@ -133,7 +130,10 @@ def _with_unread_entries(
                 continue  # a warning is not worth waiting for a registry in an outage
             rounds = known.rounds.get((location, stored)) or Rounds()
             if rounds.count < allowed_rounds and not rounds.interruption and evidence.item_count < limits.evidence_per_image:
-                return RoundNeed(location, view.answers[location], tuple(next_round(evidence.gaps)), stored)
+                # A further round shows no outage, and a silent registry would leave no time to ask for the listing after it.
+                renewable = () if inquiry.uses_earlier or location not in deciding else (location,)
+                need = RoundNeed(location, view.answers[location], tuple(next_round(evidence.gaps)), stored)
+                return _with_renewed_answers(inquiry, view, renewable, known) or need
     return None
 
 
