@@ -2,11 +2,13 @@
 
 import asyncio
 import gc
+import json
 from collections.abc import AsyncIterator
 
 import pytest
 from aiohttp import web
 
+from controller.base.model.media_types import OCI_ARTIFACT
 from controller.base.settings import CacheSettings, Limits, Unmatched
 from controller.gate.decision.report import Outcome, Verdict
 from controller.policy.compile.compiled import CompiledPolicy
@@ -383,6 +385,20 @@ class TestFailure:
                 late = await timed_out(gate.evaluate(image.pinned, SIGNED), 60, storage.called)
             assert (late.verdict, codes(late)) == (Verdict.DENY, ["Deadline"])
             assert storage.host in str(late.policies[0].requirements[0].reason)
+
+    @pytest.mark.parametrize("document", [{"mediaType": OCI_ARTIFACT, "blobs": []}, {"schemaVersion": 1}])
+    async def test_a_tag_that_has_moved_to_a_refused_manifest_has_no_earlier_digest(
+        self, unavailable: RunningGate, faulty_registry: FaultyRegistry, document: dict[str, object]
+    ) -> None:
+        image = ImageBuilder(faulty_registry).image("shop/web", "1")
+        Signer(faulty_registry).sign(image, RELEASE)
+        await unavailable.evaluate(image.reference, SIGNED)
+        faulty_registry.put_manifest(image.path, json.dumps(document).encode(), tag="1")
+        unavailable.clock.pass_(61)
+        assert codes(await unavailable.evaluate(image.reference, SIGNED)) == ["WrongFormat"]
+        faulty_registry.inject(faults.status(503))
+        report = await unavailable.evaluate(image.reference, SIGNED)
+        assert (report.verdict, report.digest) == (Verdict.DENY, None)
 
     async def test_a_stale_tag_is_not_used_when_the_registry_answers_401(
         self, unavailable: RunningGate, faulty_registry: FaultyRegistry
