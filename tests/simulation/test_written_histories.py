@@ -976,3 +976,10 @@ def test_a_further_round_does_not_use_up_the_time_in_which_a_silent_registry_sho
     report = answer(*policies, *pushed, Ask(), Fail("hang"), Wait(REFUSAL_TTL + 1), Ask(), setup=setup)
 
     assert (codes(report), report.stale) == (set(), True)
+
+
+def test_a_slow_registry_gets_the_whole_time_for_a_further_round() -> None:
+    pushed = (Apply(Policy("corp", ("sbom",))), Push(OLDER_SBOM), Push(Piece("app", "approval", "fallback")))
+    interrupted = (Fail(path=OLDER_BLOB), Ask(), Heal(), Wait(REFUSAL_TTL + 1))
+
+    assert answer(*pushed, *interrupted, Fail("late"), Ask(), setup=SHORT_ROUNDS).verdict is Verdict.ALLOW

@@ -390,6 +390,10 @@ class Fetcher:
             first_answers = {each: need.answer for each in siblings if each in known.remembered}
         rounds = known.rounds.setdefault((location, need.stored), Rounds())
         rounds.count += 1
+        # The round shows no outage, and after it there would be no time for a ping to show one.
+        pings, ping_timer = self._suppliers.pings, None
+        if pings and not need.stored and self._patience < math.inf:
+            ping_timer = self._loop.call_later(self._patience, pings.start, location.repository.registry)
         try:
             if need.stored and secrets:
                 with not_awaiting(None):
@@ -403,6 +407,9 @@ class Fetcher:
             problems = self._take_round(need, result)
         except Undecided as error:
             problems = [error.reason]
+        finally:
+            if ping_timer:
+                ping_timer.cancel()
         if problems:
             rounds.rejection = next((each for each in problems if each.code not in UNANSWERED), None)
             problem = rounds.rejection or problems[0]

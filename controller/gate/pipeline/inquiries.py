@@ -5,7 +5,7 @@ A policy starts with the narrowest `Inquiry`. `next_step` tries these steps in o
     the result                                    the step
     rests on a piece that has lost its payload    fetch the piece again
     does not pass with the hinted place alone     read the second place of signatures (ADR 0056)
-    may change with unread entries                read them from memory, or renew their listing and read a round (ADR 0026)
+    may change with unread entries                read them from memory, or in a further round (ADR 0026)
     passes, but may outvote an unread document    the same (ADR 0060)
     rests on an expired older entry               fetch the entry again
     needs the manifest or the platforms           read deeper
@@ -14,7 +14,7 @@ A policy starts with the narrowest `Inquiry`. `next_step` tries these steps in o
 If no step is left and a source has failed, a second inquiry tries the earlier evidence (law 3). This module does no I/O.
 """
 
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Iterator
 
 from controller.base.errors import UNANSWERED, UNAVAILABLE, Code
 from controller.base.model.document_places import StoredAs
@@ -74,7 +74,7 @@ def next_step(
     # Hints apply to the platforms again, unless a source has failed: a further step would then start too late.
     if not passed and (depth := needed_depth(result)) > view.depth:
         return replace(inquiry, depth=depth, uses_hints=bool(known.first_places) and not view.failures)
-    return None if passed else _with_renewed_answers(inquiry, view, view.answers, known)
+    return None if passed else _with_renewed_answers(inquiry, view, known)
 
 
 def needed_depth(result: PolicyResult) -> Depth:
@@ -130,10 +130,7 @@ def _with_unread_entries(
                 continue  # a warning is not worth waiting for a registry in an outage
             rounds = known.rounds.get((location, stored)) or Rounds()
             if rounds.count < allowed_rounds and not rounds.interruption and evidence.item_count < limits.evidence_per_image:
-                # A further round shows no outage, and a silent registry would leave no time to ask for the listing after it.
-                renewable = () if inquiry.uses_earlier or location not in deciding else (location,)
-                need = RoundNeed(location, view.answers[location], tuple(next_round(evidence.gaps)), stored)
-                return _with_renewed_answers(inquiry, view, renewable, known) or need
+                return RoundNeed(location, view.answers[location], tuple(next_round(evidence.gaps)), stored)
     return None
 
 
@@ -205,7 +202,7 @@ def _outcomes(result: PolicyResult) -> list[Outcome]:
     return [requirement.outcome for requirement in result.requirements]
 
 
-def _with_renewed_answers(inquiry: Inquiry, view: View, locations: Container[Location], known: Known) -> Inquiry | None:
+def _with_renewed_answers(inquiry: Inquiry, view: View, known: Known) -> Inquiry | None:
     """Ask the registry before a policy fails with an answer that may lack a signature that was just added.
 
     That is an answer of another replica, or one that is older than `cache.refusalTtl`.
@@ -213,8 +210,7 @@ def _with_renewed_answers(inquiry: Inquiry, view: View, locations: Container[Loc
     renewed = {
         location
         for location, answer in view.answers.items()
-        if location in locations
-        and answer.evidence.is_settled
+        if answer.evidence.is_settled
         and (
             answer.asked_by is AskedBy.REPLICA
             or (

@@ -330,10 +330,13 @@ class View:
             elif (answer := stored.get(entry.id)) and answer.is_current and answer.has_latest_content(entry.listed, first):
                 contents[entry.id] = answer.evidence
                 origins.add(answer.asked_by)
-        if rounds.interruption and uses_earlier and origins:  # it is `Busy`, so another failure must show the outage
+        if rounds.interruption and not rounds.rejection:  # it is `Busy`, so another failure or a ping must show the outage
             registry, is_of_image = location.repository.registry, not location.is_signature_repository
-            self.bridged.append(Failure(registry, rounds.interruption.reason, is_of_image, is_overdue=False))
-            self.earlier_from |= origins
+            failure = Failure(registry, rounds.interruption.reason, is_of_image, is_overdue=False)
+            self.failures.append(failure)
+            if uses_earlier and origins:
+                self.bridged.append(failure)
+                self.earlier_from |= origins
         gaps = remaining_gaps(evidence.gaps, contents)
         if rounds.interruption and any(gap.unread for gap in gaps):
             gaps.append(rounds.interruption)
