@@ -130,7 +130,9 @@ class AcceptedLogins:
         """Wait for the search of a concurrent request, until it ends or is stuck, or the current lookup has no time left."""
         now = asyncio.get_running_loop().time
         with current_lookup(self._limits.lookup_timeout) as lookup:
-            while not search.ended.is_set() and (until := min(search.stuck_at, lookup.deadline)) > now():
+            awaited = 0.0  # a timer may fire a little early, and must not be set again
+            while not search.ended.is_set() and (until := min(search.stuck_at, lookup.deadline)) > max(now(), awaited):
+                awaited = until
                 with (
                     lookup.waiting(access.repository.registry),
                     lookup.requesters.depending_on(search.requesters),
