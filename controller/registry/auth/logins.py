@@ -128,10 +128,10 @@ class AcceptedLogins:
 
     async def _wait_for_search(self, search: "_Search", access: RepositoryAccess) -> None:
         """Wait for the search of a concurrent request, until it ends or is stuck, or the current lookup has no time left."""
-        now = asyncio.get_running_loop().time
+        loop = asyncio.get_running_loop()
         with current_lookup(self._limits.lookup_timeout) as lookup:
             awaited = 0.0  # a timer may fire a little early, and must not be set again
-            while not search.ended.is_set() and (until := min(search.stuck_at, lookup.deadline)) > max(now(), awaited):
+            while not search.ended.is_set() and (until := min(search.stuck_at, lookup.deadline)) > max(loop.time(), awaited):
                 awaited = until
                 with (
                     lookup.waiting(access.repository.registry),
@@ -155,13 +155,13 @@ class _Search:
         self.requesters = requesters
         self.ended = asyncio.Event()
         self.wrong: list[Login] = []
-        self._now = asyncio.get_running_loop().time
-        self.stuck_at = self._now() + _SEARCH_PATIENCE
+        self._loop = asyncio.get_running_loop()
+        self.stuck_at = self._loop.time() + _SEARCH_PATIENCE
 
     def advance(self, wrong: Login) -> None:
         """Note that a login has turned out to be wrong."""
         self.wrong.append(wrong)
-        self.stuck_at = self._now() + _SEARCH_PATIENCE
+        self.stuck_at = self._loop.time() + _SEARCH_PATIENCE
 
 
 class _Attempt(Struct, Generic[T]):
