@@ -983,3 +983,25 @@ def test_a_slow_registry_gets_the_whole_time_for_a_further_round() -> None:
     interrupted = (Fail(path=OLDER_BLOB), Ask(), Heal(), Wait(REFUSAL_TTL + 1))
 
     assert answer(*pushed, *interrupted, Fail("late"), Ask(), setup=SHORT_ROUNDS).verdict is Verdict.ALLOW
+
+
+def test_a_rejected_older_entry_does_not_count_from_secrets_that_a_neighbour_has_just_read() -> None:
+    policies = (Apply(Policy("corp", ("sbom",))), Apply(Policy("scans", ("all-scans",), mode="Audit")))
+    stored = (Push(OLDER_SBOM), Ask(process="operator"))
+    buried = (Push(Piece("app", "bad-scan", "fallback")), EXPIRY, API_FAILS)
+    setup = Setup("equal", has_short_rounds=True, has_operator=True)
+
+    assert codes(answer(*policies, *stored, *buried, Ask(), setup=setup)) == set()
+    assert answer(*policies, *stored, *buried, Fail(401, OLDER_BLOB), Ask(), setup=setup).verdict is Verdict.DENY
+
+
+@pytest.mark.parametrize("fault", [Fail("hang", OLDER_BLOB), Fail("hang")], ids=["ping answers", "ping fails"])
+def test_a_ping_does_not_turn_an_unread_older_entry_into_an_outage(fault: Fail) -> None:
+    pushed = (
+        Apply(Policy("corp", ("sbom",), on_unavailable="Warn")),
+        Push(OLDER_SBOM),
+        Push(Piece("app", "scan", "fallback")),
+    )
+    report = answer(*pushed, Fail(path=OLDER_BLOB), Ask(), Heal(), fault, Ask(), setup=SHORT_ROUNDS)
+
+    assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.BUSY})

@@ -154,7 +154,7 @@ class ObservedSource(Struct, frozen=True):
         """Return a tag's manifest or digest.
 
         With a `writer`, the manifest is always fetched, so that replicas that replay it can compute the digest themselves.
-        That request may fail or hang. So `on_announced` gets the digest before it is sent: the tag may have moved (law 2).
+        That may fail or hang. So `on_announced` gets the digest first, and can record that the tag has moved (law 2).
         """
         repository = reference.repository
         key = answer_key(self.scope, "manifest", repository, reference.wanted_tag or "")
