@@ -14,6 +14,7 @@ from tests.simulation.history import (
     PROOF_UNDER_LAG,
     REFUSAL_TTL,
     REQUEST_TIME,
+    TAG_TTL,
     Apply,
     Ask,
     Delete,
@@ -1005,3 +1006,25 @@ def test_a_ping_does_not_turn_an_unread_older_entry_into_an_outage(fault: Fail) 
     report = answer(*pushed, Fail(path=OLDER_BLOB), Ask(), Heal(), fault, Ask(), setup=SHORT_ROUNDS)
 
     assert (report.verdict, codes(report)) == (Verdict.DENY, {Code.BUSY})
+
+
+@pytest.mark.parametrize("has_shared_cache", [False, True], ids=["alone", "shared cache"])
+@pytest.mark.parametrize("reader", ["first", "operator"])
+def test_a_login_that_is_rejected_for_a_tag_ends_its_earlier_digest_until_it_works_again(
+    reader: Process, *, has_shared_cache: bool
+) -> None:
+    by_tag, expiry = Ask(("tag",)), Wait(TAG_TTL + 1)
+    admitted = (Apply(Policy("corp")), Push(SIGNATURE), Ask(("tag",), process=reader), expiry)
+    rejected = (*admitted, Fail(401), by_tag, Heal())
+    setup = Setup("equal", has_operator=reader == "operator", has_shared_cache=has_shared_cache)
+
+    assert answer(*admitted, Fail(), by_tag, setup=setup).verdict is Verdict.ALLOW
+    assert answer(*rejected, Fail(), by_tag, setup=setup).verdict is Verdict.DENY
+    assert answer(*rejected, expiry, by_tag, expiry, Fail(), by_tag, setup=setup).verdict is Verdict.ALLOW
+
+
+def test_a_login_that_is_rejected_for_a_tag_leaves_its_earlier_digest_to_other_logins() -> None:
+    admitted = (Apply(Policy("corp")), Push(SIGNATURE), Ask(("tag",)), Ask(("tag",), namespace="bank"), Wait(TAG_TTL + 1))
+    rejected = (Fail(401), Ask(("tag",), namespace="bank"), Heal())
+
+    assert answer(*admitted, *rejected, Fail(), Ask(("tag",)), setup=Setup("different")).verdict is Verdict.ALLOW

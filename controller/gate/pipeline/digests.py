@@ -308,7 +308,7 @@ class DigestResolver:
         return entry.value if entry else None
 
     def _note_tag(self, key: Hashable, resolved: Resolved | None, asked_at: float) -> None:
-        """Record what a tag names; None if it was refused. If overlapping lookups disagree, none is cached."""
+        """Record what a tag names; None if it or the login was refused. If overlapping lookups disagree, none is cached."""
         now = self._clock()
         sighting = next_sighting(self._last_sighting(key), resolved.digest if resolved else None, asked_at, now)
         self._tag_sightings.put(key, sighting, now)
@@ -327,6 +327,11 @@ class DigestResolver:
             _check_is_image(manifest)
         except Refused as error:
             await self._forget_image(reference, source, error, asked_at)
+            raise
+        except Undecided as error:
+            # No outage may bring back a tag that these logins are not allowed to read (law 3).
+            if error.reason.code is Code.UNAUTHORIZED and not reference.digest:
+                self._note_tag(_tag_key(source, reference), None, asked_at)
             raise
         self._blocked.remove(source, reference)
         if isinstance(manifest, Digest):  # only announced
