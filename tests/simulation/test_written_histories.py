@@ -1028,3 +1028,21 @@ def test_a_login_that_is_rejected_for_a_tag_leaves_its_earlier_digest_to_other_l
     rejected = (Fail(401), Ask(("tag",), namespace="bank"), Heal())
 
     assert answer(*admitted, *rejected, Fail(), Ask(("tag",)), setup=Setup("different")).verdict is Verdict.ALLOW
+
+
+def test_slow_answers_are_an_outage_only_if_the_lookup_misses_the_end_of_the_request() -> None:
+    expired = (Apply(Policy("corp", ("sbom",))), Push(OLDER_SBOM), Ask(), EXPIRY)
+    in_time, too_slow = answer(*expired, Fail("late", OLDER_BLOB), Ask()), answer(*expired, Fail("late"), Ask())
+
+    assert (in_time.verdict, in_time.stale) == (Verdict.ALLOW, False)
+    assert (too_slow.verdict, too_slow.stale) == (Verdict.ALLOW, True)
+
+
+def test_a_hanging_round_beside_an_answered_ping_is_busy_until_its_listing_expires() -> None:
+    admitted = (Apply(Policy("corp", ("sbom",))), Push(OLDER_SBOM), Push(Piece("app", "scan", "fallback")), Ask())
+    only_listing_is_new = (EXPIRY, Fail(path=OLDER_BLOB), Ask(), Heal(), Wait(REFUSAL_TTL + 1))
+    hanging = (Fail("hang", Path(part)) for part in ("content", "referrers", "fallback", ".att"))
+    history: tuple[Step, ...] = (*admitted, *only_listing_is_new, *hanging)
+
+    assert codes(answer(*history, Ask(), setup=SHORT_ROUNDS)) == {Code.BUSY}
+    assert answer(*history, EXPIRY, Ask(), setup=SHORT_ROUNDS).verdict is Verdict.ALLOW
