@@ -308,7 +308,7 @@ class DigestResolver:
         return entry.value if entry else None
 
     def _note_tag(self, key: Hashable, resolved: Resolved | None, asked_at: float) -> None:
-        """Record what a tag names; None if it or the login was refused. If overlapping lookups disagree, none is cached."""
+        """Record a tag's digest; None for a refusal or a rejected login. Cache nothing if overlapping lookups differ."""
         now = self._clock()
         sighting = next_sighting(self._last_sighting(key), resolved.digest if resolved else None, asked_at, now)
         self._tag_sightings.put(key, sighting, now)

@@ -390,7 +390,7 @@ class Fetcher:
             first_answers = {each: need.answer for each in siblings if each in known.remembered}
         rounds = known.rounds.setdefault((location, need.stored), Rounds())
         rounds.count += 1
-        # A failed round is `Busy`, so only a ping can prove an outage. After a slow round, no time would be left for it.
+        # A failed round is `Busy`, and proves no outage. A ping can, but after a slow round no time would be left for it.
         pings, ping_timer = self._suppliers.pings, None
         if pings and not need.stored and self._patience < math.inf:
             ping_timer = self._loop.call_later(self._patience, pings.start, location.repository.registry)
