@@ -21,7 +21,7 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.base.telemetry import Telemetry
 from controller.gate.feeds.state import FeedState
-from controller.gate.pipeline.lookups import SharedCache
+from controller.gate.pipeline.caller import SharedCache
 from controller.gate.pipeline.outage import OutageGate
 from controller.gate.root_refresh.kms_keys import RefreshedKmsKeys
 from controller.gate.root_refresh.refreshed_roots import RefreshedRoots

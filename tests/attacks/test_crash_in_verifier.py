@@ -17,8 +17,9 @@ from controller.base.model.evidence import Evidence
 from controller.base.model.verified import EvidenceVerifier, NeedsStatus
 from controller.base.settings import CacheSettings, Limits
 from controller.gate.decision.findings import VerificationResult
-from controller.gate.pipeline import check_threads, evidence_parser
-from controller.gate.pipeline.check_threads import CheckKey, run_check
+from controller.gate.pipeline.checks import check_threads
+from controller.gate.pipeline.checks.check_threads import CheckKey, run_check
+from controller.gate.pipeline.sources import evidence_parser
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.predicates.content_check import ContentAuthority
 from controller.policy.predicates.licenses.check import LicenseLists
@@ -182,7 +183,10 @@ async def test_a_crash_while_reading_one_piece_of_evidence_does_not_affect_the_o
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize(
     "place",
-    ["controller.gate.pipeline.image.Decision.of_policy", "controller.gate.pipeline.verification.Verification.verify"],
+    [
+        "controller.gate.pipeline.loop.evaluation.Decision.of_policy",
+        "controller.gate.pipeline.checks.verification.Verification.verify",
+    ],
 )
 async def test_a_request_that_crashes_is_denied_with_its_uid(
     fault: type[BaseException],

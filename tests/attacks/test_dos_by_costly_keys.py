@@ -22,7 +22,7 @@ from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, Verified
 from controller.base.settings import Limits, Settings
 from controller.gate.decision.findings import VerificationResult
-from controller.gate.pipeline.verification import Verification
+from controller.gate.pipeline.checks.verification import Verification
 from controller.tools.demo import payloads
 from controller.tools.demo.media_types import COSIGN_SIGN, DSSE, SIGSTORE_BUNDLE
 from controller.tools.demo.signing_keys import KeyType, SigningKey

@@ -216,7 +216,7 @@ async def test_long_envelopes_are_parsed_in_another_thread(
         where[str(attachment.origin.repository)] = threading.current_thread().name.partition("_")[0]
         return formats.read(attachment, limits)
 
-    monkeypatch.setattr("controller.gate.pipeline.evidence_parser.read", read)
+    monkeypatch.setattr("controller.gate.pipeline.sources.evidence_parser.read", read)
     images = [_attested(registry, name) for name in ("shop/small", "shop/large")]
     size = 250_000  # of the envelope: the predicate in base64
     async with RunningGate(local(registry.host, limits=Limits(large_payload_bytes=size))) as running_gate:

@@ -20,7 +20,7 @@ from controller.base.model.verified import Verified
 from controller.base.settings import Limits, RegistrySettings, Settings
 from controller.base.units import KIB
 from controller.gate.decision.report import Report, Verdict
-from controller.gate.pipeline.verification import Verification
+from controller.gate.pipeline.checks.verification import Verification
 from controller.registry.ping import ping_call
 from controller.registry.transport import RegistryTransport
 from controller.tools.demo.images import Image, ImageBuilder
@@ -144,7 +144,7 @@ async def test_evidence_that_is_slow_to_parse_is_denied(registry: EmbeddedRegist
         return formats.read(attachment, limits)
 
     image = attested(registry)
-    monkeypatch.setattr("controller.gate.pipeline.evidence_parser.read", read)
+    monkeypatch.setattr("controller.gate.pipeline.sources.evidence_parser.read", read)
     async with RunningGate(local(registry.host, limits=Limits(large_payload_bytes=1000, **PATIENT))) as running_gate:
         try:
             for _ in range(2):

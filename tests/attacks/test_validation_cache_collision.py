@@ -12,7 +12,7 @@ from controller.base.model.reference import Digest
 from controller.base.model.verified import Verified
 from controller.base.settings import Limits, Settings
 from controller.gate.admission.subject import Workload
-from controller.gate.pipeline.verification import Verification
+from controller.gate.pipeline.checks.verification import Verification
 from controller.policy.cel import compile_expression
 from controller.policy.cel.variables import VALIDATION
 from controller.policy.predicates.validations import CompiledValidation, PathHashes, ValidationAuthority

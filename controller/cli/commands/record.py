@@ -29,8 +29,8 @@ from controller.cli.output.messages import note
 from controller.cli.output.tree import write
 from controller.cli.output.waiting import waiting_notice
 from controller.gate.decision.report import Report
-from controller.gate.pipeline import runnable
 from controller.gate.pipeline.gate import Gate
+from controller.gate.pipeline.memory import runnable
 from controller.policy.api.files import CONFIG_MAP, TRUST_ROOT, Document
 from controller.policy.compile import check_root
 from controller.policy.compile.compiled import Snapshot

@@ -32,8 +32,8 @@ from controller.cli.output import impact, junit
 from controller.cli.output.messages import note, print_result, style
 from controller.cli.output.progress import map_parallel
 from controller.cli.output.tree import write
-from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.lookups import Caller
+from controller.gate.pipeline.caller import Caller
+from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.operator.reverification.renamed_images import RenamedImage, RenamedImages, notices
 from controller.policy.compile.compiled import Snapshot
 from controller.report import output_models

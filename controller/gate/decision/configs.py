@@ -15,7 +15,7 @@ CONFIG: Final = "config"
 
 
 def evaluate_config(rule: CompiledConfig, findings: Findings) -> Evaluation:
-    """Return the outcome of the rules, which `gate/pipeline/config_checks.py` has evaluated."""
+    """Return the outcome of the rules, which `gate/pipeline/checks/config_checks.py` has evaluated."""
     result = findings.config_error or findings.config_results.get(rule.rules.fingerprint)
     if result is None:
         return Evaluation(CONFIG, Outcome.UNDECIDED, Reason(Code.INTERNAL, "the image's configuration was not evaluated"))

@@ -2,13 +2,13 @@
 
     1. Images        parse the image names                                   base/model/reference.py
     2. Policies      select the policies that match the image                gate/decision/matching.py
-    3. Digest        resolve the tag to a digest                             gate/pipeline/digests.py
-    4. Evidence      fetch the signatures and attestations of the digest     gate/pipeline/fetching.py
-    5. Verification  verify them under every authority of the policies       gate/pipeline/verification.py
+    3. Digest        resolve the tag to a digest                             gate/pipeline/sources/digests.py
+    4. Evidence      fetch the signatures and attestations of the digest     gate/pipeline/loop/fetcher.py
+    5. Verification  verify them under every authority of the policies       gate/pipeline/checks/verification.py
     6. Verdict       evaluate the requirements of the policies               gate/decision/verdict.py
 
 The webhook, the commands and the re-verification of running images all call `Gate.evaluate`. It does steps 1 to 3, and
-`image.py` does steps 4 to 6 for every image. The comments in both files have the same numbers.
+`loop/evaluation.py` does steps 4 to 6 for every image. The comments in both files have the same numbers.
 
 A `Subject` is an image as a workload names it. A `Snapshot` is the set of all policies at one moment. A `Source` reads
 registries with the credentials of the request. To *pin* a Pod is to add the digest to its tags, which `/mutate` does.
@@ -36,19 +36,19 @@ from controller.gate.decision import verdict
 from controller.gate.decision.copies import explain_copy
 from controller.gate.decision.matching import Candidates, MatchedPolicies, PolicyIndex, PolicySelector
 from controller.gate.decision.report import ContainerImage, Report
-from controller.gate.pipeline.config_checks import ConfigChecks
-from controller.gate.pipeline.configs import ImageConfigs
-from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.earlier_digests import EarlierDigest, resolve_or_fall_back
-from controller.gate.pipeline.evidence import EvidenceLookups
-from controller.gate.pipeline.fetching import Readers, Secrets, Suppliers
-from controller.gate.pipeline.image import Evaluated, Evaluator, PendingImage
-from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
-from controller.gate.pipeline.place_hints import PlaceHints
-from controller.gate.pipeline.resolved import Resolved
+from controller.gate.pipeline.caller import Caller, CountCacheLookup, ObserveStep, SharedCache
+from controller.gate.pipeline.checks.config_checks import ConfigChecks
+from controller.gate.pipeline.checks.verification import Verification
+from controller.gate.pipeline.loop.earlier_digests import EarlierDigest, resolve_or_fall_back
+from controller.gate.pipeline.loop.evaluation import Evaluated, Evaluator, PendingImage
+from controller.gate.pipeline.loop.fetcher import Readers, Secrets, Suppliers
+from controller.gate.pipeline.memory.place_hints import PlaceHints
+from controller.gate.pipeline.memory.resolved import Resolved
+from controller.gate.pipeline.memory.store import EvidenceStore
+from controller.gate.pipeline.sources.configs import ImageConfigs
+from controller.gate.pipeline.sources.digests import DigestResolver
+from controller.gate.pipeline.sources.evidence_lookups import EvidenceLookups
 from controller.gate.pipeline.start_queue import StartQueue
-from controller.gate.pipeline.store import EvidenceStore
-from controller.gate.pipeline.verification import Verification
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.certificate_status import StatusSource
 from controller.registry.ping import RegistryPings

@@ -1,4 +1,4 @@
-"""The gate of a process in a cluster. It adds two things for outages, and leaves all decisions to the loop in `image.py`.
+"""The gate of a process in a cluster. It adds two things for outages, and leaves all decisions to the loop.
 
 - **The operator's Secrets** (ADR 0023). The operator stores the answers of registries about running images. A replica does
   not trust them: it verifies them as earlier evidence, like the answers in its memory.
@@ -21,10 +21,10 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report, Verdict
-from controller.gate.pipeline.fetching import Secrets
+from controller.gate.pipeline.caller import Caller, CountCacheLookup, ObserveStep, SharedCache
 from controller.gate.pipeline.gate import Gate
-from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep, SharedCache
-from controller.gate.pipeline.resolved import Resolved
+from controller.gate.pipeline.loop.fetcher import Secrets
+from controller.gate.pipeline.memory.resolved import Resolved
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.ping import RegistryPings
 from controller.registry.replay.shared_answers import AnswerWriter, ObservedSource, ReadAnswer, ReplayedSource, SeenAnswers

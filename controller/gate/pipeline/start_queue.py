@@ -19,7 +19,7 @@ from controller.base.concurrency.cache import wait_for_all
 from controller.base.concurrency.load import Load, note_lost_time
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Reference
-from controller.gate.pipeline.lookups import Caller
+from controller.gate.pipeline.caller import Caller
 
 _TOLERATED_LAG: Final = 0.1
 """Seconds of lag up to which an image with only signatures starts at once."""

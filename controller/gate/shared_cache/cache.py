@@ -27,7 +27,7 @@ from controller.base.model.source import Source
 from controller.base.settings import Settings, SharedCacheSettings
 from controller.base.telemetry import Telemetry
 from controller.base.units import KIB
-from controller.gate.pipeline.lookups import AcceptedAnswers, Caller
+from controller.gate.pipeline.caller import AcceptedAnswers, Caller
 from controller.gate.shared_cache.connections import Command, Connections
 from controller.gate.shared_cache.sealing import KeyFile, SealingKey
 from controller.gate.shared_cache.transcript import Playback, Recording, Transcript

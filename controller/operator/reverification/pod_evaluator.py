@@ -8,9 +8,9 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report
-from controller.gate.pipeline.digests import DigestResolver
+from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.gate import Gate
-from controller.gate.pipeline.lookups import Caller
+from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod

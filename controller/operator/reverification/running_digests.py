@@ -16,9 +16,9 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Outcome, Report
-from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.lookups import Caller
-from controller.gate.pipeline.resolved import Resolved
+from controller.gate.pipeline.caller import Caller
+from controller.gate.pipeline.memory.resolved import Resolved
+from controller.gate.pipeline.sources.digests import DigestResolver
 from controller.kube.running_images import RunningImage
 from controller.kube.running_pods import Pod
 from controller.policy.compile.effect import Effect

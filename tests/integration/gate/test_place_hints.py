@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from controller.base.model.reference import Digest
 from controller.gate.decision.report import Report, Verdict
-from controller.gate.pipeline.place_hints import is_pass_final
+from controller.gate.pipeline.memory.place_hints import is_pass_final
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import Image, ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry

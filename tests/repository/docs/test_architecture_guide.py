@@ -56,7 +56,7 @@ def test_each_decision_is_listed() -> None:
 @pytest.mark.parametrize(
     ("name", "wrong"),
     [
-        ("controller/gate/pipeline/digests.py", "controller/pipeline/digest.py"),
+        ("controller/gate/pipeline/sources/digests.py", "controller/pipeline/digest.py"),
         ("controller/verify/authorities/keyless.py", "controller/judges/keyless.py"),
         ("DigestResolver.resolve()", "DigestResolver.look_up()"),
         ("compile_policies()", "compile_all()"),

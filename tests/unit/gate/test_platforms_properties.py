@@ -10,7 +10,7 @@ from controller.base.model.reference import Digest, Reference
 from controller.base.settings import Unmatched
 from controller.gate.decision.findings import Findings, PlatformFindings, VerifiedPiece
 from controller.gate.decision.report import ContainerImage, Depth, Outcome, Report
-from controller.gate.pipeline.inquiries import needed_depth
+from controller.gate.pipeline.loop.inquiries import needed_depth
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.policy.compile.compiled import Snapshot
 from tests.support.builders.evidence import attestation, statement

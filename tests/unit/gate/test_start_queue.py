@@ -16,8 +16,8 @@ from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Reference
 from controller.base.settings import Settings
 from controller.gate.admission.subject import Subject, Workload
+from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.gate import Gate
-from controller.gate.pipeline.lookups import Caller
 from controller.gate.pipeline.start_queue import StartQueue
 from tests.simulation import virtual_time
 from tests.support.drivers.gates import authority, policy, snapshot

@@ -27,7 +27,7 @@ from controller.cli.commands.batch.file_signature import WHOLE_FILE_BYTES, read_
 from controller.cli.commands.batch.package_index import PackageIndex
 from controller.cli.commands.batch.trust import TrustFiles, read_key
 from controller.cli.inputs.trusted_roots import CommandRoots
-from controller.gate.pipeline.revocation import CertificateStatuses
+from controller.gate.pipeline.checks.revocation import CertificateStatuses
 from controller.tools.artifacts import authenticode, checksums, detached, openpgp, packages
 from controller.tools.artifacts.evaluation import Passed, evaluate
 from controller.tools.artifacts.signed import Piece, SignedArtifact, digests_of

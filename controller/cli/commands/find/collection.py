@@ -29,9 +29,9 @@ from controller.cli.commands.find.queries import PredicateQuery, Query, SignerQu
 from controller.cli.commands.find.unsigned_documents import unsigned_layers
 from controller.gate.decision.findings import Findings, VerifiedPiece
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.pipeline.evidence_parser import EvidenceParser
-from controller.gate.pipeline.lookups import Caller
-from controller.gate.pipeline.verification import Verification
+from controller.gate.pipeline.caller import Caller
+from controller.gate.pipeline.checks.verification import Verification
+from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
 from controller.registry.document_layers import may_hold_documents
 from controller.registry.rounds import discover_all
 from controller.registry.stored_documents import DocumentQuery, DocumentSearch

@@ -21,7 +21,7 @@ from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.cli.commands.find.documents import SearchedDocument
 from controller.cli.commands.find.queries import inconclusive_reason
-from controller.gate.pipeline.resolved import PlatformManifest, Resolved
+from controller.gate.pipeline.memory.resolved import PlatformManifest, Resolved
 
 WHOLE_IMAGE: Final = ""
 """Replaces the name of a platform if the image is no index, or if the whole index is meant."""

@@ -26,10 +26,10 @@ from controller.cli.commands.find.image_query import DigestLookup, ImageQuery
 from controller.cli.commands.find.queries import Query, SignerQuery
 from controller.cli.commands.find.targets import SearchTarget
 from controller.cli.output import progress
-from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.evidence_parser import EvidenceParser
-from controller.gate.pipeline.lookups import Caller
-from controller.gate.pipeline.verification import Verification
+from controller.gate.pipeline.caller import Caller
+from controller.gate.pipeline.checks.verification import Verification
+from controller.gate.pipeline.sources.digests import DigestResolver
+from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
 from controller.kube.running_images import RunningImage
 
 _NO_POLICY: Final = Reason(Code.NO_EVIDENCE, "no policy trusts a signer for this image (--unverified reads its documents)")

@@ -17,8 +17,8 @@ from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Repository
 from controller.base.model.source import Descriptor, Source
 from controller.base.settings import Settings
-from controller.gate.pipeline.lookups import AcceptedAnswers, Caller, SharedCache, registry_lookups
-from controller.gate.pipeline.resolved import Resolved
+from controller.gate.pipeline.caller import AcceptedAnswers, Caller, SharedCache, registry_lookups
+from controller.gate.pipeline.memory.resolved import Resolved
 from controller.policy.predicates.image_config import ImageConfig
 
 _CACHE_SIZE_DIVISOR: Final = 4

@@ -25,18 +25,18 @@ from controller.base.model.verified import EvidenceVerifier
 from controller.base.settings import Settings
 from controller.base.structs import replace, shared
 from controller.gate.decision.findings import VerificationResult
-from controller.gate.pipeline.answers import Answer, AskedBy, Reading
-from controller.gate.pipeline.evidence_parser import EvidenceParser
-from controller.gate.pipeline.fetched import FetchedEvidence
-from controller.gate.pipeline.lookups import (
+from controller.gate.pipeline.caller import (
     AcceptedAnswers,
     Caller,
     SharedCache,
     registry_and_namespace_share,
     registry_lookups,
 )
-from controller.gate.pipeline.store import EvidenceStore
-from controller.gate.pipeline.verification import Verification
+from controller.gate.pipeline.checks.verification import Verification
+from controller.gate.pipeline.memory.answers import Answer, AskedBy, Reading
+from controller.gate.pipeline.memory.pieces import FetchedEvidence
+from controller.gate.pipeline.memory.store import EvidenceStore
+from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
 from controller.registry.discovery import Search
 from controller.registry.reading_order import TYPE_HINTS
 from controller.registry.replay.shared_answers import ReplayedSource

@@ -16,7 +16,7 @@ from controller.base.model.document_places import DocumentPlace
 from controller.base.model.locations import PLACES, Entries, EntryKey, Listed, Location, Place
 from controller.base.model.reference import Digest
 from controller.base.structs import replace
-from controller.gate.pipeline.fetched import FetchedEvidence
+from controller.gate.pipeline.memory.pieces import FetchedEvidence
 from controller.registry.holder_signatures import is_holder_listing
 from controller.registry.rounds import remaining_gaps
 

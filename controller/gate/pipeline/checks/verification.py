@@ -26,10 +26,10 @@ from controller.base.model.reference import Digest
 from controller.base.model.verified import EvidenceVerifier, Facts, NeedsStatus, StatusResponses
 from controller.base.settings import SecondOpinion, Settings
 from controller.gate.decision.findings import VerificationResult, expiry
-from controller.gate.pipeline.check_threads import Check, CheckKey, CheckThreads, run_check
-from controller.gate.pipeline.lookups import Caller
-from controller.gate.pipeline.revocation import CertificateStatuses, server_names
-from controller.gate.pipeline.shared_statement import SharedStatement, followers_by_leader, without_predicates
+from controller.gate.pipeline.caller import Caller
+from controller.gate.pipeline.checks.check_threads import Check, CheckKey, CheckThreads, run_check
+from controller.gate.pipeline.checks.revocation import CertificateStatuses, server_names
+from controller.gate.pipeline.checks.shared_statement import SharedStatement, followers_by_leader, without_predicates
 from controller.policy.predicates.validations import ValidationAuthority
 from controller.registry.certificate_status import StatusSource
 from controller.verify.keys.work import limit_work

@@ -13,7 +13,7 @@ from controller.base.model import media_types
 from controller.base.model.reference import Digest
 from controller.base.model.source import Descriptor, Manifest
 from controller.base.settings import Limits
-from controller.gate.pipeline import runnable
+from controller.gate.pipeline.memory import runnable
 from controller.registry.document_layers import document_layers
 from controller.registry.manifests import over_limit, unsupported_digest
 from controller.verify.formats import buildkit

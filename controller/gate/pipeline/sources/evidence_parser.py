@@ -24,7 +24,7 @@ from controller.base.model.reference import Reference, Repository
 from controller.base.model.source import Source
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.gate.pipeline.fetched import NO_EVIDENCE, FetchedEvidence, Holding
+from controller.gate.pipeline.memory.pieces import NO_EVIDENCE, FetchedEvidence, Holding
 from controller.verify.formats import damaged, needs_image_manifest, read, stored_documents, with_image_manifest
 
 T = TypeVar("T")

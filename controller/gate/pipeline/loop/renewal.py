@@ -12,7 +12,7 @@ from typing import Final
 from controller.base.concurrency.cache import gather
 from controller.base.errors import Refused, Undecided
 from controller.base.model.source import Descriptor
-from controller.gate.pipeline.needs import ConfigNeed, Content, ContentNeed, Known, ManifestNeed, PlatformNeed
+from controller.gate.pipeline.loop.needs import ConfigNeed, Content, ContentNeed, Known, ManifestNeed, PlatformNeed
 from controller.registry.replay.shared_answers import ObservedSource
 
 _RENEWAL_SHARE: Final = 1 / 4

@@ -15,9 +15,7 @@ from controller.base.model.reference import Digest
 from controller.base.structs import replace
 from controller.gate.decision.findings import Findings, PlatformFindings, VerifiedEvidence, VerifiedPiece
 from controller.gate.decision.report import Depth
-from controller.gate.pipeline.answers import Answer, AskedBy, Reading, with_earlier_evidence
-from controller.gate.pipeline.fetched import FetchedEvidence
-from controller.gate.pipeline.needs import (
+from controller.gate.pipeline.loop.needs import (
     ConfigNeed,
     Content,
     EvidenceNeed,
@@ -29,8 +27,10 @@ from controller.gate.pipeline.needs import (
     RenewalNeed,
     Rounds,
 )
-from controller.gate.pipeline.place_hints import SIGNATURE_PLACES
-from controller.gate.pipeline.resolved import PlatformManifest, Resolved
+from controller.gate.pipeline.memory.answers import Answer, AskedBy, Reading, with_earlier_evidence
+from controller.gate.pipeline.memory.pieces import FetchedEvidence
+from controller.gate.pipeline.memory.place_hints import SIGNATURE_PLACES
+from controller.gate.pipeline.memory.resolved import PlatformManifest, Resolved
 from controller.policy.compile.sources import Places, Sources
 from controller.policy.predicates.image_config import ImageConfig
 from controller.registry.holder_signatures import is_holder_signature_entry

@@ -23,12 +23,8 @@ from controller.base.model.reference import Reference
 from controller.base.model.source import Source
 from controller.base.model.verified import EvidenceVerifier
 from controller.base.structs import replace
-from controller.gate.pipeline.answers import Answer, AskedBy
-from controller.gate.pipeline.configs import ImageConfigs
-from controller.gate.pipeline.digests import DigestResolver
-from controller.gate.pipeline.evidence import EvidenceLookups, FirstRound, Locations, Round
-from controller.gate.pipeline.lookups import Caller, CountCacheLookup, ObserveStep
-from controller.gate.pipeline.needs import (
+from controller.gate.pipeline.caller import Caller, CountCacheLookup, ObserveStep
+from controller.gate.pipeline.loop.needs import (
     ConfigNeed,
     Content,
     ContentNeed,
@@ -43,6 +39,10 @@ from controller.gate.pipeline.needs import (
     RoundNeed,
     Rounds,
 )
+from controller.gate.pipeline.memory.answers import Answer, AskedBy
+from controller.gate.pipeline.sources.configs import ImageConfigs
+from controller.gate.pipeline.sources.digests import DigestResolver
+from controller.gate.pipeline.sources.evidence_lookups import EvidenceLookups, FirstRound, Locations, Round
 from controller.registry.ping import RegistryPings, all_fail
 from controller.registry.replay.shared_answers import ReplayedSource
 

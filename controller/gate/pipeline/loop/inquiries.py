@@ -21,10 +21,10 @@ from controller.base.model.document_places import StoredAs
 from controller.base.model.locations import Location
 from controller.base.structs import replace
 from controller.gate.decision.report import Depth, Outcome, PolicyResult, RequirementResult
-from controller.gate.pipeline.answers import AskedBy
-from controller.gate.pipeline.needs import EvidenceNeed, Known, RoundNeed, Rounds
-from controller.gate.pipeline.verification import PayloadDropped
-from controller.gate.pipeline.views import Inquiry, View
+from controller.gate.pipeline.checks.verification import PayloadDropped
+from controller.gate.pipeline.loop.needs import EvidenceNeed, Known, RoundNeed, Rounds
+from controller.gate.pipeline.loop.views import Inquiry, View
+from controller.gate.pipeline.memory.answers import AskedBy
 from controller.policy.api.field_types import Select
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect

@@ -17,8 +17,8 @@ from controller.base.model.reference import Repository
 from controller.base.settings import CacheSettings
 from controller.base.structs import replace
 from controller.base.units import KIB
-from controller.gate.pipeline.answers import Answer, AskedBy, Listing, Reading
-from controller.gate.pipeline.fetched import ITEM_BYTES, FetchedEvidence
+from controller.gate.pipeline.memory.answers import Answer, AskedBy, Listing, Reading
+from controller.gate.pipeline.memory.pieces import ITEM_BYTES, FetchedEvidence
 from controller.registry.holder_signatures import is_holder_listing
 
 _PIECE_BYTES: Final = KIB

@@ -19,7 +19,7 @@ from controller.base.concurrency.lookup import current_requesters
 from controller.base.errors import Code, Undecided
 from controller.base.model.reference import Digest
 from controller.base.settings import Limits, Settings
-from controller.gate.pipeline.lookups import Caller
+from controller.gate.pipeline.caller import Caller
 from controller.policy.predicates.image_config import ConfigResult, ConfigRules, ImageConfig
 
 ConfigResults = dict[Digest, dict[str, ConfigResult | Undecided]]

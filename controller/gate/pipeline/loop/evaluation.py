@@ -4,7 +4,7 @@ These steps are one loop, `_Evaluation.run`. docs/explanation/evidence.md explai
 
     views.py        selects what each policy may see of all that is known, and names what is missing
     inquiries.py    says what a policy still needs after its result
-    fetching.py     fetches the needs: from memory (`store.py`), another replica, the registry or the operator's Secrets
+    fetcher.py      fetches the needs: from memory (`store.py`), another replica, the registry or the operator's Secrets
 """
 
 import math
@@ -25,18 +25,18 @@ from controller.gate.decision.matching import MatchedPolicies
 from controller.gate.decision.report import ContainerImage, Depth, Outcome, PolicyResult, Report, Verdict
 from controller.gate.decision.signature_conditions import next_change_by_age
 from controller.gate.decision.verdict import Decision
-from controller.gate.pipeline import inquiries
-from controller.gate.pipeline.answers import AskedBy, Changes
-from controller.gate.pipeline.config_checks import ConfigChecks
-from controller.gate.pipeline.fetching import Fetcher, Suppliers
-from controller.gate.pipeline.lookups import Caller
-from controller.gate.pipeline.needs import ExplanationNeed, Known, ManifestNeed, Need, PingNeed, PlatformNeed, RoundNeed
-from controller.gate.pipeline.place_hints import SIGNATURE_PLACES, PlaceHints, is_pass_final
-from controller.gate.pipeline.renewal import renew_stored_contents
-from controller.gate.pipeline.resolved import Resolved
-from controller.gate.pipeline.store import EvidenceStore
-from controller.gate.pipeline.verification import PayloadDropped, Verification
-from controller.gate.pipeline.views import Inquiry, View
+from controller.gate.pipeline.caller import Caller
+from controller.gate.pipeline.checks.config_checks import ConfigChecks
+from controller.gate.pipeline.checks.verification import PayloadDropped, Verification
+from controller.gate.pipeline.loop import inquiries
+from controller.gate.pipeline.loop.fetcher import Fetcher, Suppliers
+from controller.gate.pipeline.loop.needs import ExplanationNeed, Known, ManifestNeed, Need, PingNeed, PlatformNeed, RoundNeed
+from controller.gate.pipeline.loop.renewal import renew_stored_contents
+from controller.gate.pipeline.loop.views import Inquiry, View
+from controller.gate.pipeline.memory.answers import AskedBy, Changes
+from controller.gate.pipeline.memory.place_hints import SIGNATURE_PLACES, PlaceHints, is_pass_final
+from controller.gate.pipeline.memory.resolved import Resolved
+from controller.gate.pipeline.memory.store import EvidenceStore
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.requirements import config_rules
 from controller.policy.predicates.image_config import ImageConfig

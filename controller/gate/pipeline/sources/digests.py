@@ -25,10 +25,10 @@ from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Manifest, Source
 from controller.base.settings import Settings
 from controller.base.structs import replace
-from controller.gate.pipeline import runnable
-from controller.gate.pipeline.blocked_images import BlockedImages
-from controller.gate.pipeline.lookups import AcceptedAnswers, Caller, CountCacheLookup, SharedCache, registry_lookups
-from controller.gate.pipeline.resolved import PlatformManifest, Resolved
+from controller.gate.pipeline.caller import AcceptedAnswers, Caller, CountCacheLookup, SharedCache, registry_lookups
+from controller.gate.pipeline.memory import runnable
+from controller.gate.pipeline.memory.blocked_images import BlockedImages
+from controller.gate.pipeline.memory.resolved import PlatformManifest, Resolved
 from controller.registry.blocks import is_block
 from controller.registry.manifests import unsupported_digest
 from controller.registry.nested_indexes import nested_indexes

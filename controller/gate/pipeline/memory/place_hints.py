@@ -16,7 +16,7 @@ from controller.base.model.attachments import EvidenceKind
 from controller.base.model.locations import PLACES, Location, Place
 from controller.base.model.reference import Repository
 from controller.gate.decision.report import Report
-from controller.gate.pipeline.fetched import FetchedEvidence
+from controller.gate.pipeline.memory.pieces import FetchedEvidence
 from controller.policy.compile.compiled import CompiledPolicy
 from controller.policy.compile.effect import Effect
 from controller.policy.compile.requirements import CompiledAllowUnsigned, CompiledConfig, CompiledDigests, CompiledSignature

@@ -14,9 +14,9 @@ from controller.base.concurrency.unawaited import not_awaiting
 from controller.base.errors import UNANSWERED, UNAVAILABLE, Undecided
 from controller.base.model.reference import Reference
 from controller.base.structs import replace
-from controller.gate.pipeline.fetching import Suppliers
-from controller.gate.pipeline.lookups import Caller
-from controller.gate.pipeline.resolved import Resolved
+from controller.gate.pipeline.caller import Caller
+from controller.gate.pipeline.loop.fetcher import Suppliers
+from controller.gate.pipeline.memory.resolved import Resolved
 from controller.registry.ping import all_fail
 from controller.registry.tasks import retrieve_exception
 

@@ -1,7 +1,7 @@
 """What the evaluation of an image may need, and what it knows so far.
 
-A *need* is a question that only I/O can answer. `fetching.py` turns each into an answer or a failure in `Known`, so no need
-comes up twice, and the loop in `image.py` ends. With `stored`, a need is answered from the operator's Secrets.
+A *need* is a question that only I/O can answer. `fetcher.py` turns each into an answer or a failure in `Known`, so no need
+comes up twice, and the loop in `evaluation.py` ends. With `stored`, a need is answered from the operator's Secrets.
 """
 
 from collections.abc import Mapping
@@ -14,10 +14,10 @@ from controller.base.model.locations import EntryKey, Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.settings import Settings
 from controller.gate.decision.findings import VerificationResult
-from controller.gate.pipeline.answers import Answer
-from controller.gate.pipeline.config_checks import ConfigResults
-from controller.gate.pipeline.resolved import Resolved
-from controller.gate.pipeline.store import Remembered
+from controller.gate.pipeline.checks.config_checks import ConfigResults
+from controller.gate.pipeline.memory.answers import Answer
+from controller.gate.pipeline.memory.resolved import Resolved
+from controller.gate.pipeline.memory.store import Remembered
 from controller.policy.predicates.image_config import ImageConfig
 
 

@@ -1,0 +1,1 @@
+"""The verification of evidence and configurations, with the caches of its results."""

@@ -1,0 +1,1 @@
+"""The loop that evaluates an image: select, fetch, decide. Start with `evaluation.py`."""

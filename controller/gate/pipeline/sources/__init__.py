@@ -1,0 +1,1 @@
+"""The lookups that ask registries for digests, configurations and evidence. They decide nothing."""
