@@ -59,6 +59,9 @@ class _StoreSource:
         stored = self._store.manifest(repository.path, name)
         return read_manifest(stored.content, self._limits) if stored else None
 
+    def scope_of(self, repository: Repository) -> str:  # noqa: ARG002 - of `Source`
+        return self.scope
+
     async def resolve(self, reference: Reference) -> Manifest:
         manifest = await self.manifest(reference.repository, reference.digest or reference.wanted_tag or "")
         assert manifest

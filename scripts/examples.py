@@ -86,6 +86,9 @@ class Renamed:
     def _at(self, repository: Repository) -> Repository:
         return Repository(self._shop.address, repository.path)
 
+    def scope_of(self, repository: Repository) -> str:
+        return self._source.scope_of(self._at(repository))
+
     async def resolve(self, reference: Reference) -> Manifest:
         return await self._source.resolve(Reference(self._at(reference.repository), reference.tag, reference.digest))
 

@@ -8,10 +8,11 @@ A *block* (`is_block`) is a registry's deliberate refusal to serve content, such
 """
 
 import asyncio
+import sys
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from functools import partial
-from typing import Self, TypeVar
+from typing import Final, Self, TypeVar
 
 from msgspec import Struct
 from yarl import URL
@@ -25,6 +26,7 @@ from controller.base.structs import replace
 from controller.registry.absence import LoginProof, SearchedRepository, image_of
 from controller.registry.auth.credentials import Anonymous, Credentials, Logins, logins_of
 from controller.registry.auth.logins import RepositoryAccess
+from controller.registry.auth.pull_secret_logins import PullSecrets
 from controller.registry.blocks import is_block
 from controller.registry.http.calls import Answer, Login, SentAs
 from controller.registry.http.endpoints import Endpoint, host_and_port
@@ -35,6 +37,8 @@ from controller.registry.tasks import retrieve_exception
 from controller.registry.transport import RegistryTransport
 
 T = TypeVar("T")
+
+_MAX_CACHED_SCOPES: Final = 64
 
 Read = Callable[[RepositoryRequests], Awaitable[T | None]]
 """Sends requests to a host with a login, and returns the content; None or empty if the host has none."""
@@ -60,11 +64,28 @@ class RegistryClient:
         self._credentials = credentials or Anonymous()
         self._count = count
         self._limits = transport.limits
+        self._scopes: dict[Repository, str] = {}
 
     @property
     def scope(self) -> str:
         """Identifies the credentials, so that caches keep the answers for different credentials apart."""
         return self._credentials.scope
+
+    def scope_of(self, repository: Repository) -> str:
+        """Identify the logins that can be sent for a repository, to its registry or to a mirror."""
+        if not isinstance(self._credentials, PullSecrets):  # the scope of other credentials outlasts a rotation
+            return self._credentials.scope
+        scope = self._scopes.get(repository)
+        if scope is None:
+            if len(self._scopes) >= _MAX_CACHED_SCOPES:  # Pods can name any number of repositories
+                self._scopes.clear()
+            copies = [
+                endpoint.copy_of(repository)
+                for endpoint in self._transport.endpoints.of(repository.registry)
+                if endpoint.is_authoritative or (endpoint.mirror and endpoint.mirror.is_for(repository))
+            ]
+            scope = self._scopes[repository] = sys.intern(self._credentials.scope_of(copies))
+        return scope
 
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""

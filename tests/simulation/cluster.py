@@ -9,6 +9,7 @@ import json
 import math
 import tempfile
 import time
+from collections import Counter
 from collections.abc import Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache, lru_cache, partial
@@ -36,7 +37,7 @@ from controller.registry.auth.credentials import DockerConfig
 from controller.registry.auth.pull_secret_logins import PullSecret, PullSecrets
 from controller.registry.transport import RegistryTransport
 from tests.simulation import content, history, virtual_time
-from tests.simulation.history import Ask, Fail, History, Piece, Policy, Process, Revoke, Setup, Step
+from tests.simulation.history import Ask, Fail, History, Piece, Policy, Process, Renew, Revoke, Setup, Step
 from tests.simulation.registry import THE_TAG, Location, Registry, Sent, Served, View, login_of
 
 _PROCESS: Final[contextvars.ContextVar[str]] = contextvars.ContextVar("process")
@@ -62,7 +63,7 @@ class Admission(Struct, frozen=True):
         name: The item of `ask.images`.
         image: The image that was evaluated; None if the tag was not resolved.
         process: The name of the process, with the number of its start.
-        login: The user in the namespace's pull secret.
+        login: The user and the password in the namespace's pull secret, as `user.password`.
         policies: The policies for the namespace.
         revoked: The revoked keys and images.
         started: The time of the request.
@@ -169,9 +170,13 @@ def _telemetry() -> Telemetry:
 
 
 @cache
-def _pull_secret(login: str) -> PullSecret:
-    auths = {host: {"username": login, "password": "secret"} for host in (content.REGISTRY, content.MIRROR)}
-    return PullSecret(login, DockerConfig.parse(json.dumps({"auths": auths}).encode()))
+def _pull_secret(login: str, other_renewals: int) -> PullSecret:
+    user, _, renewals = login.partition(".")
+    auths = {host: {"username": user, "password": renewals} for host in (content.REGISTRY, content.MIRROR) if login}
+    if other_renewals:
+        auths["other.example.com"] = {"username": "other", "password": str(other_renewals)}
+    text = json.dumps({"auths": auths})
+    return PullSecret(text if auths else "", DockerConfig.parse(text.encode()))
 
 
 class _Secrets:
@@ -251,7 +256,9 @@ class _Running:
             self._measures_load = True
             self._engine.load.start()
 
-    async def evaluate(self, ask: Ask, login: str, snapshot: Snapshot, *, is_pinned: bool) -> tuple[Sequence[Report], float]:
+    async def evaluate(
+        self, ask: Ask, secrets: Sequence[PullSecret], snapshot: Snapshot, *, is_pinned: bool
+    ) -> tuple[Sequence[Report], float]:
         """Answer as `/mutate` and `/validate` do, each with its own deadline, or as a re-verification does.
 
         Return the reports, and `Admission.pinned`.
@@ -260,9 +267,7 @@ class _Running:
         if snapshot is not self._snapshot:
             self._snapshot = snapshot
             engine.use(snapshot)
-        source = engine.source
-        if login:
-            source = engine.source_with(PullSecrets([_pull_secret(login)], engine.credentials, max_logins=4))
+        source = engine.source_with(PullSecrets(secrets, engine.credentials, max_logins=4))
         workload = Workload(namespace=ask.namespace, kind=ask.kind, name="web")
 
         def subjects(names: Sequence[str]) -> list[Subject]:
@@ -300,6 +305,7 @@ class _Cluster:
         self._starts = itertools.count(1)
         self._policies: dict[str, Policy] = {}
         self._revoked = Revoke()
+        self._renewals: Counter[Renew] = Counter()
         self._turn_seconds = 0.0
         self._admissions: list[Admission] = []
 
@@ -334,6 +340,8 @@ class _Cluster:
                 self._policies.pop(name, None)
             case Revoke():
                 self._revoked = step
+            case Renew():
+                self._renewals[step] += 1
             case history.Wait(seconds):
                 await asyncio.sleep(seconds)
             case Fail():
@@ -368,11 +376,14 @@ class _Cluster:
     async def _ask(self, position: int, ask: Ask, running: _Running) -> None:
         now = asyncio.get_running_loop().time
         started, login, revoked = now(), login_of(self._setup, ask.namespace), self._revoked
+        if login:
+            login += f".{self._renewals[Renew('registry', ask.namespace)]}"
+        secrets = [_pull_secret(login, self._renewals[Renew("other", ask.namespace)])]
         policies = tuple(self._policies.values())
         own = tuple(policy for policy in policies if policy.namespace in {None, ask.namespace})
         pins = revoked != Revoke() or any(policy.mode != "Audit" and not policy.keeps_tag for policy in own)
         reports, pinned = await running.evaluate(
-            ask, login, _snapshot(policies, revoked), is_pinned=pins and ask.kind == "Pod"
+            ask, secrets, _snapshot(policies, revoked), is_pinned=pins and ask.kind == "Pod"
         )
         images = {content.manifest_of(image).digest: image for image in content.IMAGES}
         for name, report in zip(ask.images, reports, strict=True):

@@ -172,6 +172,13 @@ class Revoke(Value, frozen=True):
     images: tuple[str, ...] = ()
 
 
+class Renew(Value, frozen=True):
+    """A password changes in the pull secret of a namespace: that for the registry and its mirror, or for another host."""
+
+    host: Literal["registry", "other"] = "other"
+    namespace: Namespace = "shop"
+
+
 class Wait(Value, frozen=True):
     seconds: float
 
@@ -222,6 +229,7 @@ Step = (
     | Apply
     | Remove
     | Revoke
+    | Renew
     | Wait
     | Fail
     | FailSharedCache

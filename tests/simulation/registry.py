@@ -279,9 +279,9 @@ class Registry:
 
 
 def _login(authorization: str) -> str:
-    """The user of a request. A token is the name of its user."""
+    """The login of a request, as `user.password`. A token has the same text."""
     scheme, _, value = authorization.partition(" ")
-    return base64.b64decode(value).decode().partition(":")[0] if scheme == "Basic" else value.removeprefix("anonymous")
+    return base64.b64decode(value).decode().replace(":", ".") if scheme == "Basic" else value.removeprefix("anonymous")
 
 
 def login_of(setup: Setup, namespace: str) -> str:
@@ -289,4 +289,4 @@ def login_of(setup: Setup, namespace: str) -> str:
 
 
 def is_blind(setup: Setup, login: str) -> bool:
-    return setup.logins == "blind" and login == "bank"
+    return setup.logins == "blind" and login.startswith("bank")

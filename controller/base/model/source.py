@@ -96,7 +96,10 @@ class Source(Protocol):
 
     @property
     def scope(self) -> str:
-        """Identifies the source and its credentials. Answers may be cached and shared only for equal scopes."""
+        """Identifies the source and all its credentials. Sources with equal scopes get equal answers."""
+
+    def scope_of(self, repository: Repository) -> str:
+        """Identify only the credentials that can be sent for a repository. Its answers are kept under this scope."""
 
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest that `reference` names. Its digest is computed from the received bytes.

@@ -35,6 +35,10 @@ class KeptAnswers:
         """Identifies the credentials."""
         return self._source.scope
 
+    def scope_of(self, repository: Repository) -> str:
+        """Return the scope that the wrapped source has for a repository."""
+        return self._source.scope_of(repository)
+
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""
         return await self.answer(("resolve", reference), lambda: self._source.resolve(reference))

@@ -11,6 +11,7 @@ from typing import NamedTuple, Protocol, TypeVar
 
 from controller.base.concurrency.budgets import Share
 from controller.base.concurrency.cache import SharedLookups
+from controller.base.model.locations import Location
 from controller.base.model.source import Source
 from controller.base.settings import Limits
 
@@ -37,6 +38,11 @@ class Caller(NamedTuple):
     namespace: str
     deadline: float
     not_before: float = -math.inf
+
+    def scope_at(self, location: Location) -> str:
+        """Identify the logins that can be sent for a source. A source in a signature repository may also read the image."""
+        scope = self.source.scope_of(location.repository)
+        return f"{scope} {self.source.scope_of(location.image_repository)}" if location.is_signature_repository else scope
 
     def with_time_share(self, fraction: float) -> "Caller":
         """Return the caller with an earlier deadline, which leaves this fraction of the remaining time."""

@@ -65,6 +65,10 @@ class Recording:
         """Whether the answers exceed `max_bytes`, so that some are missing in `answers`."""
         return self._free_bytes < 0
 
+    def scope_of(self, repository: Repository) -> str:
+        """Return the scope that the wrapped source has for a repository."""
+        return self._source.scope_of(repository)
+
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""
         return await self._record(_image_request(reference), self._source.resolve(reference), _encode_manifest_answer)
@@ -132,6 +136,10 @@ class Playback:
         self._source = source
         self._answers = transcript.answers
         self._limits = limits
+
+    def scope_of(self, repository: Repository) -> str:
+        """Return the scope that the wrapped source has for a repository."""
+        return self._source.scope_of(repository)
 
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image.

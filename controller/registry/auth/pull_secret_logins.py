@@ -10,6 +10,8 @@ import hashlib
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
+from msgspec import msgpack
+
 from controller.base.errors import Reason, Undecided
 from controller.base.model.reference import Repository
 from controller.registry.auth.credentials import Credentials, DockerConfig, Logins, logins_of
@@ -62,6 +64,22 @@ class PullSecrets:
     def scope(self) -> str:
         """Identifies the credentials: equal for equal contents, and different after a secret was rotated."""
         return f"{self._scope_prefix}{self._controller_credentials.scope}"
+
+    def scope_of(self, repositories: Sequence[Repository]) -> str:
+        """Identify only the logins for these repositories, so that renewing any other login changes nothing.
+
+        The result is a part of stored keys. Never log it: it derives from passwords.
+        """
+        logins = [
+            (str(repository), login.username, login.password, login.identity_token, login.registry_token)
+            for repository in repositories
+            for login in dict.fromkeys(self._matching_logins(repository))
+        ]
+        unread = next((secret.cache_key for secret in self._secrets if secret.read_failure), None)
+        if unread is None and not logins:
+            return self._controller_credentials.scope
+        hashed = hashlib.sha256(msgpack.encode((logins, unread))).hexdigest()
+        return f"logins:{hashed[:32]};{self._controller_credentials.scope}"
 
     async def find(self, repository: Repository) -> Credential | None:
         """Return the first login for a repository. If a read failure leaves no login, raise that failure.

@@ -2,7 +2,9 @@
 
 An *answer* is a registry's response to a request, such as a manifest, a blob or a list of referrers. It is kept in a shared
 storage, and used while the registry is unavailable. Its key is a hash of the request and the *scope*, which identifies the
-credentials. `shared_answers.py` writes and reads the answers.
+logins for the repository. `shared_answers.py` writes and reads the answers.
+
+Versions up to 0.3.0 took the scope of all pull secrets. Their *released key* is read and removed, but never written.
 """
 
 import hashlib
@@ -11,7 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from controller.base.model.reference import Digest, Repository
-from controller.base.model.source import Descriptor
+from controller.base.model.source import Descriptor, Source
 
 CLOCK_DIFFERENCE: Final = 60.0
 """Seconds by which the clock of the process that stored an answer may be ahead."""
@@ -29,7 +31,7 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True):
             - For a manifest with evidence: its layers.
             - For a list of referrers, or of OpenPGP signatures from a signature store: the manifest of the image, and the
               listed manifests.
-            - For a blob: the `absence_key` of every later answer that reported the blob as missing. A reader then
+            - For a blob: the absence key of every later answer that reported the blob as missing. A reader then
               knows that the blob was deleted, even if that later answer could not be stored.
         namespace: The namespace that is charged for the storage of the answer.
     """
@@ -53,7 +55,7 @@ ABSENT: Final = AnswerContent(b"")
 PRESENT: Final = AnswerContent(b"present")
 """The answer that a blob exists. It is never written to the storage.
 
-A process notes it in memory under the blob's `absence_key`, so that a stored `ABSENT` can be recognised as outdated.
+A process notes it in memory under the blob's absence key, so that a stored `ABSENT` can be recognised as outdated.
 """
 
 
@@ -67,6 +69,16 @@ def answer_key(scope: str, kind: str, repository: Repository, name: Digest | str
     return fingerprint(msgspec.msgpack.encode((scope, kind, str(repository), str(name))))
 
 
+Keys = tuple[bytes, ...]
+"""The key of an answer, and then its released key if that differs."""
+
+
+def answer_keys(source: Source, kind: str, repository: Repository, name: Digest | str) -> Keys:
+    """Return the keys under which an answer to the logins of `source` may be stored."""
+    scopes = dict.fromkeys((source.scope_of(repository), source.scope))
+    return tuple([answer_key(scope, kind, repository, name) for scope in scopes])
+
+
 def blob_key(repository: Repository, descriptor: Descriptor) -> bytes:
     """Return the key of a blob.
 
@@ -75,9 +87,9 @@ def blob_key(repository: Repository, descriptor: Descriptor) -> bytes:
     return answer_key(scope="", kind="blob", repository=repository, name=descriptor.digest)
 
 
-def absence_key(scope: str, repository: Repository, descriptor: Descriptor) -> bytes:
-    """Return the key of the answer that a blob does not exist.
+def absence_keys(source: Source, repository: Repository, descriptor: Descriptor) -> Keys:
+    """Return the keys of the answer that a blob does not exist.
 
-    This key has a scope, because a registry may also answer 404 to a login that only lacks rights.
+    They have a scope, because a registry may also answer 404 to a login that only lacks rights.
     """
-    return answer_key(scope, "absent blob", repository, descriptor.digest)
+    return answer_keys(source, "absent blob", repository, descriptor.digest)

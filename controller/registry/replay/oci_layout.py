@@ -58,6 +58,10 @@ class LayoutSource:
         """Identifies the folder. Only sources with equal scopes share cached answers."""
         return f"layout:{self._root}"
 
+    def scope_of(self, repository: Repository) -> str:  # noqa: ARG002 - of `Source`
+        """Return `scope`: a folder has no logins."""
+        return self.scope
+
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""
         name = reference.digest or reference.wanted_tag or ""

@@ -63,6 +63,10 @@ class Recorder:
         """The scope of the wrapped source, which identifies its credentials or its folder."""
         return self._source.scope
 
+    def scope_of(self, repository: Repository) -> str:
+        """Return the scope that the wrapped source has for a repository."""
+        return self._source.scope_of(repository)
+
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""
         manifest = await self.manifest(reference.repository, reference.digest or reference.wanted_tag or "")

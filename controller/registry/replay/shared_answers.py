@@ -34,9 +34,11 @@ from controller.registry.replay.answer_format import (
     CLOCK_DIFFERENCE,
     PRESENT,
     AnswerContent,
+    Keys,
     SharedAnswer,
-    absence_key,
+    absence_keys,
     answer_key,
+    answer_keys,
     blob_key,
     fingerprint,
 )
@@ -132,13 +134,17 @@ class ObservedSource(Struct, frozen=True):
         """The scope of the wrapped source, which identifies its credentials."""
         return self.source.scope
 
+    def scope_of(self, repository: Repository) -> str:
+        """Return the scope that the wrapped source has for a repository."""
+        return self.source.scope_of(repository)
+
     def as_of(self, source: Source, time: float) -> "ObservedSource":
         """Observe `source`, which repeats the answers that another replica received at `time`."""
         return ObservedSource(source, self.namespace, seen=_SeenEarlier(self.seen), writer=None, clock=lambda: time)
 
     def stores_manifest(self, repository: Repository, digest: Digest) -> bool:
         """Whether `writer` has an answer for a manifest."""
-        return self.writer is not None and self.writer.has(answer_key(self.scope, "manifest", repository, digest))
+        return self.writer is not None and self.writer.has(self._manifest_keys(repository, digest)[0])
 
     def stores_blob(self, repository: Repository, descriptor: Descriptor) -> bool:
         """Whether `writer` has the content of a blob."""
@@ -157,20 +163,22 @@ class ObservedSource(Struct, frozen=True):
         That may fail or hang. So `on_announced` gets the digest first, and can record that the tag has moved (law 2).
         """
         repository = reference.repository
-        key = answer_key(self.scope, "manifest", repository, reference.wanted_tag or "")
+        keys = answer_keys(self, "manifest", repository, reference.wanted_tag or "")
 
         async def ask_for_tag() -> Manifest | Digest:
             asked_at = self.clock()
-            answer = await self._forget_if_refused(key, self.source.resolve_tag(reference))
+            answer = await self._forget_if_refused(keys, self.source.resolve_tag(reference))
             digest = answer if isinstance(answer, Digest) else answer.digest
-            self.seen.note(key, answer_key(self.scope, "manifest", repository, digest), asked_at, self.clock())
+            for key, content_id in zip(keys, answer_keys(self, "manifest", repository, digest), strict=True):
+                self.seen.note(key, content_id, asked_at, self.clock())
             return answer
 
         async def read_manifest_of_tag(writer: AnswerWriter) -> Manifest:
             answer = await ask_for_tag()
             if isinstance(answer, Manifest):
                 return answer
-            writer.forget_if_outdated(key)
+            for key in keys:
+                writer.forget_if_outdated(key)
             on_announced(answer)
             return await self.source.resolve(Reference(repository, tag=None, digest=answer))
 
@@ -187,31 +195,42 @@ class ObservedSource(Struct, frozen=True):
                 needs += (blob_key(repository, image.config),)
             return AnswerContent(_encode_manifest(image), needs)
 
-        key = answer_key(self.scope, "manifest", repository, reference.digest or reference.wanted_tag or "")
+        keys = answer_keys(self, "manifest", repository, reference.digest or reference.wanted_tag or "")
         try:
-            manifest = await self._observe(key, request, content, is_image_tag=not reference.digest)
+            manifest = await self._observe(keys, request, content, is_image_tag=not reference.digest)
         except Refused as error:
             if is_block(error) and reference.digest:
                 self._forget_evidence(repository, reference.digest)
             raise
         # Store the manifest of a tag under its digest, too: a Pod that is pinned to that digest requests it that way.
         if self.writer and not reference.digest:
-            key = answer_key(self.scope, "manifest", repository, manifest.digest)
-            await self.writer.put(key, content(manifest), self.clock(), self.namespace)
+            keys = answer_keys(self, "manifest", repository, manifest.digest)
+            await self._store(keys, content(manifest), self.clock())
         return manifest
 
     def _forget_evidence(self, repository: Repository, image: Digest) -> None:
         """Forget the evidence of an image that the registry blocks on purpose, so that no replay can admit the image."""
         stores = (store.name for store in self.source.signature_stores(repository))
         for kind in ("referrers", *stores):
-            self._forget(answer_key(self.scope, kind, repository, image))
+            self._forget(answer_keys(self, kind, repository, image))
         for suffix in ("sig", "att"):
-            self._forget(answer_key(self.scope, "manifest", repository, cosign_tag(image, suffix)))
+            self._forget(answer_keys(self, "manifest", repository, cosign_tag(image, suffix)))
 
-    def _forget(self, key: bytes) -> None:
-        self.seen.note(key, _NO_CONTENT_ID, self.clock(), self.clock())
+    def _forget(self, keys: Keys) -> None:
+        for key in keys:
+            self.seen.note(key, _NO_CONTENT_ID, self.clock(), self.clock())
+            if self.writer:
+                self.writer.forget(key)
+
+    async def _store(self, keys: Keys, content: AnswerContent, time: float) -> None:
         if self.writer:
-            self.writer.forget(key)
+            self._forget(keys[1:])
+            await self.writer.put(keys[0], content, time, self.namespace)
+
+    def _note_absence(self, blob: bytes, absence: Keys) -> None:
+        if self.writer:
+            for key in absence:
+                self.writer.note_absence(blob, key)
 
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
         """Return a manifest that may hold evidence, or None if it does not exist."""
@@ -221,31 +240,30 @@ class ObservedSource(Struct, frozen=True):
                 return ABSENT
             return AnswerContent(_encode_manifest(manifest), tuple(blob_key(repository, layer) for layer in manifest.layers))
 
-        key = answer_key(self.scope, "manifest", repository, name)
-        return await self._observe(key, self.source.manifest(repository, name), content)
+        keys = answer_keys(self, "manifest", repository, name)
+        return await self._observe(keys, self.source.manifest(repository, name), content)
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
-        absence, asked_at = absence_key(self.scope, repository, descriptor), self.clock()
+        absence, asked_at = absence_keys(self, repository, descriptor), self.clock()
         try:
             content = await self.source.blob(repository, descriptor, limit=limit)
         except Refused as error:
             if error.reason.code is Code.NOT_FOUND:
-                self.seen.note(absence, fingerprint(ABSENT.raw), asked_at, self.clock())
-                if self.writer:
-                    self.writer.note_absence(blob_key(repository, descriptor), absence)
-                    await self.writer.put(absence, ABSENT, self.clock(), self.namespace)
+                self.seen.note(absence[0], fingerprint(ABSENT.raw), asked_at, self.clock())
+                self._note_absence(blob_key(repository, descriptor), absence)
+                await self._store(absence, ABSENT, self.clock())
             raise
         except Undecided as error:
             # All logins share the stored blob. With no answer under the absence key, this login treats it as unknown.
             if error.reason.code is Code.UNAUTHORIZED:
                 self._forget(absence)
-                if self.writer:
-                    self.writer.note_absence(blob_key(repository, descriptor), absence)
+                self._note_absence(blob_key(repository, descriptor), absence)
             raise
-        self.seen.note(absence, fingerprint(PRESENT.raw), asked_at, self.clock())
+        self.seen.note(absence[0], fingerprint(PRESENT.raw), asked_at, self.clock())
         if self.writer:
-            self.writer.forget(absence)
+            self.writer.forget(absence[0])
+            self._forget(absence[1:])
             await self.writer.put(blob_key(repository, descriptor), AnswerContent(content), self.clock(), self.namespace)
         return content
 
@@ -257,8 +275,8 @@ class ObservedSource(Struct, frozen=True):
                 write_listing(referrers), self._manifest_keys(repository, digest, *(entry.digest for entry in referrers))
             )
 
-        key = answer_key(self.scope, "referrers", repository, digest)
-        return await self._observe(key, self.source.referrers(repository, digest), content)
+        keys = answer_keys(self, "referrers", repository, digest)
+        return await self._observe(keys, self.source.referrers(repository, digest), content)
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository."""
@@ -266,25 +284,25 @@ class ObservedSource(Struct, frozen=True):
 
     async def signatures(self, store: SignatureStore, repository: Repository, digest: Digest) -> tuple[StoredSignature, ...]:
         """Return the OpenPGP signatures that `store` has for a digest."""
-        key, needs = answer_key(self.scope, store.name, repository, digest), self._manifest_keys(repository, digest)
+        keys, needs = answer_keys(self, store.name, repository, digest), self._manifest_keys(repository, digest)
         return await self._observe(
-            key, store.signatures(digest), lambda signatures: AnswerContent(msgspec.msgpack.encode(signatures), needs)
+            keys, store.signatures(digest), lambda signatures: AnswerContent(msgspec.msgpack.encode(signatures), needs)
         )
 
     def _manifest_keys(self, repository: Repository, *digests: Digest) -> tuple[bytes, ...]:
-        return tuple(answer_key(self.scope, "manifest", repository, digest) for digest in digests)
+        return tuple(answer_key(self.scope_of(repository), "manifest", repository, digest) for digest in digests)
 
-    async def _forget_if_refused(self, key: bytes, request: Awaitable[T]) -> T:
+    async def _forget_if_refused(self, keys: Keys, request: Awaitable[T]) -> T:
         """Await `request`. If the registry refuses it or rejects the login, forget the earlier answer as outdated."""
         try:
             return await request
         except (Refused, Undecided) as error:
             if isinstance(error, Refused) or error.reason.code is Code.UNAUTHORIZED:
-                self._forget(key)
+                self._forget(keys)
             raise
 
     async def _observe(
-        self, key: bytes, request: Awaitable[T], content_of: Callable[[T], AnswerContent], *, is_image_tag: bool = False
+        self, keys: Keys, request: Awaitable[T], content_of: Callable[[T], AnswerContent], *, is_image_tag: bool = False
     ) -> T:
         """Await `request`, and report its answer to `seen` and `writer`.
 
@@ -292,11 +310,10 @@ class ObservedSource(Struct, frozen=True):
         `seen` gets the end time, so that the answer overrules every answer that was stored until then.
         """
         asked_at = self.clock()
-        answer = await self._forget_if_refused(key, request)
+        answer = await self._forget_if_refused(keys, request)
         content = content_of(answer)
-        self.seen.note(key, content.needs[0] if is_image_tag else fingerprint(content.raw), asked_at, self.clock())
-        if self.writer:
-            await self.writer.put(key, content, asked_at, self.namespace)
+        self.seen.note(keys[0], content.needs[0] if is_image_tag else fingerprint(content.raw), asked_at, self.clock())
+        await self._store(keys, content, asked_at)
         return answer
 
 
@@ -324,6 +341,10 @@ class ReplayedSource:
         self._used_answers: list[tuple[bytes, SharedAnswer]] = []
         self.answered_at = now
 
+    def scope_of(self, repository: Repository) -> str:  # noqa: ARG002 - of `Source`
+        """Return the unique `scope`."""
+        return self.scope
+
     @property
     def is_outdated(self) -> bool:
         """Whether the registry has contradicted an answer after it was repeated."""
@@ -343,6 +364,10 @@ class ReplayedSource:
     async def manifest(self, repository: Repository, name: Digest | str) -> Manifest | None:
         """Return a manifest that may hold evidence, or None if it does not exist."""
         expected = name if isinstance(name, Digest) else None
+        keys = answer_keys(self._source, "manifest", repository, name)
+
+        def own_key(manifest: Manifest | None) -> Keys:
+            return answer_keys(self._source, "manifest", repository, manifest.digest)[:1] if manifest else ()
 
         def parse(stored: bytes) -> Manifest | None:
             if not stored:  # `ABSENT` is stored as empty content
@@ -350,9 +375,7 @@ class ReplayedSource:
             media_type, raw = msgspec.msgpack.decode(stored, type=tuple[str, bytes])
             return read_manifest(raw, self._limits, content_type=media_type, expected=expected)
 
-        return await self._replay(
-            answer_key(self._source.scope, "manifest", repository, name), parse, by_digest=expected is not None
-        )
+        return await self._replay(keys, parse, by_digest=expected is not None, own_key=own_key)
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
@@ -362,11 +385,11 @@ class ReplayedSource:
             return stored
 
         key = blob_key(repository, descriptor)
-        absence = absence_key(self._source.scope, repository, descriptor)
+        absence = absence_keys(self._source, repository, descriptor)
         stored_blob = await self._read(key)
-        stored_absence = await self._read(absence)
+        stored_absence = await self._newest(absence)
         # A 404 for the blob is noted twice: as an answer, and in the blob's `needs` in case that answer cannot be stored.
-        is_absence_in_needs = stored_blob is not None and absence in stored_blob.needs
+        is_absence_in_needs = stored_blob is not None and any(each in stored_blob.needs for each in absence)
         if stored_absence or is_absence_in_needs:
             await self._replay(absence, parse=bytes)  # raises "not stored" if the 404 answer is missing or too old
             raise Refused(Code.NOT_FOUND, f"blob {descriptor.digest.short} is not in {repository}", found="404")
@@ -374,14 +397,14 @@ class ReplayedSource:
             # `seen` notes each download under the absence key, as `PRESENT` or `ABSENT`. Record `PRESENT` as a used answer
             # for that key, so that `is_outdated` notices a later 404.
             presence = msgspec.structs.replace(stored_blob, fingerprint=fingerprint(PRESENT.raw))
-            self._used_answers.append((absence, presence))
+            self._used_answers.append((absence[0], presence))
         # The extra byte lets the decompression reach the end of its stream.
-        return await self._replay(key, check, by_digest=True, max_bytes=min(limit, descriptor.size) + 1)
+        return await self._replay((key,), check, by_digest=True, max_bytes=min(limit, descriptor.size) + 1)
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
-        key = answer_key(self._source.scope, "referrers", repository, digest)
-        return await self._replay(key, lambda stored: read_listing(stored, self._limits))
+        keys = answer_keys(self._source, "referrers", repository, digest)
+        return await self._replay(keys, lambda stored: read_listing(stored, self._limits))
 
     def signature_stores(self, repository: Repository) -> tuple[SignatureStore, ...]:
         """Return the stores with OpenPGP signatures for a repository."""
@@ -389,22 +412,45 @@ class ReplayedSource:
 
     async def signatures(self, store: SignatureStore, repository: Repository, digest: Digest) -> tuple[StoredSignature, ...]:
         """Return the OpenPGP signatures that `store` has for a digest."""
-        key = answer_key(self._source.scope, store.name, repository, digest)
-        return await self._replay(key, lambda stored: msgspec.msgpack.decode(stored, type=tuple[StoredSignature, ...]))
+        keys = answer_keys(self._source, store.name, repository, digest)
+        return await self._replay(keys, lambda stored: msgspec.msgpack.decode(stored, type=tuple[StoredSignature, ...]))
 
-    async def _replay(self, key: bytes, parse: Callable[[bytes], T], *, by_digest: bool = False, max_bytes: int = 0) -> T:
-        """Return a stored answer, decoded by `parse`. `max_bytes` limits its size; 0 stands for `limits.manifestBytes`."""
-        stored = await self._read(key)
-        if stored is None or self._seen.contradict(key, stored):
+    async def _newest(self, keys: Keys) -> SharedAnswer | None:
+        answers = [answer for key in keys if (answer := await self._read(key))]
+        return max(answers, key=lambda answer: answer.time, default=None)
+
+    async def _replay(
+        self,
+        keys: Keys,
+        parse: Callable[[bytes], T],
+        *,
+        by_digest: bool = False,
+        max_bytes: int = 0,
+        own_key: Callable[[T], Keys] = lambda _: (),
+    ) -> T:
+        """Return a stored answer, decoded by `parse`. `max_bytes` limits its size; 0 stands for `limits.manifestBytes`.
+
+        `own_key` returns the key of a manifest by its digest, which is the content ID of a tag. It is computed here, because
+        an answer under a released key has released keys in `needs`, and must be compared with all that its logins have seen.
+        """
+        stored = await self._newest(keys)
+        if stored is None:
             raise _not_stored()
         # Content that is requested by its digest never changes, so only its absence expires.
         can_expire = not by_digest or stored.fingerprint == fingerprint(ABSENT.raw)
         is_fresh = -CLOCK_DIFFERENCE <= self._now - stored.time < self._max_age
         if can_expire and not is_fresh:
             raise _not_stored()
-        self._used_answers.append((key, stored))
+        answer = await self._unpack(stored, parse, max_bytes)
+        stored = msgspec.structs.replace(stored, needs=own_key(answer))
+        if self._seen.contradict(keys[0], stored):
+            raise _not_stored()
+        self._used_answers.append((keys[0], stored))
         if can_expire:
             self.answered_at = min(self.answered_at, stored.time)
+        return answer
+
+    async def _unpack(self, stored: SharedAnswer, parse: Callable[[bytes], T], max_bytes: int) -> T:
         with suppress(zlib.error, msgspec.DecodeError, UnicodeDecodeError, Refused):
             stream = zlib.decompressobj()
             raw = await asyncio.to_thread(stream.decompress, stored.packed, max_bytes or self._limits.manifest_bytes)

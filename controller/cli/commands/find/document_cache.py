@@ -132,6 +132,10 @@ class CachingSource:
         """Identifies the registries and their credentials."""
         return self._source.scope
 
+    def scope_of(self, repository: Repository) -> str:
+        """Return the scope that the wrapped source has for a repository."""
+        return self._source.scope_of(repository)
+
     async def resolve(self, reference: Reference) -> Manifest:
         """Ask the registry for the manifest of an image."""
         return await self._source.resolve(reference)

@@ -130,12 +130,14 @@ class Evaluator(Struct, frozen=True):
         known = Known(self.settings, image.reference, image.origin, resolved, started=now, now=now, requested=requested)
         known.has_secrets, known.may_ping = suppliers.secrets is not None, suppliers.pings is not None
         if self.hints and is_pass_final(image.policies.evaluated):
-            known.first_places = self._first_places(self.hints, image, resolved.digest, caller.source.scope)
+            known.first_places = self._first_places(self.hints, image, resolved.digest, caller)
         if resolved.stale:  # the lookup of the tag has shown the outage, and may have used up half of the time
             known.is_down[image.reference.repository.registry] = known.is_half_time = True
         return await _Evaluation(self, suppliers, image, known, caller, prepares_outage=prepares_outage).run()
 
-    def _first_places(self, hints: PlaceHints, image: PendingImage, digest: Digest, scope: str) -> dict[Repository, Place]:
+    def _first_places(
+        self, hints: PlaceHints, image: PendingImage, digest: Digest, caller: Caller
+    ) -> dict[Repository, Place]:
         """Return the place of signatures to ask first: where this image has had them, or else where others have."""
         first_places = {}
         repositories = [repository for policy in image.policies.evaluated for repository in policy.repositories]
@@ -143,7 +145,7 @@ class Evaluator(Struct, frozen=True):
             any_location = Location(repository, digest, image.origin.repository, Place.SIGNATURE_TAG)
             answers = [
                 (Place(location.place), remembered.answer)
-                for location, remembered in self.store.of_digest(scope, any_location).items()
+                for location, remembered in self.store.of_digest(caller.scope_at(any_location), any_location).items()
                 if remembered.answer and location.place in SIGNATURE_PLACES
             ]
             if not answers and (place := hints.first_place(repository)):
@@ -397,7 +399,7 @@ class _Evaluation:
                 evaluator.hints.learn(report, view.evidence)
             for location, evidence in view.evidence.items():
                 if evidence.pieces and max([piece.size for piece in evidence.pieces]) > kept_bytes:
-                    evaluator.store.drop_long_payloads(self._caller.source.scope, location)
+                    evaluator.store.drop_long_payloads(self._caller.scope_at(location), location)
         image, source, resolved = self._image, self._caller.source, self._known.resolved
         if resolved.is_complete and not resolved.stale and any(map(_may_use_manifest, self._cases)):
             self._suppliers.registry.digests.keep_manifest(source, image.reference.repository, resolved)

@@ -247,7 +247,7 @@ class Fetcher:
 
     def _take_from_memory(self, need: EvidenceNeed | RenewalNeed) -> bool:
         known, store = self._known, self._suppliers.registry.evidence.store
-        remembered = known.remembered[need.location] = store.find(self._caller.source.scope, need.location)
+        remembered = known.remembered[need.location] = store.find(self._caller.scope_at(need.location), need.location)
         answer = remembered.answer
         if answer is None or answer.since < store.expired_at(need.location) or not answer.is_current:
             return False

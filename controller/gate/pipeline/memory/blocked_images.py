@@ -42,4 +42,4 @@ class BlockedImages:
 
 
 def _key(source: Source, reference: Reference) -> Hashable:
-    return source.scope, reference.repository, reference.digest or reference.wanted_tag
+    return source.scope_of(reference.repository), reference.repository, reference.digest or reference.wanted_tag

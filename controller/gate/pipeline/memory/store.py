@@ -14,6 +14,7 @@ from controller.base.concurrency.cache import LruCache
 from controller.base.errors import Code
 from controller.base.model.locations import EntryKey, Listed, Location
 from controller.base.model.reference import Repository
+from controller.base.model.source import Source
 from controller.base.settings import CacheSettings
 from controller.base.structs import replace
 from controller.base.units import KIB
@@ -66,7 +67,7 @@ _Sources = dict[Location, Remembered]
 
 
 class EvidenceStore:
-    """Keeps answers and listings. A `scope` identifies the logins, and all times are POSIX seconds."""
+    """Keeps answers and listings. A `scope` is the result of `Caller.scope_at`, and all times are POSIX seconds."""
 
     def __init__(self, settings: CacheSettings, clock: Callable[[], float]) -> None:
         self._settings = settings
@@ -99,10 +100,10 @@ class EvidenceStore:
         """Return a number that is greater than all earlier ones. A lookup takes it before it asks the registry."""
         return next(self._tickets)
 
-    def note_listing(self, scope: str, listed: Listed, ticket: int) -> Reading:
+    def note_listing(self, source: Source, listed: Listed, ticket: int) -> Reading:
         """Record a listing that the registry has just sent to the lookup with this ticket."""
         now = self._clock()
-        listing = self._listing(scope, listed, now)
+        listing = self._listing(source, listed, now)
         if ticket > listing.ticket:
             listing.replace_entries(listed.entries, now)
         else:  # another lookup got its answer after this one had started, so either answer may be the newer one
@@ -110,9 +111,9 @@ class EvidenceStore:
         listing.ticket = self.ticket()
         return Reading.of(listed, listing)
 
-    def note_repeated_listing(self, scope: str, listed: Listed, since: float) -> Reading:
+    def note_repeated_listing(self, source: Source, listed: Listed, since: float) -> Reading:
         """Record a listing that another process has received at `since`, unless this process knows a newer one."""
-        listing = self._listing(scope, listed, since)
+        listing = self._listing(source, listed, since)
         if since > listing.seen_at:
             listing.replace_entries(listed.entries, since)
         return Reading.of(listed, listing)
@@ -135,8 +136,8 @@ class EvidenceStore:
                     deleted[key] = missing | deleted.get(key, frozenset())
             listing.set_deleted(deleted, self._clock())
 
-    def _listing(self, scope: str, listed: Listed, seen_at: float) -> Listing:
-        key = (scope, listed.repository, listed.digest, listed.name)
+    def _listing(self, source: Source, listed: Listed, seen_at: float) -> Listing:
+        key = (source.scope_of(listed.repository), listed.repository, listed.digest, listed.name)
         listing = self._listings.get(key)
         if listing is None:
             listing = self._listings[key] = Listing(listed.entries, seen_at)

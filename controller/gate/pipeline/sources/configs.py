@@ -47,7 +47,7 @@ class ImageConfigs:
         """Return the configuration that a manifest names, from the cache if possible. An error is returned, not raised."""
         if manifest.config is None:
             return Refused(Code.MALFORMED, "the manifest names no configuration", found=str(manifest.digest))
-        key = (caller.source.scope, repository, manifest.config, manifest.config_size)
+        key = (caller.source.scope_of(repository), repository, manifest.config, manifest.config_size)
         if (cached := self._configs.get(key)) and cached.since >= caller.not_before:
             return cached.value
         # A blob is fetched by its digest and size, so its media type is not needed.

@@ -151,7 +151,7 @@ class DigestResolver:
     def keep_manifest(self, source: Source, repository: Repository, resolved: Resolved) -> None:
         """Keep a manifest that was read by its tag, for requests that name its digest during an outage."""
         if not self._is_blocked(source, repository, resolved.digest):
-            self._manifests.put((source.scope, repository, resolved.digest), resolved, self._clock())
+            self._manifests.put((source.scope_of(repository), repository, resolved.digest), resolved, self._clock())
 
     def still_names(self, source: Source, reference: Reference, digest: Digest) -> bool:
         """Whether this process has seen neither that the tag has moved or is deleted, nor that the image is blocked."""
@@ -184,7 +184,7 @@ class DigestResolver:
             Refused: The manifest does not exist or is invalid.
             Undecided: No answer in time.
         """
-        key = (caller.source.scope, reference.repository, reference.digest)
+        key = (caller.source.scope_of(reference.repository), reference.repository, reference.digest)
         entry = self._manifests.get(key)
         if entry and entry.since >= caller.not_before:
             return entry.value
@@ -252,7 +252,7 @@ class DigestResolver:
             return True
         # The configuration must be fetched. The result is cached under its own key in `_manifests`, which holds only
         # `Resolved` values. So `classify` returns a manifest, and removes its `artifact_config` if it is not an artifact.
-        key = (caller.source.scope, repository, manifest.digest, "config")
+        key = (caller.source.scope_of(repository), repository, manifest.digest, "config")
 
         async def classify() -> Resolved:
             try:
@@ -362,7 +362,7 @@ class DigestResolver:
             return
         earlier = None
         if reference.digest:
-            self._manifests.forget((source.scope, reference.repository, reference.digest))
+            self._manifests.forget((source.scope_of(reference.repository), reference.repository, reference.digest))
         else:
             earlier = self._tags.get(_tag_key(source, reference))
             self._note_tag(_tag_key(source, reference), None, asked_at)
@@ -386,7 +386,7 @@ def _check_is_image(manifest: Manifest | Digest) -> None:
 
 
 def _tag_key(source: Source, reference: Reference) -> Hashable:
-    return source.scope, reference.repository, reference.wanted_tag
+    return source.scope_of(reference.repository), reference.repository, reference.wanted_tag
 
 
 def _is_sufficient(resolved: Resolved, *, will_be_pinned: bool) -> bool:

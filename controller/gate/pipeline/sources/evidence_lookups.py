@@ -112,7 +112,7 @@ class EvidenceLookups:
 
         The caller must pass them to `join` before it awaits anything, or another request may start an equal lookup.
         """
-        scope = caller.source.scope
+        scope = caller.scope_at(locations[0])
         changes = self.store.changes(scope, locations[0])
         lookups = {}
         for location in locations:
@@ -162,7 +162,7 @@ class EvidenceLookups:
             evidence = await self.read_first_round(source, locations, listings.append)
             if source.is_outdated:
                 return {}
-            return self.repeated(caller.source.scope, locations, evidence, listings, AskedBy.OPERATOR, source.answered_at)
+            return self.repeated(caller.source, locations, evidence, listings, AskedBy.OPERATOR, source.answered_at)
 
         registry = locations[0].repository.registry
         key = (source.scope, locations)
@@ -188,7 +188,7 @@ class EvidenceLookups:
 
     def repeated(
         self,
-        scope: str,
+        source: Source,
         locations: Locations,
         evidence: FetchedEvidence,
         listings: Sequence[Listed],
@@ -196,7 +196,7 @@ class EvidenceLookups:
         since: float,
     ) -> Answers:
         """Return the answers for evidence that another process has received at `since`."""
-        readings = tuple(self.store.note_repeated_listing(scope, listed, since) for listed in listings)
+        readings = tuple(self.store.note_repeated_listing(source, listed, since) for listed in listings)
         return self.divide(locations, Answer(evidence, asked_by, since, readings))
 
     def divide(self, locations: Locations, answer: Answer) -> Answers:
@@ -222,7 +222,7 @@ class EvidenceLookups:
             Undecided: The round has not finished by the deadline.
         """
         locations = tuple(first_answers)
-        scope = (stored_source or caller.source).scope
+        scope = stored_source.scope if stored_source else caller.scope_at(locations[0])
         key = (scope, locations, tuple(entry.id for entry in entries), frozenset(each.fingerprint for each in authorities))
         read = partial(self._further_round, caller, first_answers, entries, authorities, stored_source)
         registry = locations[0].repository.registry
@@ -236,7 +236,7 @@ class EvidenceLookups:
         authorities: Sequence[EvidenceVerifier],
         stored_source: ReplayedSource | None,
     ) -> Round:
-        locations, scope = tuple(first_answers), caller.source.scope
+        locations = tuple(first_answers)
         verifying_caller = caller._replace(deadline=asyncio.get_running_loop().time() + self.settings.limits.lookup_timeout)
         fetched = await self._fetch_entries(caller, first_answers, entries, stored_source)
         first_readings = [reading for answer in first_answers.values() for reading in answer.readings]
@@ -256,7 +256,7 @@ class EvidenceLookups:
                 answers[location][entry_id] = part
         if stored_source is None:
             for location in locations:
-                self.store.put_older_entries(scope, location, answers[location])
+                self.store.put_older_entries(caller.scope_at(location), location, answers[location])
         return Round(answers, results)
 
     async def _fetch_entries(
@@ -267,13 +267,13 @@ class EvidenceLookups:
         stored_source: ReplayedSource | None,
     ) -> dict[str, Answer]:
         """Return the answers by the ID of their entry: from `stored_source`, from another replica, or from the registry."""
-        locations, scope = tuple(first_answers), caller.source.scope
+        locations = tuple(first_answers)
         asked_by, since, ticket = AskedBy.THIS_PROCESS, self.clock(), self.store.ticket()
         readings: list[Reading] = []
         repeated_listings: list[Listed] = []
 
         def note_listing(listed: Listed) -> None:
-            readings.append(self.store.note_listing(scope, listed, ticket))
+            readings.append(self.store.note_listing(caller.source, listed, ticket))
 
         ask = partial(self._read_entries, locations, entries, note_listing)
         repeat = partial(self._read_entries, locations, entries, repeated_listings.append)
@@ -292,7 +292,7 @@ class EvidenceLookups:
             if shared_at is not None:
                 asked_by, since = AskedBy.REPLICA, shared_at
         if asked_by is not AskedBy.THIS_PROCESS:
-            readings = [self.store.note_repeated_listing(scope, listed, since) for listed in repeated_listings]
+            readings = [self.store.note_repeated_listing(caller.source, listed, since) for listed in repeated_listings]
         return {entry_id: Answer(each, asked_by, since, tuple(readings)) for entry_id, each in evidence_by_entry.items()}
 
     async def _read_entries(
@@ -364,7 +364,7 @@ class FirstRound:
             found, since = await lookups.shared_cache.run(self._caller, self._accepted(), self._ask_registry, self._replay)
             if since is not None:
                 for group, evidence, listings in found:
-                    self.answers |= lookups.repeated(scope, group, evidence, listings, AskedBy.REPLICA, since)
+                    self.answers |= lookups.repeated(self._caller.source, group, evidence, listings, AskedBy.REPLICA, since)
                 lookups.store.put(scope, self.answers)
             return self.answers
         finally:
@@ -401,11 +401,11 @@ class FirstRound:
         return []  # nothing is left to record
 
     async def _ask(self, source: Source, locations: Locations, ticket: int) -> None:
-        store, scope = self._lookups.store, source.scope
+        store, scope = self._lookups.store, self.key.scope
         readings = self._readings[locations] = []
 
         def note_listing(listed: Listed) -> None:
-            readings.append(store.note_listing(scope, listed, ticket))
+            readings.append(store.note_listing(source, listed, ticket))
 
         evidence: FetchedEvidence | None = None
         try:

@@ -1,0 +1,53 @@
+"""Versions up to 0.3.0 stored answers under the scope of all pull secrets."""
+
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+
+from controller.registry.client import RegistryClient
+from tests.support.builders import pullsecrets
+from tests.support.drivers.webhook_in_cluster import put
+from tests.support.scenes.shared_evidence import ADMITTED, HOUR, UNKNOWN, Installation
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
+
+LOGIN = pullsecrets.of("login")
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+async def site(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path) -> Installation:
+    site = Installation(api, faulty_registry, tmp_path)
+    put(api, pullsecrets.pull_secret("login", "other.example"))
+    site.run("web", imagePullSecrets=LOGIN)
+    with patch.object(RegistryClient, "scope_of", lambda client, _: client.scope):
+        await site.operate()
+    site.clock.pass_(HOUR)
+    return site
+
+
+async def test_they_bridge_an_outage_until_a_workload_with_the_same_logins_is_rejected(site: Installation) -> None:
+    site.fail()
+    async with site.replica() as replica:
+        assert await pullsecrets.workload_verdict(replica, site.image, imagePullSecrets=LOGIN) == ADMITTED
+        site.fail(status=401)
+        assert await pullsecrets.workload_verdict(replica, site.image) == (False, ["Unauthorized"])
+        site.fail()
+        assert await pullsecrets.workload_verdict(replica, site.image, imagePullSecrets=LOGIN) == UNKNOWN
+
+
+async def test_the_operator_removes_them_after_a_rejection(site: Installation) -> None:
+    site.fail(status=401)
+    await site.operate()
+    site.fail()
+    async with site.replica() as replica:
+        assert await pullsecrets.workload_verdict(replica, site.image, imagePullSecrets=LOGIN) == UNKNOWN
+
+
+async def test_the_operator_replaces_them(site: Installation) -> None:
+    released = {key for _, answers in site.secrets() for key in answers}
+    await site.operate()
+    present = {key for _, answers in site.secrets() for key in answers}
+    assert present != released
+    assert len(present) == len(released)
