@@ -31,17 +31,18 @@ class BlobKey(Struct, frozen=True, gc=False):
     """Identifies a download.
 
     Two layers may name the same digest with different sizes. The download with the false size fails. The size is a part of
-    the key, so that the layer with the true size gets a separate download.
+    the key, so that the layer with the true size gets a separate download. So does a new layer with the blob of a known one.
     """
 
     repository: Repository
     digest: Digest
     size: int
+    is_known: bool
 
 
 def blob_key(layer: UnreadEntry) -> BlobKey:
     """Return the key of a layer's blob."""
-    return BlobKey(layer.origin.repository, layer.descriptor.digest, layer.descriptor.size)
+    return BlobKey(layer.origin.repository, layer.descriptor.digest, layer.descriptor.size, layer.descriptor.is_known)
 
 
 class BlobDownloads:
@@ -64,12 +65,10 @@ class BlobDownloads:
         self._downloads: dict[BlobKey, asyncio.Task[bytes]] = {}
         self._postponed: dict[BlobKey, Descriptor] = {}  # the blobs that wait for the reservation
 
-    def has(self, key: BlobKey) -> bool:
-        """Return whether the blob was already added."""
-        return key in self._downloads or key in self._postponed
-
     def add(self, key: BlobKey, blob: Descriptor) -> None:
         """Start to download a small blob. Postpone a large blob until `fetch_all`."""
+        if key in self._downloads or key in self._postponed:  # a blob that several layers share is fetched once
+            return
         if self._budget is None or blob.size <= min(_SMALL_BLOB_BYTES, self._unreserved_bytes_left):
             self._unreserved_bytes_left -= blob.size
             self._start_download(key, blob)

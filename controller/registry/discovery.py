@@ -8,7 +8,7 @@ Annotations that describe the content of a bundle (`dev.sigstore.bundle.predicat
 push, so nothing is omitted because of them. Only the media types of manifest and layer decide.
 """
 
-from collections.abc import Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Container, Coroutine, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
 
@@ -25,7 +25,7 @@ from controller.base.model.source import Descriptor, Manifest, SignatureStore, S
 from controller.base.settings import Limits
 from controller.base.structs import replace, shared
 from controller.base.units import KIB
-from controller.registry.blob_downloads import BlobDownloads, BlobKey, blob_key
+from controller.registry.blob_downloads import BlobDownloads, blob_key
 from controller.registry.blocks import is_block
 from controller.registry.cosign_tags import cosign_tag
 from controller.registry.evidence_kinds import kinds_in_layer, kinds_in_referrer
@@ -88,7 +88,7 @@ async def discover(
 class Search:
     """A round. Call `read_place`; or else readers, then `blobs.fetch_all`, then `collect`, and finally `blobs.close`.
 
-    The arguments are described at `discover`.
+    The arguments are described at `discover`. The blob of a layer whose `content_id` is among `known_ids` is only confirmed.
     """
 
     def __init__(
@@ -99,7 +99,9 @@ class Search:
         limits: Limits,
         budget: Budget | None,
         on_listing: OnListing | None = None,
+        known_ids: Container[bytes] = (),
     ) -> None:
+        self._known_ids = known_ids
         self._on_listing: OnListing = on_listing or (lambda _: None)
         self._so_far: Findings = []  # the findings of the entries and stores that are finished
         self._source = source
@@ -107,6 +109,7 @@ class Search:
         self._evidence_kinds = evidence_kinds
         self._limits = limits
         self._round_bytes = 0  # the size of the manifests and blobs that this round has accepted
+        self._round_blobs: set[tuple[Repository, Digest, int]] = set()  # these blobs, with their sizes
         self._listed_referrers: list[Descriptor] = []
         self.blobs = BlobDownloads(source, digest, limits, budget)
 
@@ -279,16 +282,17 @@ class Search:
     def _add_layers(self, layers: Sequence[UnreadEntry], manifest_bytes: int = 0) -> Findings | None:
         """Add all layers to the round, or return None if they do not fit into its remaining bytes."""
         findings: Findings = []
-        new_blobs: dict[BlobKey, Descriptor] = {}
         for layer in layers:
             if gap := self._gap_if_too_long(layer):
                 findings.append(replace(gap, kinds=self._wanted_kinds_in(layer.descriptor, layer.artifact_type)))
-                continue
-            findings.append(layer)
-            key = blob_key(layer)
-            if not self.blobs.has(key):  # a blob that several layers share is fetched once
-                new_blobs[key] = layer.descriptor
-        size = manifest_bytes + sum(blob.size for blob in new_blobs.values())
+            elif self._known_ids and layer.content_id() in self._known_ids:
+                findings.append(replace(layer, descriptor=replace(layer.descriptor, is_known=True)))
+            else:
+                findings.append(layer)
+        # Known blobs count as well, so that a round reads the same entries as in a new process (law 5).
+        blobs = {blob_key(each): each.descriptor for each in findings if isinstance(each, UnreadEntry)}
+        new_blobs = {(key.repository, key.digest, key.size) for key in blobs} - self._round_blobs
+        size = manifest_bytes + sum(blob_size for _, _, blob_size in new_blobs)
         limit = self._limits.evidence_bytes_per_image
         if size > limit:  # even an empty round is too small for these layers
             has_attestations = any(self._may_be_wanted_attestation(layer) for layer in layers)
@@ -296,7 +300,8 @@ class Search:
         if self._round_bytes + size > limit:
             return None
         self._round_bytes += size
-        for key, blob in new_blobs.items():
+        self._round_blobs |= new_blobs
+        for key, blob in blobs.items():
             self.blobs.add(key, blob)
         return findings
 
@@ -344,7 +349,17 @@ class Search:
             gap = gap_for_error(str(layer.origin), error, hides_attestations=is_blocked_attestation)
             return replace(gap, unfetched=(blob.digest, layer.origin.manifest), listed=layer.listed, kinds=kinds)
         annotations = {**layer.inherited, **blob.annotations}
-        return Attachment(layer.origin, blob.media_type, layer.artifact_type, annotations, payload, layer.listed, kinds)
+        return Attachment(
+            layer.origin,
+            blob.media_type,
+            layer.artifact_type,
+            annotations,
+            payload,
+            layer.listed,
+            kinds,
+            blob.digest,
+            layer.content_id(),
+        )
 
 
 def _evidence_layers(repository: Repository, manifest: Manifest, suffix: str, what: str) -> list[UnreadEntry]:

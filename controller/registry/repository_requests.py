@@ -19,11 +19,11 @@ from yarl import URL
 from controller.base.errors import Code, Invalid, Undecided
 from controller.base.model import media_types
 from controller.base.model.reference import Digest, Repository
-from controller.base.model.source import Descriptor, Manifest
+from controller.base.model.source import UNCHANGED, Descriptor, Manifest
 from controller.base.structs import replace
 from controller.registry.absence import LoginProof, first_tag
 from controller.registry.blocks import check_not_blocked
-from controller.registry.http.calls import Answer, Call, Login, SentAs, undecided
+from controller.registry.http.calls import RETRIED_STATUSES, Answer, Call, Login, SentAs, undecided
 from controller.registry.http.endpoints import Endpoint, host_and_port
 from controller.registry.manifests import over_limit, read_manifest
 from controller.registry.redirects import after_redirect
@@ -63,6 +63,13 @@ class RepositoryRequests(Struct, frozen=True):
         """
         what = f"manifest {name.short if isinstance(name, Digest) else name} of {self.repository}"
         accept = media_types.ACCEPT_BY_DIGEST if isinstance(name, Digest) else media_types.ACCEPT_MANIFEST
+        referrer_key = (self.endpoint.name, self.repository, self.login, name)
+        if isinstance(name, Digest) and (known := self.transport.referrers.get(referrer_key)):
+            media_type, raw = known.value
+            call = Call(self.endpoint, self.url_of(f"manifests/{name}"), what, limit=0, limit_name="", accept=accept)
+            if await self._still_serves(call, name, len(raw)):
+                return read_manifest(raw, self.transport.limits, content_type=media_type, expected=name)
+            self.transport.referrers.forget(referrer_key)
         is_image_tag = isinstance(name, str) and proof is None
         if is_image_tag:
             # Send a GET directly. To save pull quota, `request` might send a HEAD first and return a cached manifest.
@@ -78,6 +85,10 @@ class RepositoryRequests(Struct, frozen=True):
             answer.body, self.transport.limits, content_type=answer.headers.get("Content-Type", ""), expected=expected
         )
         _check_announced_digest(answer, what)
+        if expected and manifest.subject:
+            self.transport.referrers.put(
+                referrer_key, (manifest.media_type, manifest.raw), since=0, weight=len(manifest.raw)
+            )
         return manifest
 
     async def resolve_tag(self, tag: str) -> Manifest | Digest | None:
@@ -124,14 +135,32 @@ class RepositoryRequests(Struct, frozen=True):
             raise over_limit(what, "the limit for its kind", limit, descriptor.size)
         url = self.url_of(f"blobs/{descriptor.digest}")
         is_long = descriptor.size > self.transport.limits.large_payload_bytes
-        answer = await self._send(
-            Call(self.endpoint, url, what, limit=descriptor.size, limit_name="the size in its descriptor", is_long=is_long)
+        call = Call(
+            self.endpoint, url, what, limit=descriptor.size, limit_name="the size in its descriptor", is_long=is_long
         )
+        if descriptor.is_known and await self._still_serves(call, descriptor.digest, descriptor.size):
+            return UNCHANGED
+        answer = await self._send(call)
         if answer.absent:
             return None
         self.check_status(answer, what)
         descriptor.digest.check(answer.body, what)
         return answer.body
+
+    async def _still_serves(self, call: Call, digest: Digest, size: int) -> bool:
+        """Whether a HEAD confirms content (distribution specification, "Checking if content exists in the registry").
+
+        If not, a GET must follow: only its body tells a block from a rejected login, and some storage allows no HEAD.
+
+        Raises:
+            Undecided: The host has an outage.
+        """
+        answer = await self._send(replace(call, head=True, is_long=False))
+        if answer.status in RETRIED_STATUSES:
+            self.check_status(answer, call.what)
+        # A web page with a login form has the status 200, too.
+        announced = answer.headers.get("Docker-Content-Digest")
+        return answer.good and (announced == str(digest) if announced else answer.headers.get("Content-Length") == str(size))
 
     async def request(
         self,

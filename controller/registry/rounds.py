@@ -39,9 +39,10 @@ async def fetch_round(
     evidence_kinds: frozenset[EvidenceKind],
     limits: Limits,
     budget: Budget | None = None,
+    known_ids: Container[bytes] = (),
 ) -> dict[str, Discovery]:
     """Return the evidence by the ID of its entry. Entries beyond `limits.evidenceBytesPerImage` are left out."""
-    search = Search(source, digest, evidence_kinds, limits, budget)
+    search = Search(source, digest, evidence_kinds, limits, budget, known_ids=known_ids)
     try:
         with current_lookup(limits.lookup_timeout):  # keeps the caller's deadline if there is one
             # `read_entry` only registers or starts the downloads of an entry's blobs. `fetch_all` completes all of them.

@@ -12,7 +12,7 @@ If the index is the holder, step 2 reads only its newest referrers. Its signatur
 referrers*. They are recorded in a gap, too, and later rounds read them.
 """
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from contextlib import ExitStack
 from typing import Final, NamedTuple
 
@@ -35,7 +35,7 @@ from controller.base.model.document_places import DocumentPlace, UnusedDocument
 from controller.base.model.evidence import Origin
 from controller.base.model.locations import Listed, OnListing
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import Manifest, Source
+from controller.base.model.source import UNCHANGED, Manifest, Source
 from controller.base.settings import Limits
 from controller.base.structs import replace
 from controller.registry.document_layers import document_layers
@@ -106,6 +106,7 @@ class DocumentSearch:
         limits: Counts and sizes.
         budget: Limits the bytes that all concurrent searches download.
         on_listing: Receives each listing of manifests, and of a holder's signatures.
+        known_ids: The documents with such a `content_id` are only confirmed.
     """
 
     def __init__(
@@ -115,7 +116,9 @@ class DocumentSearch:
         limits: Limits,
         budget: Budget | None = None,
         on_listing: OnListing = lambda _: None,
+        known_ids: Container[bytes] = (),
     ) -> None:
+        self._known_ids = known_ids
         self._source = source
         self._query = query
         self._limits = limits
@@ -271,7 +274,9 @@ class DocumentSearch:
             if self._budget and size:
                 registry = f"registry {entries[0].origin.repository.registry}"
                 reservation.enter_context(await self._budget.reserve(size, registry, current_requesters()))
-            results = await gather(self._fetch_documents(inspected) for inspected in fitting_entries)
+            # The caller that gives `index_signatures` pairs the documents anew, and needs their content for that.
+            known_ids = () if index_signatures else self._known_ids
+            results = await gather(self._fetch_documents(inspected, known_ids) for inspected in fitting_entries)
             return {inspected.entry.id: result for inspected, result in zip(fitting_entries, results, strict=True)}
 
     async def _inspect_entry(self, entry: UnreadEntry) -> _InspectedEntry:
@@ -333,23 +338,27 @@ class DocumentSearch:
             return over_limit(origin.place, "limits.evidenceBytesPerImage", limits.evidence_bytes_per_image, sum(sizes))
         return None
 
-    async def _fetch_documents(self, inspected: _InspectedEntry) -> Discovery:
+    async def _fetch_documents(self, inspected: _InspectedEntry, known_ids: Container[bytes]) -> Discovery:
         """Fetch the documents of an entry. A layer that could not be fetched stays in the result, without content."""
         documents = inspected.documents
         if documents is None:
             return Discovery(attachments=(), gaps=inspected.gaps, unused_documents=inspected.unsigned_documents)
         gaps = list(inspected.gaps)
 
-        async def fetch(layer: DocumentLayer) -> DocumentLayer:
+        async def fetch(layer: DocumentLayer, *, is_known: bool) -> DocumentLayer:
+            blob = replace(layer.descriptor, is_known=is_known)
             repository, limit = documents.origin.repository, self._limits.attestation_bytes
             try:
-                return replace(layer, content=await self._source.blob(repository, layer.descriptor, limit=limit))
+                return replace(layer, content=await self._source.blob(repository, blob, limit=limit))
             except SigwardError as error:
                 gap = gap_for_manifest(inspected.entry, error)
                 gaps.append(replace(gap, unfetched=(layer.descriptor.digest, *gap.unfetched)))
-                return layer
+                return replace(layer, content=None)
 
-        layers = tuple(await gather(fetch(layer) for layer in documents.layers))
+        is_known = bool(known_ids) and documents.content_id() in known_ids
+        layers = tuple(await gather(fetch(layer, is_known=is_known) for layer in documents.layers))
+        if any(layer.content is None for layer in layers):  # a missing layer changes the pieces of the others
+            layers = tuple([await fetch(each, is_known=False) if each.content is UNCHANGED else each for each in layers])
         return Discovery(attachments=(), gaps=tuple(gaps), documents=(replace(documents, layers=layers),))
 
 

@@ -9,7 +9,7 @@ another origin does not receive the credentials. `fetch` returns answers with an
 
 import asyncio
 import re
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Hashable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import TYPE_CHECKING, Final, Self
 
@@ -28,6 +28,7 @@ from yarl import URL
 
 from controller import __version__
 from controller.base.concurrency.budgets import Budget, Share
+from controller.base.concurrency.cache import LruCache
 from controller.base.concurrency.lending import LendingBudget, RecalledError
 from controller.base.concurrency.load import REQUEST_LAG_SHARE, lag_error
 from controller.base.concurrency.lookup import Lookup, current_lookup
@@ -107,6 +108,8 @@ class RegistryTransport:
         self._private_allowed = private_allowed
         self.authenticator = Authenticator(self.fetch, settings.limits)
         self.logins = AcceptedLogins(settings.limits)
+        # The media type and bytes of the manifests of referrers, for the login that has read them. A HEAD precedes each use.
+        self.referrers: LruCache[Hashable, tuple[str, bytes]] = LruCache(settings.cache.verdicts, settings.cache.bytes // 4)
         self.quotas = Quotas(settings.cache, report_quota)
         total = self.limits.lookups_in_flight
         self._all_requests = Budget(total, "requests to registries", namespace=self._namespace_share(total))

@@ -54,6 +54,9 @@ class Attachment(Struct, frozen=True):
         payload: The content.
         listed: The entry through which it was found.
         kinds: The kinds of evidence that it may hold; empty for all that were searched.
+        blob: The digest of a layer.
+        content_id: `UnreadEntry.content_id` of a layer. If the search was told that it is known, `payload` may be
+            `UNCHANGED`.
     """
 
     origin: Origin
@@ -63,6 +66,8 @@ class Attachment(Struct, frozen=True):
     payload: bytes
     listed: ListingEntryId | None = None
     kinds: frozenset[EvidenceKind] = frozenset()
+    blob: Digest | None = None
+    content_id: bytes = b""
 
 
 @dataclass(frozen=True)
@@ -100,6 +105,18 @@ class UnreadEntry:
         fields = (str(self.origin), content, self.inherited_hash)
         # `ascii` is `repr` with non-ASCII characters escaped, so that any text from a registry can be encoded.
         return hashlib.sha256(ascii(fields).encode()).hexdigest()
+
+    def content_id(self) -> bytes:
+        """Return a hash of all that the parser reads of a layer. It does not depend on the layer's position."""
+        layer = self.descriptor
+        fields = (
+            str(layer.digest),
+            layer.size,
+            layer.media_type,
+            self.artifact_type,
+            {**self.inherited, **layer.annotations},
+        )
+        return hashlib.sha256(ascii(fields).encode()).digest()
 
 
 class Gap(Struct, frozen=True):
@@ -184,6 +201,12 @@ class HeldDocuments(Struct, frozen=True):
     layers: tuple[DocumentLayer, ...]
     holder: Manifest
     signatures: tuple[Attachment, ...]
+
+    def content_id(self) -> bytes:
+        """Return a hash of all that the parser reads, if every layer is fetched."""
+        signatures = [(each.listed, each.content_id) for each in self.signatures]
+        fields = (self.place, self.origin, self.attached_to, self.holder.digest, self.holder.media_type, signatures)
+        return hashlib.sha256(ascii(fields).encode()).digest()
 
 
 class Discovery(Struct, frozen=True):

@@ -12,6 +12,9 @@ from controller.base.model.reference import Digest, Reference, Repository
 
 _EMPTY: Final[Mapping[str, str]] = MappingProxyType({})
 
+UNCHANGED: Final = b"the registry still serves this blob"
+"""May stand for the content of a blob that `is_known`. Compare with `is`: a real blob can have the same bytes."""
+
 
 @dataclass(frozen=True, slots=True)
 class Descriptor:
@@ -19,7 +22,8 @@ class Descriptor:
 
     `data` is the content, if Sigward already has it and needs no request. Only Sigward sets it: the OCI field `data` of a
     descriptor from a registry is ignored. `in_fallback_tag` marks a referrer that the fallback tag lists, and not the API.
-    `in_both_listings` marks a referrer of the API that the fallback tag lists, too.
+    `in_both_listings` marks a referrer of the API that the fallback tag lists, too. `is_known` marks a blob that the caller
+    has read before, so that it only needs to learn whether the blob still exists.
     """
 
     media_type: str
@@ -31,6 +35,7 @@ class Descriptor:
     data: bytes | None = field(default=None, repr=False)
     in_fallback_tag: bool = field(default=False, compare=False)
     in_both_listings: bool = field(default=False, compare=False)
+    is_known: bool = field(default=False, compare=False, repr=False)
 
 
 class Manifest(Struct, frozen=True):
@@ -126,7 +131,7 @@ class Source(Protocol):
         """
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
-        """Return a blob of at most `limit` bytes after checking its digest.
+        """Return a blob of at most `limit` bytes after checking its digest, or `UNCHANGED` if it `is_known`.
 
         Raises:
             Refused: `LimitExceeded`, `DigestMismatch`, `NotFound`.

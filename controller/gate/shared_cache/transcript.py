@@ -15,7 +15,7 @@ from msgspec import msgpack
 
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source, StoredSignature
+from controller.base.model.source import UNCHANGED, Descriptor, Manifest, SignatureStore, Source, StoredSignature
 from controller.base.settings import Limits
 from controller.registry.manifests import read_listing, read_manifest
 from controller.registry.replay.recorder import write_listing
@@ -174,6 +174,9 @@ class Playback:
         """Return the content of a blob."""
 
         def read(raw: bytes) -> bytes:
+            # If the other replica has only confirmed a blob that this one does not know, the check of the digest fails.
+            if descriptor.is_known and raw == UNCHANGED:
+                return UNCHANGED
             # A blob longer than `limit` is cut, and so fails the check of its digest.
             blob = raw[:limit]
             descriptor.digest.check(blob, "blob")

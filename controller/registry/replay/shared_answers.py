@@ -26,6 +26,7 @@ from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source, StoredSignature
 from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.registry.blocks import is_block
 from controller.registry.cosign_tags import cosign_tag
 from controller.registry.manifests import read_listing, read_manifest
@@ -246,6 +247,8 @@ class ObservedSource(Struct, frozen=True):
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
         absence, asked_at = absence_keys(self, repository, descriptor), self.clock()
+        if self.writer:
+            descriptor = replace(descriptor, is_known=False)
         try:
             content = await self.source.blob(repository, descriptor, limit=limit)
         except Refused as error:

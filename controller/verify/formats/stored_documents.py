@@ -83,22 +83,24 @@ def describe_unsigned(held: HeldDocuments) -> list[UnusedDocument]:
     return [UnusedDocument(held.place, predicate_type, repository, holder, is_unsigned=True) for predicate_type in types]
 
 
-def describe_unsigned_referrers(discovery: Discovery, repository: Repository) -> list[UnusedDocument]:
+def bare_statement_type(attachment: Attachment) -> str:
+    """Return the predicate type of a statement without a signed envelope; empty for any other attachment."""
+    return statement.claimed_predicate_type(attachment.payload) if statement.is_payload_type(attachment.media_type) else ""
+
+
+def describe_unsigned_referrers(
+    discovery: Discovery, repository: Repository, bare_statements: dict[str, Digest]
+) -> list[UnusedDocument]:
     """Describe the unsigned documents among the image's referrers, at most one per predicate type.
 
     `discovery` is the result of the search for the image's evidence. A denial names the documents and suggests `storedAs`.
+    `bare_statements` has the manifests of its attachments by their `bare_statement_type`.
     """
     holders_by_type: dict[str, Digest] = {}
     for referrer in discovery.referrers:
         if referrer.artifact_type in media_types.DOCUMENTS:
             holders_by_type[media_types.DOCUMENTS[referrer.artifact_type]] = referrer.digest
-    # A fetched attachment with the media type of an in-toto statement is a bare statement, without a signed envelope.
-    for attachment in discovery.attachments:
-        if not statement.is_payload_type(attachment.media_type):
-            continue
-        claimed_type = statement.claimed_predicate_type(attachment.payload)
-        if claimed_type:
-            holders_by_type[claimed_type] = attachment.origin.manifest
+    holders_by_type |= bare_statements
     place = DocumentPlace.SIGNED_REFERRERS
     known = [UnusedDocument(place, predicate_type, repository, holder) for predicate_type, holder in holders_by_type.items()]
     unknown = [referrer for referrer in discovery.referrers if _is_unknown_artifact(referrer.artifact_type)]

@@ -116,6 +116,19 @@ class Verification:
             piece, subject, authorities, caller.deadline, caller.namespace, has_payload=has_payload, late_from=late_from
         )
 
+    def cached_results(
+        self, piece: Evidence, digest: Digest, authorities: Sequence[EvidenceVerifier]
+    ) -> Mapping[str, VerificationResult] | None:
+        """Return the result of `verify_piece` if it needs no payload, else None."""
+        subject = piece.holder.subject if piece.holder else digest
+        results: dict[str, VerificationResult] = {}
+        for authority in authorities:
+            cached = self._find_cached(CheckKey(piece.id, authority.fingerprint, subject))
+            if not cached:
+                return None
+            results[authority.fingerprint] = cached
+        return results
+
     async def verify(
         self,
         evidence: Evidence,

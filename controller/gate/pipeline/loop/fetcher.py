@@ -305,7 +305,11 @@ class Fetcher:
     def _find_lookups(self, job: _Job) -> None:
         if not job.lookups:
             lookups, accepts_shared = self._suppliers.registry.evidence, isinstance(job.needs[0], EvidenceNeed)
-            job.lookups = lookups.first_rounds(self._caller, job.locations, accepts_shared=accepts_shared)
+            location, kept_bytes = job.locations[0], self._known.settings.cache.payload_kept_bytes
+            content, results = lookups.known_content(self._caller, location, self._authorities, kept_bytes)
+            for piece_id, result in results.items():
+                self._known.results[piece_id, location.digest] = result
+            job.lookups = lookups.first_rounds(self._caller, job.locations, content, accepts_shared=accepts_shared)
 
     async def _read_first_round(self, job: _Job) -> None:
         caller = self._caller

@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from controller.base.errors import Code
+from controller.base.errors import Code, Reason
 from controller.base.model.attachments import EvidenceKind, Gap, ListingEntryId
 from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Evidence
@@ -30,6 +30,26 @@ class Holding(Struct, frozen=True, gc=False):
     kinds: frozenset[EvidenceKind] = frozenset()
 
 
+class ParsedContent(Struct, frozen=True, gc=False):
+    """What the parser has made of a layer, or of the documents in a manifest. With the pieces, it replaces a download.
+
+    Attributes:
+        id: The `content_id` of the layer or documents.
+        digests: The manifest and the blob of a layer.
+        piece_ids: Its pieces.
+        defect: Why it does not have the form of its media type.
+        bare_type: The predicate type, if it is a statement without a signature.
+        signature_holdings: As in `FetchedEvidence`.
+    """
+
+    id: bytes
+    digests: tuple[Digest, ...]
+    piece_ids: tuple[str, ...]
+    defect: Reason | None = None
+    bare_type: str = ""
+    signature_holdings: tuple[Holding, ...] = ()
+
+
 class FetchedEvidence(Struct, frozen=True, gc=False):
     """The evidence of a source, not verified.
 
@@ -41,6 +61,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         holdings: The entries from which the pieces came.
         signature_holdings: Only for documents: the entries with the signatures of their holders.
         unused_documents: Documents that were seen, but not used as evidence.
+        parsed: All content that the lookup has read, also that whose pieces were left out afterwards.
     """
 
     pieces: tuple[Evidence, ...] = ()
@@ -50,6 +71,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
     holdings: tuple[Holding, ...] = ()
     signature_holdings: tuple[Holding, ...] = ()
     unused_documents: tuple[UnusedDocument, ...] = ()
+    parsed: tuple[ParsedContent, ...] = ()
 
     @property
     def is_settled(self) -> bool:

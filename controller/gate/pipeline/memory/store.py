@@ -45,6 +45,10 @@ class Remembered(Struct, gc=False):
     partials: tuple[Answer, ...] = ()
     failed_readings: tuple[Reading, ...] = ()
 
+    def all_answers(self) -> Iterable[Answer]:
+        """Return the answers of all lookups and rounds."""
+        return filter(None, (self.answer, *self.partials, *(self.older_entries or {}).values()))
+
     def keep_listings_of(self, failed: Answer) -> None:
         """Keep the listings that a failed or discarded lookup has read. One reading of each listing is enough."""
         self.failed_readings = tuple({each.name: each for each in (*self.failed_readings, *failed.readings)}.values())
@@ -266,7 +270,7 @@ def _weight(sources: Iterable[Remembered]) -> int:
             for piece in evidence.pieces:
                 if piece.id not in evidence.ids_without_payload:
                     shared_bytes[piece.id] = piece.size
-            total += ITEM_BYTES * (len(evidence.holdings) + len(evidence.signature_holdings))
+            total += ITEM_BYTES * (len(evidence.holdings) + len(evidence.signature_holdings) + len(evidence.parsed))
             total += ITEM_BYTES * len(evidence.unused_documents) + sum(gap.weight for gap in evidence.gaps)
         for reading in readings:
             shared_bytes[id(reading.entries)] = ITEM_BYTES * len(reading.entries)

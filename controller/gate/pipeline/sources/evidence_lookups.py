@@ -34,6 +34,7 @@ from controller.gate.pipeline.caller import (
 )
 from controller.gate.pipeline.checks.verification import Verification
 from controller.gate.pipeline.memory.answers import Answer, AskedBy, Reading
+from controller.gate.pipeline.memory.known_content import NOTHING_KNOWN, KnownContent, known_content
 from controller.gate.pipeline.memory.pieces import FetchedEvidence
 from controller.gate.pipeline.memory.store import EvidenceStore
 from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
@@ -52,6 +53,8 @@ _CANCELLED: Final = Reason(Code.DEADLINE, "the lookup was cancelled")
 
 Locations = tuple[Location, ...]
 Answers = dict[Location, Answer]
+Results = dict[str, Mapping[str, VerificationResult]]
+"""The results of the verification, by the ID of the piece and the fingerprint of the authority."""
 
 
 class _LookupKey(Struct, frozen=True):
@@ -61,6 +64,7 @@ class _LookupKey(Struct, frozen=True):
     locations: Locations
     accepts_shared: bool
     changes: int
+    ids_without_payload: frozenset[str]
 
 
 class Round(Struct, frozen=True):
@@ -107,7 +111,28 @@ class EvidenceLookups:
         )
         self.payload_bytes = Budget(limits.payload_bytes_in_flight, "payload bytes", registry_share, namespace_share)
 
-    def first_rounds(self, caller: Caller, locations: Locations, *, accepts_shared: bool) -> dict[Location, "FirstRound"]:
+    def known_content(
+        self, caller: Caller, location: Location, authorities: Sequence[EvidenceVerifier], kept_bytes: int
+    ) -> tuple[KnownContent, Results]:
+        """Return what the sources of a digest need not send again, and the results of its pieces without a payload.
+
+        The caller keeps these results, because they may leave their cache during the lookup. A lost payload of at most
+        `kept_bytes` is downloaded again.
+        """
+        results: Results = {}
+
+        def needs_payload(piece: Evidence) -> bool:
+            cached = self._verification.cached_results(piece, location.digest, authorities)
+            if cached is None or piece.size <= kept_bytes:
+                return True
+            results[piece.id] = cached
+            return False
+
+        return known_content(self.store.of_digest(caller.scope_at(location), location).values(), needs_payload), results
+
+    def first_rounds(
+        self, caller: Caller, locations: Locations, known: KnownContent, *, accepts_shared: bool
+    ) -> dict[Location, "FirstRound"]:
         """Return the lookup for each source of a digest in one repository: a running one, or a new one for all the rest.
 
         The caller must pass them to `join` before it awaits anything, or another request may start an equal lookup.
@@ -117,12 +142,16 @@ class EvidenceLookups:
         lookups = {}
         for location in locations:
             running = self.running.get((scope, location))
-            if running and running.is_up_to_date(location, changes) and (accepts_shared or not running.key.accepts_shared):
+            if running is None or not running.key.ids_without_payload <= known.ids_without_payload:
+                continue  # it would leave out a payload that this request must verify
+            if running.is_up_to_date(location, changes) and (accepts_shared or not running.key.accepts_shared):
                 lookups[location] = running
         if rest := tuple([location for location in locations if location not in lookups]):
-            key = _LookupKey(scope, rest, accepts_shared, changes)
+            key = _LookupKey(scope, rest, accepts_shared, changes, known.ids_without_payload)
             queued = self._first_rounds.find(key)
-            lookups.update(dict.fromkeys(rest, queued if isinstance(queued, FirstRound) else FirstRound(self, caller, key)))
+            lookups.update(
+                dict.fromkeys(rest, queued if isinstance(queued, FirstRound) else FirstRound(self, caller, key, known))
+            )
         return lookups
 
     async def join(self, caller: Caller, lookups: Mapping[Location, "FirstRound"]) -> dict["FirstRound", Undecided]:
@@ -169,21 +198,28 @@ class EvidenceLookups:
         return await self._first_rounds.join(key, read, caller.deadline, registry=registry, namespace=caller.namespace)
 
     async def read_first_round(
-        self, source: Source, locations: Locations, on_listing: OnListing, on_search: Callable[[Search], None] | None = None
+        self,
+        source: Source,
+        locations: Locations,
+        on_listing: OnListing,
+        known: KnownContent = NOTHING_KNOWN,
+        on_search: Callable[[Search], None] | None = None,
     ) -> FetchedEvidence:
         """Read and parse the newest evidence of sources that share a listing."""
         location, limits = locations[0], self.settings.limits
         if isinstance(location.place, DocumentPlace):
-            documents = DocumentSearch(source, _query(location, location.place), limits, self.payload_bytes, on_listing)
-            return await self.parser.parse_documents(await documents.first_round())
+            documents = DocumentSearch(
+                source, _query(location, location.place), limits, self.payload_bytes, on_listing, known.parsed
+            )
+            return await self.parser.parse_documents(await documents.first_round(), known)
         kinds = shared(frozenset([KIND_AT[each.place] for each in locations]))
-        search = Search(source, location.digest, kinds, limits, self.payload_bytes, on_listing)
+        search = Search(source, location.digest, kinds, limits, self.payload_bytes, on_listing, known.parsed)
         if on_search:
             on_search(search)
         with current_lookup(limits.lookup_timeout) as lookup:
             lookup.image_repository = location.image_repository
             discovery = await search.read_place(location.repository, location.place)
-        (evidence,) = await self.parser.parse_attachments(source, location.repository, _image(location), [discovery])
+        (evidence,) = await self.parser.parse_attachments(source, location.repository, _image(location), [discovery], known)
         return evidence
 
     def repeated(
@@ -238,18 +274,19 @@ class EvidenceLookups:
     ) -> Round:
         locations = tuple(first_answers)
         verifying_caller = caller._replace(deadline=asyncio.get_running_loop().time() + self.settings.limits.lookup_timeout)
-        fetched = await self._fetch_entries(caller, first_answers, entries, stored_source)
+        known, results = self.known_content(caller, locations[0], authorities, kept_bytes=0)
+        fetched = await self._fetch_entries(caller, first_answers, entries, stored_source, known)
         first_readings = [reading for answer in first_answers.values() for reading in answer.readings]
         for answer in fetched.values():
             self.store.note_contents(answer, first_readings)
 
         answers: dict[Location, dict[str, Answer]] = {location: {} for location in locations}
-        results: dict[str, Mapping[str, VerificationResult]] = {}
         for entry_id, answer in fetched.items():
             for piece in answer.evidence.pieces:
-                results[piece.id] = await self._verification.verify_piece(
-                    piece, locations[0].digest, authorities, verifying_caller
-                )
+                if piece.id not in answer.evidence.ids_without_payload:
+                    results[piece.id] = await self._verification.verify_piece(
+                        piece, locations[0].digest, authorities, verifying_caller
+                    )
             pieces = tuple(map(_shrink, answer.evidence.pieces))
             shrunk = replace(answer.evidence, pieces=pieces, ids_without_payload=frozenset(piece.id for piece in pieces))
             for location, part in self.divide(locations, replace(answer, evidence=shrunk)).items():
@@ -265,6 +302,7 @@ class EvidenceLookups:
         first_answers: Mapping[Location, Answer],
         entries: Sequence[UnreadEntry],
         stored_source: ReplayedSource | None,
+        known: KnownContent,
     ) -> dict[str, Answer]:
         """Return the answers by the ID of their entry: from `stored_source`, from another replica, or from the registry."""
         locations = tuple(first_answers)
@@ -275,8 +313,8 @@ class EvidenceLookups:
         def note_listing(listed: Listed) -> None:
             readings.append(self.store.note_listing(caller.source, listed, ticket))
 
-        ask = partial(self._read_entries, locations, entries, note_listing)
-        repeat = partial(self._read_entries, locations, entries, repeated_listings.append)
+        ask = partial(self._read_entries, locations, entries, known, note_listing)
+        repeat = partial(self._read_entries, locations, entries, known, repeated_listings.append)
         if stored_source:
             evidence_by_entry = await repeat(stored_source)
             asked_by, since = AskedBy.OPERATOR, stored_source.answered_at
@@ -296,17 +334,26 @@ class EvidenceLookups:
         return {entry_id: Answer(each, asked_by, since, tuple(readings)) for entry_id, each in evidence_by_entry.items()}
 
     async def _read_entries(
-        self, locations: Locations, entries: Sequence[UnreadEntry], on_listing: OnListing, source: Source
+        self,
+        locations: Locations,
+        entries: Sequence[UnreadEntry],
+        known: KnownContent,
+        on_listing: OnListing,
+        source: Source,
     ) -> dict[str, FetchedEvidence]:
         """Return the evidence by the ID of its entry."""
         location, limits = locations[0], self.settings.limits
         if isinstance(location.place, DocumentPlace):
-            search = DocumentSearch(source, _query(location, location.place), limits, self.payload_bytes, on_listing)
+            search = DocumentSearch(
+                source, _query(location, location.place), limits, self.payload_bytes, on_listing, known.parsed
+            )
             discoveries = await search.read(entries)
-            return {entry_id: await self.parser.parse_documents(each) for entry_id, each in discoveries.items()}
+            return {entry_id: await self.parser.parse_documents(each, known) for entry_id, each in discoveries.items()}
         kinds = frozenset(KIND_AT[each.place] for each in locations)
-        discoveries = await fetch_round(source, entries, location.digest, kinds, limits, self.payload_bytes)
-        parsed = await self.parser.parse_attachments(source, location.repository, _image(location), discoveries.values())
+        discoveries = await fetch_round(source, entries, location.digest, kinds, limits, self.payload_bytes, known.parsed)
+        parsed = await self.parser.parse_attachments(
+            source, location.repository, _image(location), discoveries.values(), known
+        )
         return dict(zip(discoveries, parsed, strict=True))
 
     async def close(self) -> None:
@@ -325,7 +372,8 @@ class FirstRound:
         started: When it left the queue, in event loop time; infinity until then.
     """
 
-    def __init__(self, lookups: EvidenceLookups, caller: Caller, key: _LookupKey) -> None:
+    def __init__(self, lookups: EvidenceLookups, caller: Caller, key: _LookupKey, known: KnownContent) -> None:
+        self._known = known
         self._lookups = lookups
         self._caller = caller
         self._searches: dict[Locations, Search] = {}
@@ -391,7 +439,7 @@ class FirstRound:
 
         async def read(locations: Locations) -> tuple[Locations, FetchedEvidence, list[Listed]]:
             listings: list[Listed] = []
-            return locations, await self._lookups.read_first_round(source, locations, listings.append), listings
+            return locations, await self._lookups.read_first_round(source, locations, listings.append, self._known), listings
 
         return await run_concurrently([read(locations) for locations in by_listing(self.key.locations)])
 
@@ -410,7 +458,7 @@ class FirstRound:
         evidence: FetchedEvidence | None = None
         try:
             evidence = await self._lookups.read_first_round(
-                source, locations, note_listing, partial(self._searches.__setitem__, locations)
+                source, locations, note_listing, self._known, partial(self._searches.__setitem__, locations)
             )
         finally:
             if evidence is None:  # the lookup has timed out, and the store must still keep what it has seen
@@ -431,7 +479,9 @@ class FirstRound:
 
     def _unfinished(self, locations: Locations, reason: Reason) -> Answers:
         search, readings = self._searches.get(locations), tuple(self._readings.get(locations, ()))
-        evidence = self._lookups.parser.parse_short_attachments(search.so_far()) if search else FetchedEvidence()
+        evidence = (
+            self._lookups.parser.parse_short_attachments(search.so_far(), self._known) if search else FetchedEvidence()
+        )
         held = {entry.digest for entry in evidence.held_entries()}  # only complete entries hold pieces here
         unfetched = tuple(digest for reading in readings for digest, _ in reading.entries if digest not in held)
         gap = Gap(str(locations[0].repository), reason, is_final=False, unfetched=unfetched)

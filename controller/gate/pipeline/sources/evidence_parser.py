@@ -17,14 +17,15 @@ from controller.base.concurrency.load import in_backlog
 from controller.base.concurrency.lookup import current_requesters
 from controller.base.concurrency.requesters import InternalDelay
 from controller.base.errors import STOP_EXCEPTIONS, Code, Reason, Refused, Undecided
-from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap
+from controller.base.model.attachments import Attachment, Discovery, EvidenceKind, Gap, HeldDocuments
 from controller.base.model.document_places import UnusedDocument
 from controller.base.model.evidence import Evidence
 from controller.base.model.reference import Reference, Repository
 from controller.base.model.source import Source
 from controller.base.settings import Limits
 from controller.base.structs import replace
-from controller.gate.pipeline.memory.pieces import NO_EVIDENCE, FetchedEvidence, Holding
+from controller.gate.pipeline.memory.known_content import NOTHING_KNOWN, KnownContent
+from controller.gate.pipeline.memory.pieces import NO_EVIDENCE, FetchedEvidence, Holding, ParsedContent
 from controller.verify.formats import damaged, needs_image_manifest, read, stored_documents, with_image_manifest
 
 T = TypeVar("T")
@@ -32,12 +33,12 @@ T = TypeVar("T")
 _LOG: Final = logging.getLogger("controller.pipeline.evidence")
 _SIGNATURES: Final = frozenset({EvidenceKind.SIGNATURES})
 
-_Parsed = tuple[tuple[Evidence, ...], Reason | None]
-"""The pieces in an attachment, and its defect if it does not have the form of its media type."""
+_Parsed = tuple[tuple[Evidence, ...], ParsedContent]
+"""The pieces in an attachment, and what else the parser has found."""
 
 
 class EvidenceParser:
-    """Parses discoveries. It owns the thread for long payloads."""
+    """Parses discoveries. It owns the thread for long payloads. `known` must be what the search was given."""
 
     def __init__(self, limits: Limits) -> None:
         self._limits = limits
@@ -46,23 +47,30 @@ class EvidenceParser:
         self._heap = HeapTrimmer()
 
     async def parse_attachments(
-        self, source: Source, repository: Repository, image: Reference, discoveries: Iterable[Discovery]
+        self,
+        source: Source,
+        repository: Repository,
+        image: Reference,
+        discoveries: Iterable[Discovery],
+        known: KnownContent = NOTHING_KNOWN,
     ) -> list[FetchedEvidence]:
         """Return the signatures and attestations in every discovery. They are from `repository`, and about `image`."""
-        parsed = [await self._parse_attachments(discovery, repository) for discovery in discoveries]
+        parsed = [await self._parse_attachments(discovery, repository, known) for discovery in discoveries]
         if _needs_image_manifest(parsed):
             return await _add_image_manifest(parsed, source, image)
         return parsed
 
-    def parse_short_attachments(self, discovery: Discovery) -> FetchedEvidence:
+    def parse_short_attachments(self, discovery: Discovery, known: KnownContent) -> FetchedEvidence:
         """Return the evidence of the entries that need neither the thread nor a further request."""
         limits = self._limits
         left_out = {each.listed for each in discovery.attachments if len(each.payload) > limits.large_payload_bytes}
-        parsed = [(each, _parse_attachment(each, limits)) for each in discovery.attachments if each.listed not in left_out]
+        parsed = [
+            (each, _parse_attachment(each, limits, known)) for each in discovery.attachments if each.listed not in left_out
+        ]
         left_out |= {each.listed for each, (pieces, _) in parsed if any(map(needs_image_manifest, pieces))}
-        return _collect(discovery, [pair for pair in parsed if pair[0].listed not in left_out])
+        return _collect(discovery, [pair for pair in parsed if pair[0].listed not in left_out], known)
 
-    async def parse_documents(self, discovery: Discovery) -> FetchedEvidence:
+    async def parse_documents(self, discovery: Discovery, known: KnownContent = NOTHING_KNOWN) -> FetchedEvidence:
         """Parse documents, such as SBOMs, that have no signature of their own (`storedAs`).
 
         The manifest or index that holds them is signed instead. Each pair of a document and such a signature is one piece.
@@ -72,12 +80,15 @@ class EvidenceParser:
         unused_documents = list(discovery.unused_documents)
         holdings: list[Holding] = []
         signature_holdings: list[Holding] = []
+        parsed: list[ParsedContent] = []
         for documents in discovery.documents:
-            pieces, gap = await self._run_in_thread(partial(stored_documents.read, documents, self._limits))
+            (pieces, content), gap = await self._parse_held_documents(documents, known)
+            if content.id and pieces and not gap:
+                parsed.append(content)
             for piece in pieces:
                 pieces_by_id[piece.id] = piece
                 holdings.append(Holding(documents.listed, piece.id))
-            signature_holdings += starmap(Holding, stored_documents.signature_entries(documents, pieces))
+            signature_holdings += content.signature_holdings
             if gap:
                 gaps.append(gap)
             if not pieces:
@@ -90,19 +101,34 @@ class EvidenceParser:
             holdings=tuple(holdings),
             signature_holdings=tuple(signature_holdings),
             unused_documents=tuple(unused_documents),
+            ids_without_payload=_ids_without_payload(pieces_by_id.values(), known),
+            parsed=tuple(parsed),
         )
 
-    async def _parse_attachments(self, discovery: Discovery, repository: Repository) -> FetchedEvidence:
+    async def _parse_held_documents(self, documents: HeldDocuments, known: KnownContent) -> tuple[_Parsed, Gap | None]:
+        is_complete = all(layer.content is not None for layer in documents.layers)
+        content_id = documents.content_id() if is_complete else b""
+        if content := known.parsed.get(content_id):
+            return (tuple(known.pieces[each] for each in content.piece_ids), content), None
+        pieces, gap = await self._run_in_thread(partial(stored_documents.read, documents, self._limits))
+        signatures = tuple(starmap(Holding, stored_documents.signature_entries(documents, pieces)))
+        piece_ids = tuple(piece.id for piece in pieces)
+        return (pieces, ParsedContent(content_id, (), piece_ids, signature_holdings=signatures)), gap
+
+    async def _parse_attachments(self, discovery: Discovery, repository: Repository, known: KnownContent) -> FetchedEvidence:
         if not discovery.attachments and not discovery.gaps and not discovery.referrers:
             return NO_EVIDENCE
         parsed = []
         for attachment in discovery.attachments:
             if len(attachment.payload) <= self._limits.large_payload_bytes:
-                parsed.append((attachment, _parse_attachment(attachment, self._limits)))
+                parsed.append((attachment, _parse_attachment(attachment, self._limits, known)))
             else:
                 self._heap.note_long_payload()  # lets the allocator keep the freed buffers for the next long payload
-                parsed.append((attachment, await self._run_in_thread(partial(_parse_attachment, attachment, self._limits))))
-        return _collect(discovery, parsed, stored_documents.describe_unsigned_referrers(discovery, repository))
+                parsed.append(
+                    (attachment, await self._run_in_thread(partial(_parse_attachment, attachment, self._limits, known)))
+                )
+        bare = {content.bare_type: each.origin.manifest for each, (_, content) in parsed if content.bare_type}
+        return _collect(discovery, parsed, known, stored_documents.describe_unsigned_referrers(discovery, repository, bare))
 
     async def _run_in_thread(self, parse: Callable[[], T]) -> T:
         """Wait for the thread, in which the namespaces take turns, and run `parse` there."""
@@ -121,8 +147,26 @@ class EvidenceParser:
         self._thread.shutdown(wait=False, cancel_futures=True)
 
 
-def _parse_attachment(attachment: Attachment, limits: Limits) -> _Parsed:
-    """Parse an attachment. One that breaks the parser must not hide the remaining attachments.
+def _parse_attachment(attachment: Attachment, limits: Limits, known: KnownContent) -> _Parsed:
+    digests = (attachment.origin.manifest, attachment.blob) if attachment.blob else ()
+    if content := known.parsed.get(attachment.content_id):
+        pieces = tuple([replace(known.pieces[each], origin=attachment.origin) for each in content.piece_ids])
+        return pieces, replace(content, digests=digests)
+    pieces, defect = _read_pieces(attachment, limits)
+    piece_ids, bare_type = tuple([piece.id for piece in pieces]), stored_documents.bare_statement_type(attachment)
+    return pieces, ParsedContent(attachment.content_id, digests, piece_ids, defect, bare_type)
+
+
+def _ids_without_payload(pieces: Iterable[Evidence], known: KnownContent) -> frozenset[str]:
+    """Return the pieces that come from `known` without a payload. An equal piece may also have been downloaded."""
+    lost = known.ids_without_payload
+    return lost and frozenset(
+        each.id for each in pieces if each.id in lost and each.content is known.pieces[each.id].content
+    )
+
+
+def _read_pieces(attachment: Attachment, limits: Limits) -> tuple[tuple[Evidence, ...], Reason | None]:
+    """Return the pieces and the defect. An attachment that breaks the parser must not hide the remaining attachments.
 
     An attachment with a defect is parsed again, leniently. Its pieces never admit an image. They only let a malformed
     attestation of a trusted signer be reported as failed, and not as missing.
@@ -140,12 +184,19 @@ def _parse_attachment(attachment: Attachment, limits: Limits) -> _Parsed:
 
 
 def _collect(
-    discovery: Discovery, parsed: Iterable[tuple[Attachment, _Parsed]], unused_documents: Iterable[UnusedDocument] = ()
+    discovery: Discovery,
+    parsed: Iterable[tuple[Attachment, _Parsed]],
+    known: KnownContent,
+    unused_documents: Iterable[UnusedDocument] = (),
 ) -> FetchedEvidence:
     pieces_by_id: dict[str, Evidence] = {}
     unreadable: list[Gap] = []  # fetched but malformed, unlike `discovery.gaps`, which were not fetched
     holdings: list[Holding] = []
-    for attachment, (pieces, defect) in parsed:
+    contents: list[ParsedContent] = []
+    for attachment, (pieces, content) in parsed:
+        defect = content.defect
+        if content.id and not (defect and defect.code is Code.INTERNAL):
+            contents.append(content)
         for piece in pieces:
             pieces_by_id.setdefault(piece.id, piece)
             holdings.append(Holding(attachment.listed, piece.id, attachment.kinds))
@@ -155,6 +206,8 @@ def _collect(
         pieces=tuple(pieces_by_id.values()),
         gaps=discovery.gaps,
         unreadable=tuple(unreadable),
+        ids_without_payload=_ids_without_payload(pieces_by_id.values(), known),
+        parsed=tuple(contents),
         holdings=tuple(holdings),
         unused_documents=tuple(unused_documents),
     )
@@ -182,5 +235,6 @@ async def _add_image_manifest(parsed: list[FetchedEvidence], source: Source, ima
         # The manifest gives a piece a new ID.
         pieces = {piece.id: with_image_manifest(piece, manifest.raw, manifest.media_type) for piece in fetched.pieces}
         holdings = tuple(replace(holding, piece_id=pieces[holding.piece_id].id) for holding in fetched.holdings)
-        completed.append(replace(fetched, pieces=tuple(pieces.values()), holdings=holdings))
+        contents = tuple(replace(each, piece_ids=tuple(pieces[old].id for old in each.piece_ids)) for each in fetched.parsed)
+        completed.append(replace(fetched, pieces=tuple(pieces.values()), holdings=holdings, parsed=contents))
     return completed
