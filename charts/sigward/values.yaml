@@ -98,7 +98,11 @@ sharedCache:
   caSecret: ""
   # Secret with a client certificate in `tls.crt` and `tls.key`.
   clientCertificateSecret: ""
+  # Let the operator also keep manifests and documents for outages on the server. The Secrets alone hold those of a few dozen images
+  # with SBOMs (docs/guides/operations/outages.md).
+  outages: false
   # The server, as peers of a NetworkPolicy. If networkPolicy.egress limits the replicas, they may also reach these on `port`.
+  # With `outages`, so may the operator.
   peers: []
 
 notifications:

@@ -322,6 +322,12 @@ class Telemetry:
         self.evidence_pending = Gauge(
             "sigward_shared_evidence_pending", "Secrets with shared evidence that are not up to date.", registry=registry
         )
+        self.outage_images = Gauge(
+            "sigward_outage_images",
+            "Running images that can start again in an outage (covered), and the others (no_room, incomplete, refused).",
+            ("state",),
+            registry=registry,
+        )
         self.evidence_dropped = Counter(
             "sigward_shared_evidence_dropped",
             "Answers of registries that did not fit into the shared evidence (cache.sharedBytes).",
@@ -332,7 +338,13 @@ class Telemetry:
         """Clear the metrics that only a leader updates. Their last values would cause false alerts."""
         for gauge in (self.not_after, self.key_expiry, self.running_images, self.webhook_gaps, self.webhook_repairs):
             gauge.clear()
-        for gauge in (self.second_opinions, self.webhook_unreachable, self.replicas, self.missing_replicas):
+        for gauge in (
+            self.second_opinions,
+            self.webhook_unreachable,
+            self.replicas,
+            self.missing_replicas,
+            self.outage_images,
+        ):
             gauge.clear()
         for gauge_without_labels in (
             self.exceptions_open,

@@ -9,7 +9,8 @@ must be called regularly.
 import asyncio
 import itertools
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
@@ -146,6 +147,10 @@ class Engine:
         # An empty name prefix for the Secrets, or a maximum age of 0, turns the stored evidence off.
         stores_evidence = in_cluster and settings.cache.shared_secrets and settings.cache.max_stale
         self.outage_gate = self.gate if stores_evidence else None
+        if stores_evidence and settings.shared_cache and settings.shared_cache.outages:
+            with _needing_valkey():
+                from controller.gate.shared_cache.contents import ContentServer  # noqa: PLC0415 - an extra
+            self.gate.contents = ContentServer(settings.shared_cache, settings, telemetry)
 
     def _may_have_private_address(self, host: str) -> bool:
         return host in self._configured_hosts or host in self._policy_hosts
@@ -322,9 +327,15 @@ def _log_errors(snapshot: Snapshot) -> None:
 def _create_shared_cache(settings: Settings, telemetry: Telemetry, clock: Callable[[], float]) -> SharedCache | None:
     if settings.shared_cache is None:
         return None
-    try:
+    with _needing_valkey():
         from controller.gate.shared_cache.cache import ValkeyCache  # noqa: PLC0415 - an extra
+    return ValkeyCache(settings.shared_cache, settings, telemetry, clock)
+
+
+@contextmanager
+def _needing_valkey() -> Iterator[None]:
+    try:
+        yield
     except ImportError:
         message = "the setting sharedCache needs the library valkey"
         raise Invalid(Code.NOT_INSTALLED, message, expected="the extra sigward[valkey]") from None
-    return ValkeyCache(settings.shared_cache, settings, telemetry, clock)

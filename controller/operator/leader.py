@@ -34,7 +34,7 @@ from controller.operator.certificate.issuer import CertificateIssuer, ObjectName
 from controller.operator.kopf_runner import Observer
 from controller.operator.lease import LeaderElection
 from controller.operator.options import OperatorOptions
-from controller.operator.reverification.evidence_writer import EvidenceWriter
+from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.operator.reverification.failing_workloads import config_map_name
 from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.policy_reports import Reports
@@ -57,9 +57,9 @@ from controller.policy.api.trust_root import Tuf
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.references import ReferencedObjects
 from controller.policy.compile.roots import read_root
-from controller.report import denial
+from controller.report import denial, outage_coverage
 from controller.report.notifications import Notifier
-from controller.report.status_models import FailingImage
+from controller.report.status_models import FailingImage, OutageCoverage
 from controller.verify.roots import TrustedRoot
 
 _ROOT_CHECK: Final = 1.0
@@ -164,9 +164,8 @@ class Leader:
         if not outage_gate:
             return
         secrets = EvidenceSecrets(self._client, self._places.namespace, settings.cache.shared_secrets, settings.limits)
-        self._evidence = EvidenceWriter(secrets, self._writer, outage_gate.seen, settings, self._telemetry, self._clock)
-        outage_gate.read = secrets.answer  # reads a stored answer
-        outage_gate.writer = self._evidence  # receives the new answers of registries, and stores them
+        self._evidence = EvidenceWriter(secrets, self._writer, outage_gate, settings, self._telemetry, self._clock)
+        self._evidence.on_coverage = self._coverage_changed
 
     def _set_up_reverification(self, election: LeaderElection) -> None:
         """Create the re-verification of running images, and the tasks that store its results."""
@@ -188,6 +187,7 @@ class Leader:
             refresh_feeds=self._refresh_feeds,
             history=self._history if settings.reverification.history else None,
             opinions=RunningOpinions(self._telemetry, self._warn_of_disagreement) if wants_second_opinion else None,
+            evidence=self._evidence,
             clock=self._clock,
         )
         if settings.reverification.enabled:
@@ -350,6 +350,18 @@ class Leader:
             unreachable=outage.cause if outage else "",
             feeds=self._engine.feed_states(),
         )
+
+    def _coverage_changed(self, earlier: OutageCoverage | None, coverage: OutageCoverage) -> None:
+        """Publish how many running images can start in an outage, and warn if more of them lack room."""
+        self._workloads.outages = coverage
+        self._workloads.changed.set()
+        if coverage.no_room > (earlier.no_room if earlier else 0):
+            text = (
+                f"{outage_coverage.summary(coverage)}: {outage_coverage.causes(coverage)}. Next: {outage_coverage.MORE_ROOM}"
+            )
+            _LOG.warning("%s", text)
+            regarding = Regarding("v1", "Secret", f"{self._settings.cache.shared_secrets}-0", self._places.namespace)
+            self._record_event(regarding, "OutageStoreFull", text, action="Reverification")
 
     def _warn_of_secret(self, namespace: str, name: str, reason: str, text: str) -> None:
         _LOG.warning("Secret %s/%s: %s: %s", namespace, name, reason, text)

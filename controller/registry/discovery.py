@@ -8,7 +8,7 @@ Annotations that describe the content of a bundle (`dev.sigstore.bundle.predicat
 push, so nothing is omitted because of them. Only the media types of manifest and layer decide.
 """
 
-from collections.abc import Container, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Collection, Coroutine, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final
 
@@ -99,7 +99,7 @@ class Search:
         limits: Limits,
         budget: Budget | None,
         on_listing: OnListing | None = None,
-        known_ids: Container[bytes] = (),
+        known_ids: Collection[bytes] = (),
     ) -> None:
         self._known_ids = known_ids
         self._on_listing: OnListing = on_listing or (lambda _: None)

@@ -4,7 +4,7 @@ A caller repeats `next_round`, `fetch_round` and `remaining_gaps` until no entry
 """
 
 import asyncio
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 
 from controller.base.concurrency.budgets import Budget
 from controller.base.concurrency.lookup import current_lookup
@@ -39,7 +39,7 @@ async def fetch_round(
     evidence_kinds: frozenset[EvidenceKind],
     limits: Limits,
     budget: Budget | None = None,
-    known_ids: Container[bytes] = (),
+    known_ids: Collection[bytes] = (),
 ) -> dict[str, Discovery]:
     """Return the evidence by the ID of its entry. Entries beyond `limits.evidenceBytesPerImage` are left out."""
     search = Search(source, digest, evidence_kinds, limits, budget, known_ids=known_ids)

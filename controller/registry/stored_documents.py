@@ -12,7 +12,7 @@ If the index is the holder, step 2 reads only its newest referrers. Its signatur
 referrers*. They are recorded in a gap, too, and later rounds read them.
 """
 
-from collections.abc import Container, Sequence
+from collections.abc import Collection, Sequence
 from contextlib import ExitStack
 from typing import Final, NamedTuple
 
@@ -116,7 +116,7 @@ class DocumentSearch:
         limits: Limits,
         budget: Budget | None = None,
         on_listing: OnListing = lambda _: None,
-        known_ids: Container[bytes] = (),
+        known_ids: Collection[bytes] = (),
     ) -> None:
         self._known_ids = known_ids
         self._source = source
@@ -338,7 +338,7 @@ class DocumentSearch:
             return over_limit(origin.place, "limits.evidenceBytesPerImage", limits.evidence_bytes_per_image, sum(sizes))
         return None
 
-    async def _fetch_documents(self, inspected: _InspectedEntry, known_ids: Container[bytes]) -> Discovery:
+    async def _fetch_documents(self, inspected: _InspectedEntry, known_ids: Collection[bytes]) -> Discovery:
         """Fetch the documents of an entry. A layer that could not be fetched stays in the result, without content."""
         documents = inspected.documents
         if documents is None:

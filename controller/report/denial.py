@@ -135,6 +135,8 @@ def _paragraph(report: Report, room: int, *, previous: Report | None = None) -> 
             ending = ""
         if list(map(_phrase, causes)) == list(map(_phrase, refusals(previous))):
             return f"{head}the same reason{ending}"
+    if report.lacks_earlier:
+        ending = f"; no earlier evidence that admits this image was stored{ending}"
     reason_room = min(max(room - len(head) - len(ending), _MIN_REASON_LENGTH), _REASON_LENGTH)
     return head + _fit_phrases(causes, reason_room) + ending
 

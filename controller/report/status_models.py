@@ -197,6 +197,23 @@ class SigningService(Shape, frozen=True):
     waiting: list[WaitingRequest]
 
 
+class OutageCoverage(Shape, frozen=True):
+    """How many running images a new replica would admit with the stored evidence, while their registries are unavailable.
+
+    - `running`: the images of Pods and templates that a policy matches. It is the sum of the other numbers.
+    - `covered`: those that can start.
+    - `noRoom`: their evidence does not fit.
+    - `incomplete`: their evidence was not read or written yet, or the shared cache has lost it.
+    - `refused`: a policy denies them anyway, or their Pods keep the tag.
+    """
+
+    running: int
+    covered: int
+    no_room: int
+    incomplete: int
+    refused: int
+
+
 class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     """The output of `status`.
 
@@ -210,6 +227,7 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     - `warnings`: risks that do not change the exit status.
     - `signing`: null without the signing service.
     - `replicas`: null if the status of the webhook's Deployment is unknown.
+    - `outages`: null before the operator's first round, or if it stores no evidence.
     """
 
     version: Version
@@ -228,6 +246,7 @@ class Status(Shape, frozen=True, tag_field="kind", tag="Status"):
     warnings: list[str]
     signing: SigningService | None
     replicas: Replicas | None
+    outages: OutageCoverage | None
 
 
 class HistoryEntry(Shape, frozen=True):

@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from controller.base.units import KIB
-from controller.operator.reverification.evidence_writer import EvidenceWriter
+from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.policy.api.predicate_types import SPDX
 from controller.tools.demo.images import Image
 from controller.tools.demo.request_log import Kind
@@ -117,6 +117,6 @@ async def test_a_blob_that_is_absent_for_other_logins_stays_up_to_a_limit(
         site.fail()
         for logins, verdict in ((16, ADMITTED), (17, UNKNOWN)):
             for login in range(logins):
-                writer.note_absence(blob, bytes([login]) * 32)
+                writer.answers.note_absence(blob, bytes([login]) * 32)
             await written(operator, rounds=1)
             assert await site.verdict() == verdict

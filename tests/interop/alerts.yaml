@@ -61,6 +61,7 @@ tests:
       - {eval_time: 100m, alertname: SigwardUnusualChange}
       - {eval_time: 100m, alertname: SigwardKeyExpires}
       - {eval_time: 100m, alertname: SigwardRootsStale}
+      - {eval_time: 100m, alertname: SigwardOutageStoreFull}
       - {eval_time: 100m, alertname: SigwardVerifiersDisagree}
       - {eval_time: 100m, alertname: SigwardKmsKeyStale}
       - {eval_time: 100m, alertname: SigwardFeedRefreshFailing}
@@ -284,6 +285,15 @@ tests:
     alert_rule_test: [{eval_time: 4m, alertname: SigwardRootsStale}]
     promql_expr_test:
       - {expr: 'count(ALERTS{alertname="SigwardRootsStale", alertstate="firing"})', eval_time: 20m, exp_samples: [{labels: '{}', value: 1}]}
+
+  - name: evidence does not fit, and refused images alone are no alert
+    interval: 30s
+    input_series:
+      - {series: 'sigward_outage_images{instance="o", state="refused"}', values: '3x90'}
+      - {series: 'sigward_outage_images{instance="o", state="no_room"}', values: '0x40 1x50'}
+    alert_rule_test: [{eval_time: 30m, alertname: SigwardOutageStoreFull}]
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="SigwardOutageStoreFull", alertstate="firing"})', eval_time: 40m, exp_samples: [{labels: '{}', value: 1}]}
 
   - name: the verifiers disagree, and unchecked evidence alone is no alert
     interval: 30s

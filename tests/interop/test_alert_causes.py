@@ -13,7 +13,7 @@ import pytest
 
 from controller.base.model.validity import format_time
 from controller.base.net.self_signed import self_signed
-from controller.base.settings import SecondOpinion, Settings, parse
+from controller.base.settings import CacheSettings, SecondOpinion, Settings, parse
 from controller.base.settings.operator import CertificateSettings, ReverificationSettings
 from controller.gate.pipeline.gate import Gate
 from controller.operator.process import OperatorProcess
@@ -275,6 +275,12 @@ async def sigward_accepts_a_forged_signature(site: Site) -> None:
     bundle = forged(sigstore, statement(COSIGN_SIGN, None, image.digest))
     Signer(site.registry).refer(image, SIGSTORE_BUNDLE, payloads.encode(bundle), {})
     site.api.put("pods", running_pod("web", str(image.pinned)))
+
+
+@cause_of("SigwardOutageStoreFull")
+async def the_signature_of_a_new_pod_does_not_fit(site: Site) -> None:
+    await site.working_operator(cache=CacheSettings(shared_bytes=32 * 200))
+    site.api.put("pods", running_pod("web", str(site.image("web").pinned)))
 
 
 @cause_of("SigwardOperatorAbsent")

@@ -30,7 +30,7 @@ from controller.gate.decision.report import Report
 from controller.gate.engine import Engine
 from controller.gate.shared_cache.connections import Command, Connections
 from controller.kube.shared_evidence import EvidenceSecrets
-from controller.operator.reverification.evidence_writer import EvidenceWriter
+from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.policy.compile import compile_policies
 from controller.policy.compile.compiled import Snapshot
 from controller.registry.auth.credentials import DockerConfig
@@ -235,6 +235,7 @@ class _Running:
         self._is_replica = is_replica
         self._snapshot: Snapshot | None = None
         self._writing: asyncio.Task[None] | None = None
+        self._writer: EvidenceWriter | None = None
         settings = _settings(setup)
         self._engine = Engine(settings, _telemetry(), time.time, in_cluster=setup.has_operator, is_replica=is_replica)
         self._measures_load = False
@@ -242,7 +243,7 @@ class _Running:
             stored = EvidenceSecrets(secrets, "sigward", "evidence", settings.limits)
             gate.read = stored.answer
             if not is_replica:
-                gate.writer = writer = EvidenceWriter(stored, secrets, gate.seen, settings, _telemetry(), time.time)
+                self._writer = writer = EvidenceWriter(stored, secrets, gate, settings, _telemetry(), time.time)
                 self._writing = self.start(writer.run())
 
     def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
@@ -278,7 +279,10 @@ class _Running:
         pinned = math.inf
         if not self._is_replica:
             with not_awaiting(engine.gate.unawaited):
-                return await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME), pinned
+                reports = await engine.gate.evaluate(subjects(names), snapshot, source, now() + history.REQUEST_TIME)
+            if self._writer:
+                self._writer.write_renewals()  # as at the end of a round
+            return reports, pinned
         engine.load.begin_request()
         if is_pinned and tag in names:
             pinning = engine.gate.pin(subjects([tag]), snapshot, source, now() + history.REQUEST_TIME)

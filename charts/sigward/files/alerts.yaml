@@ -207,6 +207,13 @@ groups:
           description: New advisories are missed. With onStale Deny, the requirements that name the feed deny all images.
   - name: sigward.operator
     rules:
+      - alert: SigwardOutageStoreFull
+        expr: max(sigward_outage_images{state="no_room"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The evidence of {{ $value }} running images does not fit, so they cannot start while their registry is down.
+          description: Set sharedCache.outages with a Valkey or Redis server, or give that server more memory. kubectl sigward status has the numbers.
       - alert: SigwardVerifiersDisagree
         expr: max(sigward_second_opinions{result="Disagreed"}) > 0
         labels: {severity: critical}

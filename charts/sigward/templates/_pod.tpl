@@ -98,7 +98,7 @@ volumeMounts:
   {{- if $top.Values.notifications.secretName }}
   - {name: notifications, mountPath: /etc/sigward/notifications, readOnly: true}
   {{- end }}
-  {{- if and ($top.Values.sharedCache).host (eq (last .) "webhook") }}
+  {{- if and ($top.Values.sharedCache).host (or (eq (last .) "webhook") (and (eq (last .) "operator") $top.Values.sharedCache.outages)) }}
   - {name: shared-cache, mountPath: /etc/sigward/shared-cache, readOnly: true}
   {{- end }}
   {{- if include "sigward.usesVault" $top }}

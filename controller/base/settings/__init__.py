@@ -123,6 +123,9 @@ class SharedCacheSettings(SettingsPart):
     ca_file: Path | None = Field(default=None, description="PEM bundle with the server's CA, in place of the system's CAs.")
     cert_file: Path | None = Field(default=None, description="Client certificate (PEM).")
     cert_key_file: Path | None = Field(default=None, description="Key of the client certificate (PEM).")
+    outages: bool = Field(
+        default=False, description="Let the operator also keep manifests and documents for outages on the server."
+    )
     timeout: Seconds = Field(default=0.5, description="Maximum time for an answer of the server, including connecting.")
     wait: Seconds = Field(default=1.0, description="Maximum time that a lookup waits for the server and for other replicas.")
     retry_after: Seconds = Field(default=5.0, description="Time for which the server is not contacted after a failure.")
@@ -130,7 +133,11 @@ class SharedCacheSettings(SettingsPart):
         default=1.0, description="Maximum difference between the clocks of replicas. Entries expire this much earlier."
     )
     connections: int = Field(default=8, ge=1, description="Maximum number of connections of a replica.")
-    entry_bytes: int = Field(default=4 * MIB, ge=KIB, description="Maximum size in bytes of the answers of a shared lookup.")
+    entry_bytes: int = Field(
+        default=4 * MIB,
+        ge=KIB,
+        description="Maximum size in bytes of the answers of a shared lookup, or of a compressed document for outages.",
+    )
     buffer_bytes: int = Field(
         default=32 * MIB, ge=MIB, description="Maximum total size in bytes of entries that wait to be parsed or written."
     )

@@ -318,6 +318,24 @@ class EvidencePlaces(Struct, frozen=True, gc=False):
     missing_mirror: str = ""
 
 
+class OutageNeeds(Struct, frozen=True, gc=False):
+    """The keys of the stored answers with which a replica can repeat an evaluation in an outage (ADR 0075).
+
+    Attributes:
+        scope: Identifies the logins.
+        to_start: The answers without which a policy denies.
+        further: The remaining answers of the evaluation.
+        has_failures: Whether a source has failed, so that keys may be missing.
+        is_start_in_doubt: Whether that concerns `to_start`.
+    """
+
+    scope: str = ""
+    to_start: tuple[bytes, ...] = ()
+    further: tuple[bytes, ...] = ()
+    has_failures: bool = False
+    is_start_in_doubt: bool = False
+
+
 class Report(Struct, frozen=True, gc=False):
     """The verdict on an image with its explanation.
 
@@ -335,6 +353,8 @@ class Report(Struct, frozen=True, gc=False):
         revocation_check_error: The lookup error that prevented comparing the image with the revoked digests of a cluster
             policy.
         places: Where evidence is searched. Set only if the image did not pass, and `remap` or `mirrors` applies to it.
+        outage_needs: Set only by the operator, for the store for outages.
+        lacks_earlier: Whether a replica denies the image in an outage, and has no earlier evidence that would admit it.
     """
 
     container_image: ContainerImage
@@ -349,6 +369,8 @@ class Report(Struct, frozen=True, gc=False):
     tag_kept_by: tuple[tuple[PolicyId, str], ...] = ()
     revocation_check_error: Reason | None = None
     places: EvidencePlaces | None = None
+    outage_needs: OutageNeeds | None = None
+    lacks_earlier: bool = False
 
     @property
     def enforced(self) -> Verdict:

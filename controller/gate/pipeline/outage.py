@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from controller.base.concurrency.cache import gather
 from controller.base.concurrency.load import Load
@@ -19,6 +19,7 @@ from controller.base.errors import UNANSWERED, UNAVAILABLE, Code, Undecided
 from controller.base.model.reference import Reference
 from controller.base.model.source import Source
 from controller.base.settings import Settings
+from controller.base.structs import replace
 from controller.gate.admission.subject import Subject
 from controller.gate.decision.report import Report, Verdict
 from controller.gate.pipeline.caller import Caller, CountCacheLookup, ObserveStep, SharedCache
@@ -26,9 +27,13 @@ from controller.gate.pipeline.gate import Gate
 from controller.gate.pipeline.loop.fetcher import Secrets
 from controller.gate.pipeline.memory.resolved import Resolved
 from controller.policy.compile.compiled import Snapshot
+from controller.policy.compile.effect import Effect
 from controller.registry.ping import RegistryPings
 from controller.registry.replay.shared_answers import AnswerWriter, ObservedSource, ReadAnswer, ReplayedSource, SeenAnswers
 from controller.registry.silence import SilentHosts
+
+if TYPE_CHECKING:
+    from controller.gate.shared_cache.contents import ContentServer
 
 _STORED_CACHE_DIVISOR: Final = 16
 """The caches of the readers for stored answers have a sixteenth of the usual size: they serve only one request."""
@@ -40,6 +45,8 @@ class OutageGate(Gate):
     Attributes:
         read: Reads the stored answers; None until the process is connected to its cluster.
         writer: Receives the answers of registries; None unless this process is the leading operator.
+        on_report: Receives the reports, if there is a `writer`.
+        contents: Has the bytes of stored answers that do not fit into the Secrets; None without `sharedCache.outages`.
         seen: The last answers of registries to this process.
         unawaited: Describes the lookups in silent registries. Inside `not_awaiting(unawaited)`, they time out at once.
     """
@@ -71,6 +78,8 @@ class OutageGate(Gate):
         )
         self.read: ReadAnswer | None = None
         self.writer: AnswerWriter | None = None
+        self.on_report: Callable[[Report], None] = lambda _: None
+        self.contents: ContentServer | None = None
         self.seen = SeenAnswers(settings.cache.entries)
         entries = settings.cache.entries // _STORED_CACHE_DIVISOR + 1
         cache = settings.cache.model_copy(
@@ -86,8 +95,10 @@ class OutageGate(Gate):
     def _secrets(self) -> Secrets | None:
         if (read := self.read) is None:
             return None
+        read_content = self.contents.read if self.contents else None
         return Secrets(
-            self._stored_readers, lambda source: ReplayedSource(source, read, self.seen, self._settings, self._clock())
+            self._stored_readers,
+            lambda source: ReplayedSource(source, read, self.seen, self._settings, self._clock(), read_content),
         )
 
     def _prepares_outage(self) -> bool:
@@ -154,11 +165,20 @@ class OutageGate(Gate):
             reports = await super().evaluate(subjects, snapshot, source, deadline)
         finally:
             timer.cancel()
-        for subject, report in zip(subjects, reports, strict=True):
+        for position, report in enumerate(reports):
+            if self.writer:
+                self.on_report(report)
             # `cached_until` is a fast test before `is_outage`: it is 0 for every report from an outage.
             if not report.cached_until and is_outage(report, UNANSWERED):
-                self._suspect_registries([subject], snapshot)
+                self._suspect_registries([subjects[position]], snapshot)
+                if self._is_replica and self._lacks_earlier(report):
+                    reports = (*reports[:position], replace(report, lacks_earlier=True), *reports[position + 1 :])
         return reports
+
+    def _lacks_earlier(self, report: Report) -> bool:
+        """Whether an outage denies an image, and earlier evidence could have prevented that."""
+        keeps_tag = report.digest is None and (bool(report.tag_kept_by) or not self._settings.mutate)
+        return is_outage(report) and not keeps_tag and any(part.effect is Effect.DENY for part in report.undecided_parts())
 
     async def resolve_for_pinning(self, caller: Caller, reference: Reference) -> Resolved:
         """Return the digest of a tag. If its registry is silent and an earlier digest is known, do not wait."""
@@ -208,6 +228,8 @@ class OutageGate(Gate):
         await super().close()
         await self._hosts.close()
         await self._stored_readers.close()
+        if self.contents:
+            await self.contents.close()
 
 
 def is_outage(report: Report, outage_codes: frozenset[Code] = UNAVAILABLE) -> bool:

@@ -11,7 +11,7 @@ from typing import Any, Final, get_args
 import msgspec
 
 from controller.base.errors import Code, Undecided
-from controller.report.status_models import FailingImage, WorkloadCounts, WorkloadState
+from controller.report.status_models import FailingImage, OutageCoverage, WorkloadCounts, WorkloadState
 
 _KEY: Final = "workloads.json.gz"
 _STORED_BYTES: Final = 700 * 1024
@@ -30,12 +30,14 @@ class WorkloadList(msgspec.Struct, frozen=True):
         counts: The number of workloads by namespace, including workloads that do not fit into `images`.
         images: The failing images.
         notices: Sentences about Pods that no policy matches, although one matches their template.
+        outages: How many running images can start again in an outage; None if that is unknown.
     """
 
     complete: bool
     counts: dict[str, WorkloadCounts]
     images: list[FailingImage]
     notices: tuple[str, ...] = ()
+    outages: OutageCoverage | None = None
 
 
 def config_map_name(lease: str) -> str:
@@ -62,7 +64,14 @@ def count(images: Iterable[FailingImage]) -> WorkloadCounts:
     )
 
 
-def encode(images: Sequence[FailingImage], limit: int, *, complete: bool, notices: Sequence[str] = ()) -> dict[str, str]:
+def encode(
+    images: Sequence[FailingImage],
+    limit: int,
+    *,
+    complete: bool,
+    notices: Sequence[str] = (),
+    outages: OutageCoverage | None = None,
+) -> dict[str, str]:
     """Return the `binaryData` with at most `limit` images. Namespaces take turns, so that none can fill the list."""
     by_namespace: dict[str, list[FailingImage]] = defaultdict(list)
     for image in sorted(images, key=lambda entry: (entry.namespace, severity(entry), entry.workload, entry.image)):
@@ -73,7 +82,7 @@ def encode(images: Sequence[FailingImage], limit: int, *, complete: bool, notice
         interleaved += [image for image in turn if image is not None]
     listed_images = interleaved[:limit]
     while True:  # halve the list until it fits
-        raw = msgspec.json.encode(WorkloadList(complete, counts, listed_images, tuple(notices)))
+        raw = msgspec.json.encode(WorkloadList(complete, counts, listed_images, tuple(notices), outages))
         stored = gzip.compress(raw, mtime=0)
         fits = len(stored) <= _STORED_BYTES and len(raw) <= _DECODED_BYTES
         if fits or not listed_images:

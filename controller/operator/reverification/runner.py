@@ -34,6 +34,7 @@ from controller.kube.policies import PolicyWatch
 from controller.kube.pull_secrets import PullSecretSources
 from controller.kube.running_pods import Pod, PodKey, PodWatch
 from controller.kube.waiting_workloads import PodsAndTemplates
+from controller.operator.outages.evidence_writer import EvidenceWriter
 from controller.operator.reverification import failing_workloads
 from controller.operator.reverification.history_writer import HistoryWriter
 from controller.operator.reverification.new_failures import NewFailures
@@ -90,6 +91,7 @@ class Reverification:
         refresh_feeds: Refreshes the feeds of advisories, before a round that a user has requested.
         history: Records the signers of the running images in each namespace; None if that is turned off.
         opinions: Reports where sigstore-python disagrees with Sigward (the "second opinion"); None if that is turned off.
+        evidence: Stores the evidence of running images for outages; None if that is turned off.
         clock: POSIX seconds.
 
     Attributes:
@@ -113,6 +115,7 @@ class Reverification:
         refresh_feeds: Callable[[], Awaitable[None]],
         history: HistoryWriter | None = None,
         opinions: RunningOpinions | None = None,
+        evidence: EvidenceWriter | None = None,
         clock: Callable[[], float] = time.time,
     ) -> None:
         self._policies = policies
@@ -124,6 +127,7 @@ class Reverification:
         self._refresh_feeds = refresh_feeds
         self._history = history
         self._opinions = opinions
+        self._evidence = evidence
         self._clock = clock
         image_table = ImageTable(settings.image_paths, settings.limits)
         self._pod_watch = PodWatch(client, settings.limits, telemetry, self._pod_changed, self._request_round)
@@ -294,7 +298,11 @@ class Reverification:
         self._slow_namespaces.clear()
         self._retries.clear()
 
+        if self._evidence is not None:
+            await self._evidence.begin_round(is_requested=bool(self._served_by_round))
         await self._list_and_verify(tally, gate)
+        if self._evidence is not None:
+            self._evidence.end_round()
 
         if not is_for_feeds:
             self._round_finished = time.monotonic()
@@ -379,7 +387,7 @@ class Reverification:
         return undecided
 
     async def _record(self, pod: Pod, reports: Sequence[Report], tally: Tally) -> None:
-        """Pass the reports of a Pod to the tally, the second opinions, the probes, rechecks and the signer history."""
+        """Pass the reports of a Pod to the tally, the second opinions, the probes, rechecks, the history and the store."""
         may_fail = any(report.enforced is Verdict.DENY or report.undecided for report in reports)
         is_reported = may_fail or any(report.policies for report in reports)
         # Finding the workload, such as the Deployment of a ReplicaSet, may take a request. So it is skipped for a Pod that
@@ -393,6 +401,9 @@ class Reverification:
             request.add(reports)
         if self._history is not None:
             self._history.add(pod, reports)
+        if self._evidence is not None:
+            for report in reports:
+                self._evidence.answers.note_report(report, is_of_workload=True)
 
     def _owner_label(self, pod: Pod) -> str:
         """Return the value of the first of `owner_labels` that the Pod or its namespace has."""

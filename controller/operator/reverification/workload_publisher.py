@@ -17,7 +17,7 @@ from controller.kube.policies import PolicyWatch
 from controller.kube.writer import Writer
 from controller.operator.reverification import failing_workloads
 from controller.operator.status.calculate import RunningCounts
-from controller.report.status_models import FailingImage
+from controller.report.status_models import FailingImage, OutageCoverage
 
 _RETRY: Final = 15.0
 """Seconds after which a failed write is repeated."""
@@ -39,7 +39,8 @@ class WorkloadPublisher:
         warn: Called for every image that `Enforce` would newly refuse, except in the first round of a leader.
 
     Attributes:
-        changed: Set it after a change of the policies or the results.
+        changed: Set it after a change of the policies, the results or `outages`.
+        outages: How many running images can start again in an outage.
     """
 
     def __init__(
@@ -64,6 +65,7 @@ class WorkloadPublisher:
         # The failures of the last results, by workload and image name. None before the first results.
         self._known_failures: set[tuple[Regarding, str]] | None = None
         self.changed = asyncio.Event()
+        self.outages: OutageCoverage | None = None
 
     async def run(self) -> None:
         """Publish until cancelled."""
@@ -106,7 +108,12 @@ class WorkloadPublisher:
         # The list is complete if no Pod was left out, and the policies have not changed since the round began.
         complete = running.is_complete and current is not None and current.fingerprint == running.fingerprint
         data = await asyncio.to_thread(
-            failing_workloads.encode, images, self._limits.listed_images, complete=complete, notices=running.notices
+            failing_workloads.encode,
+            images,
+            self._limits.listed_images,
+            complete=complete,
+            notices=running.notices,
+            outages=self.outages,
         )
         if data != self._written:
             metadata = {"name": self._config_map_name, "namespace": self._namespace}

@@ -24,7 +24,8 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         time: When the registry was asked (POSIX seconds).
-        packed: The content, compressed with zlib.
+        packed: The content, compressed with zlib. If empty, the answer is a *pointer*: the server of the shared cache has
+            these bytes under `fingerprint`. Versions up to 0.3.0 take a pointer for damaged, and so for unknown.
         fingerprint: Equal for equal contents.
         needs: The keys of related answers, which the storage keeps as long as this answer.
             - For an image: first its own manifest by digest, then its child manifests and its config blob.
@@ -44,10 +45,11 @@ class SharedAnswer(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AnswerContent(NamedTuple):
-    """The bytes of an answer, and `SharedAnswer.needs`."""
+    """The bytes of an answer, `SharedAnswer.needs`, and whether it is a manifest or blob that was requested by digest."""
 
     raw: bytes
     needs: tuple[bytes, ...] = ()
+    is_named_by_digest: bool = False
 
 
 ABSENT: Final = AnswerContent(b"")

@@ -13,7 +13,7 @@ keep with it, such as the layers of a manifest. A blob also has an *absence key*
 import asyncio
 import uuid
 import zlib
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import suppress
 from typing import Final, Protocol, TypeVar
 
@@ -24,7 +24,7 @@ from msgspec import Struct
 from controller.base.concurrency.sightings import Sighting, next_sighting
 from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.reference import Digest, Reference, Repository
-from controller.base.model.source import Descriptor, Manifest, SignatureStore, Source, StoredSignature
+from controller.base.model.source import UNCHANGED, Descriptor, Manifest, SignatureStore, Source, StoredSignature
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.registry.blocks import is_block
@@ -54,8 +54,14 @@ class AnswerWriter(Protocol):
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
         """Store an answer in place of the earlier answer."""
 
-    def has(self, key: bytes) -> bool:
-        """Whether an answer is stored, whatever its age."""
+    def confirm(self, blob: bytes, time: float) -> None:
+        """Record that the registry still serves the blob with this key."""
+
+    def find(self, key: bytes) -> SharedAnswer | None:
+        """Return an answer, whatever its age, and even if its bytes were dropped."""
+
+    def wants(self, key: bytes) -> bool:
+        """Whether an answer is worth a download only to store it."""
 
     def forget(self, key: bytes) -> None:
         """Remove an answer."""
@@ -69,6 +75,10 @@ class AnswerWriter(Protocol):
 
 ReadAnswer = Callable[[bytes], Awaitable[SharedAnswer | None]]
 """Returns the stored answer for a key, or None."""
+ReadContent = Callable[[bytes], Awaitable[bytes]]
+"""Returns `SharedAnswer.packed` for the fingerprint in a pointer; empty if it is not available."""
+StoredKeys = dict[bytes, Digest | None]
+"""The keys of the answers to a lookup. Content has its digest, and every other answer None."""
 
 
 _NO_CONTENT_ID: Final = b""
@@ -122,13 +132,17 @@ class _Store(Struct, frozen=True):
 
 
 class ObservedSource(Struct, frozen=True):
-    """A `Source` that forwards the requests of a namespace to `source`, and reports the answers to `seen` and `writer`."""
+    """A `Source` that forwards the requests of a namespace to `source`, and reports the answers to `seen` and `writer`.
+
+    `stored_keys` collects the keys of what `writer` gets.
+    """
 
     source: Source
     namespace: str
     seen: SeenAnswers
     writer: AnswerWriter | None
     clock: Callable[[], float]
+    stored_keys: StoredKeys | None = None
 
     @property
     def scope(self) -> str:
@@ -143,13 +157,13 @@ class ObservedSource(Struct, frozen=True):
         """Observe `source`, which repeats the answers that another replica received at `time`."""
         return ObservedSource(source, self.namespace, seen=_SeenEarlier(self.seen), writer=None, clock=lambda: time)
 
-    def stores_manifest(self, repository: Repository, digest: Digest) -> bool:
-        """Whether `writer` has an answer for a manifest."""
-        return self.writer is not None and self.writer.has(self._manifest_keys(repository, digest)[0])
+    def manifest_key(self, repository: Repository, name: Digest | str) -> bytes:
+        """Return the key under which a manifest or tag is stored."""
+        return answer_key(self.scope_of(repository), "manifest", repository, name)
 
-    def stores_blob(self, repository: Repository, descriptor: Descriptor) -> bool:
-        """Whether `writer` has the content of a blob."""
-        return self.writer is not None and self.writer.has(blob_key(repository, descriptor))
+    def wants(self, key: bytes) -> bool:
+        """Whether `writer` lacks an answer, and has room for it."""
+        return self.writer is not None and self.writer.wants(key)
 
     async def resolve(self, reference: Reference) -> Manifest:
         """Return the manifest of an image."""
@@ -198,7 +212,7 @@ class ObservedSource(Struct, frozen=True):
 
         keys = answer_keys(self, "manifest", repository, reference.digest or reference.wanted_tag or "")
         try:
-            manifest = await self._observe(keys, request, content, is_image_tag=not reference.digest)
+            manifest = await self._observe(keys, request, content, reference.digest, is_image_tag=not reference.digest)
         except Refused as error:
             if is_block(error) and reference.digest:
                 self._forget_evidence(repository, reference.digest)
@@ -206,16 +220,31 @@ class ObservedSource(Struct, frozen=True):
         # Store the manifest of a tag under its digest, too: a Pod that is pinned to that digest requests it that way.
         if self.writer and not reference.digest:
             keys = answer_keys(self, "manifest", repository, manifest.digest)
-            await self._store(keys, content(manifest), self.clock())
+            await self._store(keys, content(manifest), self.clock(), manifest.digest)
         return manifest
 
     def _forget_evidence(self, repository: Repository, image: Digest) -> None:
         """Forget the evidence of an image that the registry blocks on purpose, so that no replay can admit the image."""
-        stores = (store.name for store in self.source.signature_stores(repository))
-        for kind in ("referrers", *stores):
-            self._forget(answer_keys(self, kind, repository, image))
+        for keys in self._listing_keys(repository, image):
+            self._forget(keys)
+
+    def forget_released(self, repository: Repository, name: Digest | str) -> None:
+        """Remove a tag, or the listings of a digest, under their released keys.
+
+        The answer that has replaced them may have gone to a workload with the same logins, but with other released keys.
+        """
+        if self.scope != self.scope_of(repository):
+            for keys in self._listing_keys(repository, name):
+                self._forget(keys[1:])
+
+    def _listing_keys(self, repository: Repository, name: Digest | str) -> Iterator[Keys]:
+        if isinstance(name, str):
+            yield answer_keys(self, "manifest", repository, name)
+            return
+        for kind in ("referrers", *(store.name for store in self.source.signature_stores(repository))):
+            yield answer_keys(self, kind, repository, name)
         for suffix in ("sig", "att"):
-            self._forget(answer_keys(self, "manifest", repository, cosign_tag(image, suffix)))
+            yield answer_keys(self, "manifest", repository, cosign_tag(name, suffix))
 
     def _forget(self, keys: Keys) -> None:
         for key in keys:
@@ -223,10 +252,17 @@ class ObservedSource(Struct, frozen=True):
             if self.writer:
                 self.writer.forget(key)
 
-    async def _store(self, keys: Keys, content: AnswerContent, time: float) -> None:
+    async def _store(self, keys: Keys, content: AnswerContent, time: float, digest: Digest | None = None) -> None:
+        """Pass an answer to `writer`. `digest` is set if the request has named one."""
         if self.writer:
             self._forget(keys[1:])
-            await self.writer.put(keys[0], content, time, self.namespace)
+            digest = None if content is ABSENT else digest
+            if content.raw is UNCHANGED:
+                self.writer.confirm(keys[0], time)
+            else:
+                await self.writer.put(keys[0], content._replace(is_named_by_digest=digest is not None), time, self.namespace)
+            if self.stored_keys is not None:
+                self.stored_keys[keys[0]] = digest
 
     def _note_absence(self, blob: bytes, absence: Keys) -> None:
         if self.writer:
@@ -242,12 +278,14 @@ class ObservedSource(Struct, frozen=True):
             return AnswerContent(_encode_manifest(manifest), tuple(blob_key(repository, layer) for layer in manifest.layers))
 
         keys = answer_keys(self, "manifest", repository, name)
-        return await self._observe(keys, self.source.manifest(repository, name), content)
+        return await self._observe(
+            keys, self.source.manifest(repository, name), content, name if isinstance(name, Digest) else None
+        )
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
         absence, asked_at = absence_keys(self, repository, descriptor), self.clock()
-        if self.writer:
+        if descriptor.is_known and self.wants(blob_key(repository, descriptor)):
             descriptor = replace(descriptor, is_known=False)
         try:
             content = await self.source.blob(repository, descriptor, limit=limit)
@@ -267,7 +305,7 @@ class ObservedSource(Struct, frozen=True):
         if self.writer:
             self.writer.forget(absence[0])
             self._forget(absence[1:])
-            await self.writer.put(blob_key(repository, descriptor), AnswerContent(content), self.clock(), self.namespace)
+            await self._store((blob_key(repository, descriptor),), AnswerContent(content), self.clock(), descriptor.digest)
         return content
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
@@ -293,7 +331,7 @@ class ObservedSource(Struct, frozen=True):
         )
 
     def _manifest_keys(self, repository: Repository, *digests: Digest) -> tuple[bytes, ...]:
-        return tuple(answer_key(self.scope_of(repository), "manifest", repository, digest) for digest in digests)
+        return tuple(self.manifest_key(repository, digest) for digest in digests)
 
     async def _forget_if_refused(self, keys: Keys, request: Awaitable[T]) -> T:
         """Await `request`. If the registry refuses it or rejects the login, forget the earlier answer as outdated."""
@@ -305,7 +343,13 @@ class ObservedSource(Struct, frozen=True):
             raise
 
     async def _observe(
-        self, keys: Keys, request: Awaitable[T], content_of: Callable[[T], AnswerContent], *, is_image_tag: bool = False
+        self,
+        keys: Keys,
+        request: Awaitable[T],
+        content_of: Callable[[T], AnswerContent],
+        digest: Digest | None = None,
+        *,
+        is_image_tag: bool = False,
     ) -> T:
         """Await `request`, and report its answer to `seen` and `writer`.
 
@@ -316,7 +360,7 @@ class ObservedSource(Struct, frozen=True):
         answer = await self._forget_if_refused(keys, request)
         content = content_of(answer)
         self.seen.note(keys[0], content.needs[0] if is_image_tag else fingerprint(content.raw), asked_at, self.clock())
-        await self._store(keys, content, asked_at)
+        await self._store(keys, content, asked_at, digest)
         return answer
 
 
@@ -331,9 +375,20 @@ class ReplayedSource:
 
     Attributes:
         answered_at: The time of the oldest repeated answer that can change, in POSIX seconds.
+        stored_keys: The keys of the repeated answers.
     """
 
-    def __init__(self, source: Source, read: ReadAnswer, seen: SeenAnswers, settings: Settings, now: float) -> None:
+    def __init__(
+        self,
+        source: Source,
+        read: ReadAnswer,
+        seen: SeenAnswers,
+        settings: Settings,
+        now: float,
+        read_content: ReadContent | None,
+    ) -> None:
+        self.stored_keys: StoredKeys = {}
+        self._read_content = read_content
         self.scope = f"shared:{uuid.uuid4()}"
         self._source = source
         self._read = read
@@ -378,7 +433,7 @@ class ReplayedSource:
             media_type, raw = msgspec.msgpack.decode(stored, type=tuple[str, bytes])
             return read_manifest(raw, self._limits, content_type=media_type, expected=expected)
 
-        return await self._replay(keys, parse, by_digest=expected is not None, own_key=own_key)
+        return await self._replay(keys, parse, digest=expected, own_key=own_key)
 
     async def blob(self, repository: Repository, descriptor: Descriptor, *, limit: int) -> bytes:
         """Return the content of a blob."""
@@ -402,7 +457,7 @@ class ReplayedSource:
             presence = msgspec.structs.replace(stored_blob, fingerprint=fingerprint(PRESENT.raw))
             self._used_answers.append((absence[0], presence))
         # The extra byte lets the decompression reach the end of its stream.
-        return await self._replay((key,), check, by_digest=True, max_bytes=min(limit, descriptor.size) + 1)
+        return await self._replay((key,), check, digest=descriptor.digest, max_bytes=min(limit, descriptor.size) + 1)
 
     async def referrers(self, repository: Repository, digest: Digest) -> tuple[Descriptor, ...]:
         """List the manifests that refer to a digest."""
@@ -418,16 +473,16 @@ class ReplayedSource:
         keys = answer_keys(self._source, store.name, repository, digest)
         return await self._replay(keys, lambda stored: msgspec.msgpack.decode(stored, type=tuple[StoredSignature, ...]))
 
-    async def _newest(self, keys: Keys) -> SharedAnswer | None:
-        answers = [answer for key in keys if (answer := await self._read(key))]
-        return max(answers, key=lambda answer: answer.time, default=None)
+    async def _newest(self, keys: Keys) -> tuple[bytes, SharedAnswer] | None:
+        answers = [(key, answer) for key in keys if (answer := await self._read(key))]
+        return max(answers, key=lambda pair: pair[1].time, default=None)
 
     async def _replay(
         self,
         keys: Keys,
         parse: Callable[[bytes], T],
         *,
-        by_digest: bool = False,
+        digest: Digest | None = None,
         max_bytes: int = 0,
         own_key: Callable[[T], Keys] = lambda _: (),
     ) -> T:
@@ -436,30 +491,46 @@ class ReplayedSource:
         `own_key` returns the key of a manifest by its digest, which is the content ID of a tag. It is computed here, because
         an answer under a released key has released keys in `needs`, and must be compared with all that its logins have seen.
         """
-        stored = await self._newest(keys)
-        if stored is None:
+        newest = await self._newest(keys)
+        if newest is None:
             raise _not_stored()
+        key, stored = newest
         # Content that is requested by its digest never changes, so only its absence expires.
-        can_expire = not by_digest or stored.fingerprint == fingerprint(ABSENT.raw)
+        can_expire = digest is None or stored.fingerprint == fingerprint(ABSENT.raw)
         is_fresh = -CLOCK_DIFFERENCE <= self._now - stored.time < self._max_age
         if can_expire and not is_fresh:
             raise _not_stored()
-        answer = await self._unpack(stored, parse, max_bytes)
+        answer = await self._unpack(stored, digest, parse, max_bytes)
         stored = msgspec.structs.replace(stored, needs=own_key(answer))
         if self._seen.contradict(keys[0], stored):
             raise _not_stored()
         self._used_answers.append((keys[0], stored))
+        self.stored_keys[key] = None if can_expire else digest
         if can_expire:
             self.answered_at = min(self.answered_at, stored.time)
         return answer
 
-    async def _unpack(self, stored: SharedAnswer, parse: Callable[[bytes], T], max_bytes: int) -> T:
+    async def _unpack(self, stored: SharedAnswer, digest: Digest | None, parse: Callable[[bytes], T], max_bytes: int) -> T:
+        packed = stored.packed
+        if not packed and digest and self._read_content:  # `parse` checks the digest, so the server can only withhold
+            packed = await self._read_content(stored.fingerprint)
         with suppress(zlib.error, msgspec.DecodeError, UnicodeDecodeError, Refused):
             stream = zlib.decompressobj()
-            raw = await asyncio.to_thread(stream.decompress, stored.packed, max_bytes or self._limits.manifest_bytes)
-            if stream.eof:  # otherwise the content is too long or cut off
+            raw = await asyncio.to_thread(stream.decompress, packed, max_bytes or self._limits.manifest_bytes)
+            # Without `eof`, the content is too long or cut off. Only the Secrets may say that something is absent.
+            if stream.eof and (raw or stored.packed):
                 return parse(raw)
         raise _not_stored()
+
+
+def with_stored_keys(source: Source) -> tuple[Source, tuple[StoredKeys, ...]]:
+    """Return the source for one lookup, and the keys that it will store or repeat; none for a replica's own requests."""
+    if isinstance(source, ReplayedSource):
+        return source, (source.stored_keys,)
+    if isinstance(source, ObservedSource) and source.writer is not None:
+        keys: StoredKeys = {}
+        return replace(source, stored_keys=keys), (keys,)
+    return source, ()
 
 
 def _not_stored() -> Undecided:

@@ -185,11 +185,17 @@ class Secrets:
         self.answers: dict[bytes, SharedAnswer] = {}
 
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
-        raw, needs = content
+        raw, needs, _ = content
         self.answers[key] = SharedAnswer(time, zlib.compress(raw), fingerprint(raw), needs, namespace)
 
-    def has(self, key: bytes) -> bool:
-        return key in self.answers
+    def find(self, key: bytes) -> SharedAnswer | None:
+        return self.answers.get(key)
+
+    def wants(self, key: bytes) -> bool:
+        return key not in self.answers
+
+    def confirm(self, blob: bytes, time: float) -> None:
+        """The time of a blob does not matter here."""
 
     def forget(self, key: bytes) -> None:
         self.answers.pop(key, None)

@@ -62,6 +62,7 @@ def build_status(
         unknown=unknown_reasons,
         warnings=doubts.warnings(overview),
         replicas=_describe_replicas(overview),
+        outages=overview.workloads.outages if overview.workloads else None,
     )
 
 

@@ -12,7 +12,7 @@ from controller.cli.cluster import signing_overview
 from controller.cli.commands.status import workloads as status_workloads
 from controller.cli.output.messages import style
 from controller.cli.output.tree import Branch, Field, Mark, draw
-from controller.report import status_models
+from controller.report import outage_coverage, status_models
 
 _MARKS: Final = {"True": Mark.GOOD, "False": Mark.BAD, "Unknown": Mark.OPEN}
 _KINDS: Final = {
@@ -80,8 +80,16 @@ def _installation_branch(document: status_models.Status) -> Branch:
     if document.replicas:
         children.append(_replicas_branch(document.replicas))
     children += map(_pod_branch, document.pods)
+    if document.outages and document.outages.running:
+        children.append(_outages_branch(document.outages))
     children += (Branch(text, Mark.WARN) for text in document.warnings)
     return Branch(f"Sigward in namespace {document.namespace}", Mark.NONE, tuple(fields), tuple(children))
+
+
+def _outages_branch(coverage: status_models.OutageCoverage) -> Branch:
+    texts = {"why not": outage_coverage.causes(coverage), "next": outage_coverage.MORE_ROOM if coverage.no_room else ""}
+    fields = tuple(Field(name, text) for name, text in texts.items() if text)
+    return Branch(outage_coverage.summary(coverage), Mark.WARN if fields else Mark.GOOD, fields)
 
 
 def _replicas_branch(replicas: status_models.Replicas) -> Branch:
@@ -189,4 +197,5 @@ def _summary_without_problems(document: status_models.Status) -> str:
     if document.missing:
         text += " in the parts that could be read"
     warnings = len(document.warnings) + sum(bool(resource.warning) for resource in document.resources)
+    warnings += bool(document.outages and document.outages.no_room)
     return f"warnings ({warnings}), {text}" if warnings else text

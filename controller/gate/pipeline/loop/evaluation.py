@@ -22,16 +22,16 @@ from controller.base.structs import replace
 from controller.gate.decision.feed_state import next_change_by_feeds
 from controller.gate.decision.findings import Findings
 from controller.gate.decision.matching import MatchedPolicies
-from controller.gate.decision.report import ContainerImage, Depth, Outcome, PolicyResult, Report, Verdict
+from controller.gate.decision.report import ContainerImage, Depth, OutageNeeds, Outcome, PolicyResult, Report, Verdict
 from controller.gate.decision.signature_conditions import next_change_by_age
 from controller.gate.decision.verdict import Decision
 from controller.gate.pipeline.caller import Caller
 from controller.gate.pipeline.checks.config_checks import ConfigChecks
 from controller.gate.pipeline.checks.verification import PayloadDropped, Verification
-from controller.gate.pipeline.loop import inquiries
+from controller.gate.pipeline.loop import inquiries, outage_needs
 from controller.gate.pipeline.loop.fetcher import Fetcher, Suppliers
 from controller.gate.pipeline.loop.needs import ExplanationNeed, Known, ManifestNeed, Need, PingNeed, PlatformNeed, RoundNeed
-from controller.gate.pipeline.loop.renewal import renew_stored_contents
+from controller.gate.pipeline.loop.renewal import forget_released_answers, renew_stored_contents
 from controller.gate.pipeline.loop.views import Inquiry, View
 from controller.gate.pipeline.memory.answers import AskedBy, Changes
 from controller.gate.pipeline.memory.place_hints import SIGNATURE_PLACES, PlaceHints, is_pass_final
@@ -129,6 +129,8 @@ class Evaluator(Struct, frozen=True):
         now = self.clock()
         known = Known(self.settings, image.reference, image.origin, resolved, started=now, now=now, requested=requested)
         known.has_secrets, known.may_ping = suppliers.secrets is not None, suppliers.pings is not None
+        if prepares_outage and isinstance(caller.source, ObservedSource):
+            known.is_wanted = caller.source.wants
         if self.hints and is_pass_final(image.policies.evaluated):
             known.first_places = self._first_places(self.hints, image, resolved.digest, caller)
         if resolved.stale:  # the lookup of the tag has shown the outage, and may have used up half of the time
@@ -224,7 +226,9 @@ class _Evaluation:
         self._suppliers.observe("verification", self._verification_seconds)
         evaluated = self._finish(report)
         if self._prepares_outage and isinstance(source := self._caller.source, ObservedSource):
+            forget_released_answers(source, self._known, self._views.values())
             await renew_stored_contents(source, self._known, fetcher.read_since)
+            return replace(evaluated, report=replace(evaluated.report, outage_needs=self._outage_needs(source)))
         return evaluated
 
     def _select_views(self) -> list[Need]:
@@ -414,6 +418,24 @@ class _Evaluation:
         listings.update(reading.listing for view in views for reading in view.older_readings)
         changes = tuple([listing.changes for listing in listings])
         return Evaluated(replace(report, cached_until=cached_until), changes, sum([each.count for each in changes]))
+
+    def _outage_needs(self, source: ObservedSource) -> OutageNeeds:
+        to_start, in_all = set[bytes](), set[bytes]()
+        for case in self._cases:
+            view = case.view
+            of_image = outage_needs.image_keys(source, self._known, view, uses_manifest=_may_use_manifest(case))
+            in_all |= of_image | outage_needs.evidence_keys(view)
+            if case.result.can_deny:
+                decide = partial(self._decide_without, case.policy, piece_ids=set())
+                to_start |= of_image | outage_needs.evidence_keys(view, outage_needs.dispensable_content(view, decide))
+        failed = [case for case in self._cases if case.view.failures or self._views[case.live].failures]
+        return OutageNeeds(
+            source.scope_of(self._image.origin.repository),
+            tuple(sorted(to_start)),
+            tuple(sorted(in_all - to_start)),
+            has_failures=bool(failed),
+            is_start_in_doubt=any(case.result.can_deny for case in failed),
+        )
 
     def _expires(self, case: _Case) -> float:
         """Return until when the result of a policy may be reused (POSIX seconds); 0 if it must not."""

@@ -4,7 +4,7 @@ A *need* is a question that only I/O can answer. `fetcher.py` turns each into an
 comes up twice, and the loop in `evaluation.py` ends. With `stored`, a need is answered from the operator's Secrets.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from msgspec import Struct, field
 
@@ -114,6 +114,7 @@ class Known(Struct):
         requested: When the gate got the request, in event loop time.
         has_secrets: Whether `stored` needs can be answered.
         may_ping: Whether a `PingNeed` can be answered.
+        is_wanted: Only in the operator: whether the Secrets lack the answer with a key, and have room for it.
         contents: The results of the needs for manifests and configurations.
         answers: The results of the needs for first rounds. None stands for an answer that the Secrets lack.
         asked: The needs in `answers` for which the registry itself was asked during this evaluation.
@@ -138,6 +139,7 @@ class Known(Struct):
     requested: float
     has_secrets: bool = False
     may_ping: bool = False
+    is_wanted: Callable[[bytes], bool] | None = None
     contents: dict[ContentNeed, Content] = field(default_factory=dict)
     answers: dict[EvidenceNeed | RenewalNeed, Answer | None] = field(default_factory=dict)
     asked: set[Need] = field(default_factory=set)

@@ -3,20 +3,22 @@
 Memory keeps them without a time limit, so an evaluation causes no answer that the operator could store. But the Secrets drop
 them after `cache.maxStale`, unless a younger answer refers to them. So the image's own manifest is read again from time to
 time. Its stored answer refers to the platform manifests and their configurations, so the Secrets keep them too. They are
-read again only if the Secrets lack them.
+read again only if the store lacks them, and has room for them.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from typing import Final
 
 from controller.base.concurrency.cache import gather
-from controller.base.errors import Refused, Undecided
+from controller.base.errors import UNANSWERED, Refused, Undecided
 from controller.base.model.source import Descriptor
 from controller.gate.pipeline.loop.needs import ConfigNeed, Content, ContentNeed, Known, ManifestNeed, PlatformNeed
+from controller.gate.pipeline.loop.views import View
+from controller.registry.replay.answer_format import blob_key
 from controller.registry.replay.shared_answers import ObservedSource
 
 _RENEWAL_SHARE: Final = 1 / 4
-"""A manifest or configuration is read again only after this share of `cache.maxStale`, even if the Secrets lack it."""
+"""An image's manifest is read again after this share of `cache.maxStale`."""
 
 ReadSince = Callable[[ContentNeed, float], Awaitable[Content]]
 """Answers a need from the registry, unless memory has an answer from this time (POSIX seconds) or later."""
@@ -34,14 +36,29 @@ async def renew_stored_contents(source: ObservedSource, known: Known, read: Read
     if not used or known.resolved.stale:
         return
     recently = known.now - known.settings.cache.max_stale * _RENEWAL_SHARE
-    if not isinstance(await read(ManifestNeed(), recently), Refused | Undecided):
-        await gather(read(need, recently) for need in used if _is_lost(need, source, known))
+    is_manifest_lost = _is_lost(ManifestNeed(), source, known)
+    if not isinstance(await read(ManifestNeed(), known.started if is_manifest_lost else recently), Refused | Undecided):
+        await gather(read(need, known.started) for need in used if _is_lost(need, source, known))
+
+
+def forget_released_answers(source: ObservedSource, known: Known, views: Collection[View]) -> None:
+    """Remove what an earlier version has stored about an image, unless it still bridges an outage."""
+    if not known.resolved.stale and not known.reference.digest:
+        source.forget_released(known.reference.repository, known.reference.wanted_tag or "")
+    if not any(failure.reason.code in UNANSWERED for view in views for failure in view.failures):
+        answers = [pair for view in views for pair in view.answers.items()]
+        listed = {(at.repository, each.digest) for at, answer in answers for each in answer.readings}
+        for repository, digest in listed | {(at.repository, at.digest) for at, _ in answers}:
+            source.forget_released(repository, digest)
 
 
 def _is_lost(need: ContentNeed, source: ObservedSource, known: Known) -> bool:
     repository = known.reference.repository
-    if isinstance(need, PlatformNeed):
-        return not source.stores_manifest(repository, need.digest)
-    if isinstance(need, ConfigNeed) and need.manifest.config:
-        return not source.stores_blob(repository, Descriptor("", need.manifest.config, need.manifest.config_size))
-    return False
+    if isinstance(need, ConfigNeed):
+        config = need.manifest.config
+        return config is not None and source.wants(blob_key(repository, Descriptor("", config, need.manifest.config_size)))
+    key = source.manifest_key(repository, need.digest if isinstance(need, PlatformNeed) else known.resolved.digest)
+    if source.writer is None or (stored := source.writer.find(key)) is None:
+        return True
+    # Reading a manifest again also brings its nested indexes, or the configuration of an artifact.
+    return any(source.writer.find(each) and source.wants(each) for each in (key, *stored.needs))

@@ -361,6 +361,10 @@ class View:
             # Complete content never changes, so its age matters only if an outcome depends on it.
             has_age_limit = inquiry.refetches_expired or location.holds_documents or content.gaps
             return not has_age_limit or answer.is_younger_than(cache.max_stale, known.now)
+        if known.is_wanted and content.stored_keys:
+            digests = {entry.descriptor.digest, *(digest for each in content.parsed for digest in each.digests)}
+            if any(known.is_wanted(key) for key, digest in content.stored_keys[0].items() if digest in digests):
+                return False
         ttl = cache.evidence_ttl if inquiry.refetches_expired else max(cache.evidence_ttl, cache.max_stale)
         if content.gaps:  # missing content may appear
             ttl = cache.refusal_ttl

@@ -38,6 +38,5 @@ def known_content(sources: Iterable[Remembered], needs_payload: Callable[[Eviden
     merged = NO_EVIDENCE.with_pieces_of(*earlier)
     lost = merged.ids_without_payload
     pieces = {piece.id: piece for piece in merged.pieces if piece.id not in lost or not needs_payload(piece)}
-    contents = (content for evidence in earlier for content in evidence.parsed)
-    parsed = {content.id: content for content in contents if all(each in pieces for each in content.piece_ids)}
+    parsed = {content.id: content for content in merged.parsed if all(each in pieces for each in content.piece_ids)}
     return KnownContent(parsed, pieces, lost.intersection(pieces))

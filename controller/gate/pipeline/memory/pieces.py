@@ -1,6 +1,6 @@
 """The evidence that a lookup has fetched from a source."""
 
-from collections.abc import Container
+from collections.abc import Container, Mapping
 from typing import Final
 
 from msgspec import Struct
@@ -35,7 +35,7 @@ class ParsedContent(Struct, frozen=True, gc=False):
 
     Attributes:
         id: The `content_id` of the layer or documents.
-        digests: The manifest and the blob of a layer.
+        digests: Its manifest and blobs.
         piece_ids: Its pieces.
         defect: Why it does not have the form of its media type.
         bare_type: The predicate type, if it is a statement without a signature.
@@ -62,6 +62,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
         signature_holdings: Only for documents: the entries with the signatures of their holders.
         unused_documents: Documents that were seen, but not used as evidence.
         parsed: All content that the lookup has read, also that whose pieces were left out afterwards.
+        stored_keys: For each lookup, the keys of its answers in the operator's Secrets, and the digests of content.
     """
 
     pieces: tuple[Evidence, ...] = ()
@@ -72,6 +73,7 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
     signature_holdings: tuple[Holding, ...] = ()
     unused_documents: tuple[UnusedDocument, ...] = ()
     parsed: tuple[ParsedContent, ...] = ()
+    stored_keys: tuple[Mapping[bytes, Digest | None], ...] = ()
 
     @property
     def is_settled(self) -> bool:
@@ -165,7 +167,13 @@ class FetchedEvidence(Struct, frozen=True, gc=False):
                 elif piece.id not in pieces or (has_payload and piece.id in without_payload):
                     without_payload.discard(piece.id)
                     pieces[piece.id] = piece
-        return replace(self, pieces=tuple(pieces.values()), ids_without_payload=frozenset(without_payload))
+        return replace(
+            self,
+            pieces=tuple(pieces.values()),
+            ids_without_payload=frozenset(without_payload),
+            parsed=tuple([content for evidence in (self, *others) for content in evidence.parsed]),
+            stored_keys=tuple([keys for evidence in (self, *others) for keys in evidence.stored_keys]),
+        )
 
 
 NO_EVIDENCE: Final = FetchedEvidence()

@@ -40,7 +40,7 @@ from controller.gate.pipeline.memory.store import EvidenceStore
 from controller.gate.pipeline.sources.evidence_parser import EvidenceParser
 from controller.registry.discovery import Search
 from controller.registry.reading_order import TYPE_HINTS
-from controller.registry.replay.shared_answers import ReplayedSource
+from controller.registry.replay.shared_answers import ReplayedSource, with_stored_keys
 from controller.registry.rounds import fetch_round
 from controller.registry.stored_documents import DocumentQuery, DocumentSearch
 from controller.registry.tasks import run_concurrently
@@ -207,11 +207,12 @@ class EvidenceLookups:
     ) -> FetchedEvidence:
         """Read and parse the newest evidence of sources that share a listing."""
         location, limits = locations[0], self.settings.limits
+        source, keys = with_stored_keys(source)
         if isinstance(location.place, DocumentPlace):
             documents = DocumentSearch(
                 source, _query(location, location.place), limits, self.payload_bytes, on_listing, known.parsed
             )
-            return await self.parser.parse_documents(await documents.first_round(), known)
+            return replace(await self.parser.parse_documents(await documents.first_round(), known), stored_keys=keys)
         kinds = shared(frozenset([KIND_AT[each.place] for each in locations]))
         search = Search(source, location.digest, kinds, limits, self.payload_bytes, on_listing, known.parsed)
         if on_search:
@@ -220,7 +221,7 @@ class EvidenceLookups:
             lookup.image_repository = location.image_repository
             discovery = await search.read_place(location.repository, location.place)
         (evidence,) = await self.parser.parse_attachments(source, location.repository, _image(location), [discovery], known)
-        return evidence
+        return replace(evidence, stored_keys=keys) if keys else evidence
 
     def repeated(
         self,
@@ -343,18 +344,22 @@ class EvidenceLookups:
     ) -> dict[str, FetchedEvidence]:
         """Return the evidence by the ID of its entry."""
         location, limits = locations[0], self.settings.limits
+        source, keys = with_stored_keys(source)
         if isinstance(location.place, DocumentPlace):
             search = DocumentSearch(
                 source, _query(location, location.place), limits, self.payload_bytes, on_listing, known.parsed
             )
             discoveries = await search.read(entries)
-            return {entry_id: await self.parser.parse_documents(each, known) for entry_id, each in discoveries.items()}
+            return {
+                entry_id: replace(await self.parser.parse_documents(each, known), stored_keys=keys)
+                for entry_id, each in discoveries.items()
+            }
         kinds = frozenset(KIND_AT[each.place] for each in locations)
         discoveries = await fetch_round(source, entries, location.digest, kinds, limits, self.payload_bytes, known.parsed)
         parsed = await self.parser.parse_attachments(
             source, location.repository, _image(location), discoveries.values(), known
         )
-        return dict(zip(discoveries, parsed, strict=True))
+        return {entry_id: replace(each, stored_keys=keys) for entry_id, each in zip(discoveries, parsed, strict=True)}
 
     async def close(self) -> None:
         """Cancel all lookups."""

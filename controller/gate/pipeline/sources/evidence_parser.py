@@ -113,7 +113,8 @@ class EvidenceParser:
         pieces, gap = await self._run_in_thread(partial(stored_documents.read, documents, self._limits))
         signatures = tuple(starmap(Holding, stored_documents.signature_entries(documents, pieces)))
         piece_ids = tuple(piece.id for piece in pieces)
-        return (pieces, ParsedContent(content_id, (), piece_ids, signature_holdings=signatures)), gap
+        digests = (documents.manifest.digest, *(layer.descriptor.digest for layer in documents.layers))
+        return (pieces, ParsedContent(content_id, digests, piece_ids, signature_holdings=signatures)), gap
 
     async def _parse_attachments(self, discovery: Discovery, repository: Repository, known: KnownContent) -> FetchedEvidence:
         if not discovery.attachments and not discovery.gaps and not discovery.referrers:

@@ -1,0 +1,263 @@
+"""The operator's copy of the stored answers. It receives the answers of registries, and frees what does not fit.
+
+Of an answer that does not fit, it keeps all but the bytes. So it knows the size, and asks for no useless download.
+"""
+
+import asyncio
+import zlib
+from collections.abc import Callable
+from typing import Final
+
+from cachetools import TTLCache
+
+from controller.base.settings import Settings
+from controller.base.structs import replace
+from controller.base.telemetry import Telemetry
+from controller.base.units import MIB
+from controller.gate.decision.report import Report
+from controller.kube.shared_evidence import EVIDENCE_SECRETS, Answers, secret_of
+from controller.operator.outages.content_uploads import ContentUploads
+from controller.operator.outages.images import EvaluatedImages, State, with_needed
+from controller.operator.outages.placement import Held, Placement, place
+from controller.registry.replay.answer_format import ABSENT, CLOCK_DIFFERENCE, AnswerContent, SharedAnswer, fingerprint
+from controller.registry.replay.shared_answers import SeenAnswers
+
+RENEWALS: Final = 48
+"""An unchanged answer gets a new timestamp at most 48 times per `cache.maxStale`: every 30 minutes if that is a day."""
+_MAX_ABSENCES: Final = 16
+"""A stored blob is removed when more than this many registry logins have been told that it does not exist."""
+_UNPLACED_BYTES: Final = 32 * MIB
+"""The bytes that may arrive before those without room are freed, and the bytes that may wait for their image's report."""
+
+
+class HeldAnswers:
+    """The `AnswerWriter` of the leading operator.
+
+    Args:
+        seen: The latest answers that this process received. They overrule the answers that earlier leaders stored.
+        uploads: Puts content on the server of the shared cache; None without `sharedCache.outages`.
+        settings: `cache` and limits.
+        telemetry: Counts dropped answers.
+        clock: POSIX seconds.
+        changed: Called after a change that the Secrets must get at once.
+        renewed: Called after a registry has repeated an answer. That may wait.
+    """
+
+    def __init__(
+        self,
+        seen: SeenAnswers,
+        uploads: ContentUploads | None,
+        settings: Settings,
+        telemetry: Telemetry,
+        clock: Callable[[], float],
+        *,
+        changed: Callable[[], None],
+        renewed: Callable[[], None],
+    ) -> None:
+        self._seen = seen
+        self._uploads = uploads
+        self._settings = settings
+        self._telemetry = telemetry
+        self._clock = clock
+        self._changed = changed
+        self._renewed = renewed
+        self.images = EvaluatedImages(settings)
+        self._held: dict[bytes, Held] = {}
+        self._placement = Placement()
+        self._new_bytes = 0
+        # The sizes of the answers whose evaluation may still run. Only its report tells whether they deserve room.
+        self._unreported: TTLCache[bytes, int] = TTLCache(_UNPLACED_BYTES, 2 * settings.limits.lookup_timeout, clock, int)
+        self._early_absences: dict[bytes, set[bytes]] | None = {}  # arguments of `note_absence`, queued until `inherit`
+
+    @property
+    def count(self) -> int:
+        """The number of answers."""
+        return len(self._held)
+
+    # Answers of registries.
+
+    async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
+        """Store an answer that a registry gave to `namespace` at `time` (POSIX seconds)."""
+        if len(content.raw) > self._settings.limits.large_payload_bytes:
+            packed, content_fingerprint = await asyncio.to_thread(_pack, content.raw)
+        else:
+            packed, content_fingerprint = _pack(content.raw)
+        if self._early_absences:
+            self._early_absences.pop(key, None)  # the registry has the content, so queued "not found" answers are outdated
+        earlier = self._held.get(key)
+        answer = SharedAnswer(
+            time, packed, content_fingerprint, content.needs, earlier.answer.namespace if earlier else namespace
+        )
+        if earlier is None and self._seen.contradict(key, answer):
+            return  # a slow request must not bring back what a later one has removed
+        is_repeated = earlier is not None and _has_content_of(earlier.answer, answer)
+        if earlier and is_repeated:
+            answer = replace(answer, time=self._renewed_time(earlier.answer, time))
+        elif earlier and _is_later(earlier.answer, time):
+            return
+        else:
+            self._changed()
+        self._held[key] = Held(answer, len(packed), content.is_named_by_digest)
+        if self._uploads and content.is_named_by_digest:
+            # A new leader writes every entry once, which repairs a damaged one.
+            is_new = earlier is None or earlier.is_inherited or not is_repeated
+            if is_new or self._uploads.wants(content_fingerprint, len(packed)):
+                self._uploads.add(content_fingerprint, packed)
+        if len(packed) <= self._settings.cache.shared_bytes // EVIDENCE_SECRETS:
+            self._unreported[key] = len(packed)
+        self._new_bytes += len(packed)
+        if self._new_bytes > _UNPLACED_BYTES:
+            self._place()
+
+    def confirm(self, blob: bytes, time: float) -> None:
+        """Record that the registry still serves a blob, as `put` would."""
+        if self._early_absences:
+            self._early_absences.pop(blob, None)
+        if (held := self._held.get(blob)) and not _is_later(held.answer, time):
+            if held.answer.needs:
+                held.answer = replace(held.answer, time=time, needs=())
+                self._changed()
+            else:
+                held.answer = replace(held.answer, time=self._renewed_time(held.answer, time))
+
+    def _renewed_time(self, stored: SharedAnswer, time: float) -> float:
+        max_stale, age = self._settings.cache.max_stale, time - stored.time
+        if -CLOCK_DIFFERENCE < age < max_stale / 2:
+            self._renewed()
+            return time if age >= max_stale / RENEWALS else stored.time
+        self._changed()  # the stored time is wrong, or may expire during the wait
+        return time
+
+    def find(self, key: bytes) -> SharedAnswer | None:
+        """Return an answer, whatever its age, and even if its bytes were dropped."""
+        held = self._held.get(key)
+        return held.answer if held else None
+
+    def wants(self, key: bytes) -> bool:
+        """Whether the bytes of an answer are missing, and are not known to be too many."""
+        held = self._held.get(key)
+        if held is None:
+            return True
+        if held.answer.packed:
+            return False
+        if key in self._placement.wanted:
+            return True
+        uploads = self._uploads
+        return bool(uploads and key in self._placement.placed and uploads.wants(held.answer.fingerprint, held.packed_bytes))
+
+    def forget(self, key: bytes) -> None:
+        """Remove a stored answer, so that no replica uses it. For example, a later response has shown it to be outdated."""
+        if self._held.pop(key, None):
+            self._changed()
+
+    def forget_if_outdated(self, key: bytes) -> None:
+        """Remove a stored answer if the registry has since given this process a different one."""
+        stored = self.find(key)
+        if stored and self._seen.contradict(key, stored):
+            self.forget(key)
+
+    def note_absence(self, blob: bytes, absence: bytes) -> None:
+        """Record that the registry rejected a login (a set of credentials) for a stored blob, or answered "not found".
+
+        The blob stays stored, because this login may only lack a permission. The login's absence key is added to the
+        blob's `needs`. A replica with the same login finds that key there, and does not use the blob.
+
+        Args:
+            blob: The key of the stored blob.
+            absence: The key of the "not found" answer for this login.
+        """
+        if self._early_absences is not None:
+            self._early_absences.setdefault(blob, set()).add(absence)
+            return
+        held = self._held.get(blob)
+        if held is None or absence in held.answer.needs:
+            return
+        held.answer = replace(held.answer, needs=(*held.answer.needs, absence))
+        if len(held.answer.needs) > _MAX_ABSENCES:
+            self.forget(blob)
+        self._changed()
+
+    def note_report(self, report: Report, *, is_of_workload: bool = False) -> None:
+        """Learn which answers an image needs. Only the images of workloads are counted."""
+        if self.images.note(report, self._clock(), self._held, is_of_workload=is_of_workload):
+            self._changed()
+        if needs := report.outage_needs:
+            for key in (*needs.to_start, *needs.further):
+                self._unreported.pop(key, None)
+
+    # The Secrets and the server.
+
+    def inherit(self, stored: Answers) -> None:
+        """Add the answers of earlier leaders. During an outage, they cannot be fetched again."""
+        needed, absent = {key for answer in stored.values() for key in answer.needs}, fingerprint(ABSENT.raw)
+        for key, answer in stored.items():
+            if key not in self._held and not self._seen.contradict(key, answer):
+                is_content = not answer.packed or (key in needed and answer.fingerprint != absent)
+                self._held[key] = Held(answer, len(answer.packed), is_content, is_inherited=True)
+        early_absences, self._early_absences = self._early_absences or {}, None
+        for blob, absences in early_absences.items():
+            for absence in absences:
+                self.note_absence(blob, absence)
+
+    def by_secret(self) -> list[Answers]:
+        """Return what each Secret should hold."""
+        self._place()
+        secrets: list[Answers] = [{} for _ in range(EVIDENCE_SECRETS)]
+        for key, held in self._held.items():
+            if key in self._placement.placed:
+                secrets[secret_of(key)][key] = (
+                    held.answer if key in self._placement.whole else replace(held.answer, packed=b"")
+                )
+        return secrets
+
+    def _place(self) -> None:
+        cache = self._settings.cache
+        # An old answer stays while a younger one needs it: the operator does not fetch a platform's manifest again.
+        cutoff = self._clock() - cache.max_stale
+        alive = with_needed([key for key, held in self._held.items() if held.answer.time > cutoff], self._held)
+        self._held = {key: held for key, held in self._held.items() if key in alive}
+        groups, bytes_per_secret = self.images.groups(self._held), cache.shared_bytes // EVIDENCE_SECRETS
+        placement = self._placement = place(groups, self._held, bytes_per_secret, has_server=self._uploads is not None)
+        self._new_bytes = 0
+        for key, held in list(self._held.items()):
+            if key in placement.whole or key in placement.wanted or key in self._unreported:
+                continue
+            if held.answer.packed:
+                held.answer = replace(held.answer, packed=b"")
+                self._telemetry.evidence_dropped.inc(key not in placement.placed)
+            if key not in placement.placed and len(self._held) > cache.verdicts:
+                del self._held[key]
+
+    async def check_server(self) -> None:
+        """Keep the content on the server, and replace lost entries from memory. For the others, `wants` becomes true."""
+        if uploads := self._uploads:
+            await uploads.keep_only({held.answer.fingerprint for held in self._held.values() if held.is_content})
+            for held in self._held.values():
+                if held.is_content and held.answer.packed and uploads.wants(held.answer.fingerprint, held.packed_bytes):
+                    uploads.add(held.answer.fingerprint, held.answer.packed)
+
+    def state_of(self, key: bytes, written: SharedAnswer | None) -> State:
+        """Return whether a replica gets an answer, of which the Secrets have `written`."""
+        uploads, held = self._uploads, self._held.get(key)
+        if written and (written.packed or (uploads and uploads.has(written.fingerprint))):
+            return State.COVERED
+        if held is None or key in self._placement.whole or key in self._placement.wanted:
+            return State.INCOMPLETE
+        if written and uploads:
+            return State.INCOMPLETE if uploads.has_room_for(written.fingerprint, held.packed_bytes) else State.NO_ROOM
+        is_undecided = held.answer.packed or key in self._placement.placed  # it has arrived after the last write
+        return State.INCOMPLETE if is_undecided else State.NO_ROOM
+
+
+def _has_content_of(stored: SharedAnswer, new: SharedAnswer) -> bool:
+    # The bytes are compared as well, so that a damaged Secret is repaired.
+    return (stored.fingerprint, stored.needs) == (new.fingerprint, new.needs) and stored.packed in {b"", new.packed}
+
+
+def _is_later(stored: SharedAnswer, time: float) -> bool:
+    """Whether a stored answer came from a later request. If it is newer than clocks can differ, its time is wrong."""
+    return 0 < stored.time - time < CLOCK_DIFFERENCE
+
+
+def _pack(raw: bytes) -> tuple[bytes, bytes]:
+    return zlib.compress(raw), fingerprint(raw)

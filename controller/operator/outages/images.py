@@ -1,0 +1,141 @@
+"""The images that the operator has evaluated, the answers that each needs, and how many could start in an outage. No I/O.
+
+An image is *running* until a whole round has passed without it, and then *past*. It is listed once for each name, namespace,
+set of logins and set of policies, because each of these changes what it needs.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
+from enum import IntEnum
+
+from msgspec import Struct
+
+from controller.base.settings import Settings
+from controller.base.structs import replace
+from controller.gate.decision.report import OutageNeeds, Report, Verdict
+from controller.operator.outages.placement import Group, Held
+from controller.report.status_models import OutageCoverage
+
+
+class State(IntEnum):
+    """Whether an image can start in an outage, or why not. Of several states of an image, the greatest counts."""
+
+    COVERED = 0
+    INCOMPLETE = 1
+    REFUSED = 2
+    NO_ROOM = 3
+
+
+class _Image(Struct, gc=False):
+    """`counted_as` is set if a workload has this image, so not for a tag that is only stored for pinning."""
+
+    namespace: str
+    needs: OutageNeeds
+    state_if_stored: State
+    round: int
+    seen_at: float
+    counted_as: Hashable = None
+
+
+class EvaluatedImages:
+    """Collects the reports of the operator.
+
+    Attributes:
+        finished_round: The number of the last finished round; 0 before the first.
+    """
+
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self._images: dict[Hashable, _Image] = {}
+        self._round = 0
+        self.finished_round = 0
+
+    def note(self, report: Report, now: float, held: Collection[bytes], *, is_of_workload: bool) -> bool:
+        """Take the needs of a report, and return whether anything has changed."""
+        if not report.policies:
+            return False
+        named, needs = report.container_image, report.outage_needs or OutageNeeds()
+        key = (named.namespace, named.image, needs.scope, *((each.policy, each.can_deny) for each in report.policies))
+        earlier = self._images.get(key)
+        if earlier and needs.has_failures:  # an outage must not make the store drop what bridges it
+            further = {*needs.to_start, *needs.further, *(each for each in earlier.needs.further if each in held)}
+            to_start = earlier.needs.to_start if needs.is_start_in_doubt else needs.to_start
+            needs = replace(needs, to_start=to_start, further=tuple(sorted(further.difference(to_start))))
+        image = _Image(
+            named.namespace, needs, self._state_if_stored(report), self._round, now, earlier and earlier.counted_as
+        )
+        if is_of_workload:
+            image.counted_as = (
+                (report.reference.repository, report.digest) if report.reference and report.digest else named.image
+            )
+        self._images[key] = image
+        return not (earlier and self._is_running(earlier)) or replace(earlier, round=image.round, seen_at=now) != image
+
+    def _state_if_stored(self, report: Report) -> State:
+        denying = [policy for policy in report.policies if policy.can_deny]
+        if any(policy.is_undecided for policy in denying):
+            return State.INCOMPLETE
+        by_tag = report.digest is not None and report.reference is not None and report.reference.digest is None
+        keeps_tag = by_tag and (bool(report.tag_kept_by) or not self._settings.mutate)
+        return State.REFUSED if report.verdict is Verdict.DENY or (denying and keeps_tag) else State.COVERED
+
+    def begin_round(self) -> None:
+        """Start to look for the images that still run."""
+        self._round += 1
+
+    def end_round(self, now: float) -> None:
+        """Let the images that the round has not met become past ones, and forget the oldest of these."""
+        self.finished_round, cache = self._round, self._settings.cache
+        past = [(key, image) for key, image in self._images.items() if not self._is_running(image)]
+        for position, (key, image) in enumerate(sorted(past, key=lambda pair: -pair[1].seen_at)):
+            image.counted_as = None
+            if position >= cache.entries or image.seen_at <= now - cache.max_stale:
+                del self._images[key]
+
+    def _is_running(self, image: _Image) -> bool:
+        return image.round >= self.finished_round
+
+    def groups(self, held: Mapping[bytes, Held]) -> list[Group]:
+        """Return what each image needs to start, what it needs in all, and the remaining answers of earlier leaders."""
+        groups = []
+        for image in self._images.values():
+            needs, is_running = image.needs, self._is_running(image)
+            if needs.to_start:
+                groups.append(Group(image.namespace, needs.to_start, can_deny=True, is_running=is_running))
+            if needs.further:
+                groups.append(Group(image.namespace, needs.to_start + needs.further, can_deny=False, is_running=is_running))
+        return [*groups, *_inherited_groups(held, {key for group in groups for key in group.keys})]
+
+    def coverage(self, state_of: Callable[[bytes], State]) -> OutageCoverage:
+        """Count the images of workloads. `state_of` says whether a replica would find an answer."""
+        states: dict[Hashable, State] = {}
+        for image in self._images.values():
+            if image.counted_as is not None:
+                state = image.state_if_stored or max(map(state_of, image.needs.to_start), default=State.COVERED)
+                states[image.counted_as] = max(state, states.get(image.counted_as, state))
+        counts = Counter(states.values())
+        return OutageCoverage(
+            running=len(states),
+            covered=counts[State.COVERED],
+            no_room=counts[State.NO_ROOM],
+            incomplete=counts[State.INCOMPLETE],
+            refused=counts[State.REFUSED],
+        )
+
+
+def _inherited_groups(held: Mapping[bytes, Held], grouped: Collection[bytes]) -> Iterator[Group]:
+    """Yield each inherited record or image manifest of no known image, with all that it needs. It counts as a past image."""
+    for key, root in held.items():
+        if root.is_inherited and key not in grouped and (not root.is_content or key in root.answer.needs):
+            yield Group(root.answer.namespace, with_needed([key], held), can_deny=True, is_running=False)
+
+
+def with_needed(keys: Collection[bytes], held: Mapping[bytes, Held]) -> Collection[bytes]:
+    """Return the keys of these answers, and of all held answers that they need, even indirectly."""
+    found, to_visit = dict.fromkeys(keys), list(keys)
+    while to_visit:
+        for key in held[to_visit.pop()].answer.needs:
+            if key in held and key not in found:
+                found[key] = None
+                to_visit.append(key)
+    return found

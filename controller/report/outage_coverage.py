@@ -1,0 +1,25 @@
+"""The texts that tell how many running images can start again in an outage."""
+
+from typing import Final
+
+from controller.report.status_models import OutageCoverage
+
+MORE_ROOM: Final = (
+    "set sharedCache.outages: true with a Valkey or Redis server. If it is set, raise the server's maxmemory, "
+    "sharedCache.entryBytes or cache.sharedBytes, and run kubectl sigward recheck"
+)
+
+
+def summary(coverage: OutageCoverage) -> str:
+    """Return the main sentence."""
+    return f"{coverage.covered} of {coverage.running} running images can start again in an outage"
+
+
+def causes(coverage: OutageCoverage) -> str:
+    """Return why the other images cannot; empty if there are none."""
+    counts = {
+        "no room for the evidence": coverage.no_room,
+        "evidence not stored yet, or lost by the shared cache": coverage.incomplete,
+        "denied anyway, or not pinned": coverage.refused,
+    }
+    return "; ".join(f"{cause} ({count})" for cause, count in counts.items() if count)
