@@ -1,12 +1,15 @@
 """Versions up to 0.3.0 stored answers under the scope of all pull secrets."""
 
+import base64
 from pathlib import Path
 from unittest.mock import patch
 
+import msgspec
 import pytest
 
 from controller.registry.client import RegistryClient
 from tests.support.builders import pullsecrets
+from tests.support.drivers.cluster import running_pod
 from tests.support.drivers.webhook_in_cluster import put
 from tests.support.scenes.shared_evidence import ADMITTED, HOUR, UNKNOWN, Installation
 from tests.support.servers.apiserver import ApiServer
@@ -51,3 +54,21 @@ async def test_the_operator_replaces_them(site: Installation) -> None:
     present = {key for _, answers in site.secrets() for key in answers}
     assert present != released
     assert len(present) == len(released)
+
+
+async def test_it_also_removes_them_for_a_workload_that_has_shared_the_lookup_of_another(site: Installation) -> None:
+    put(site.api, pullsecrets.pull_secret("second", "third.example"))
+    twin = running_pod("twin", f"{site.image.reference}@{site.image.digest}", owner="twin")
+    twin["spec"]["imagePullSecrets"] = pullsecrets.of("second")
+    site.api.put("pods", twin)
+    with patch.object(RegistryClient, "scope_of", lambda client, _: client.scope):
+        await site.operate()
+    site.clock.pass_(HOUR)
+    await site.operate()
+    for secret, answers in site.secrets():  # as if the new listings were dropped, or removed after a rejection
+        kept = {key: each for key, each in answers.items() if each.time < site.clock() or not each.needs}
+        site.api.put("secrets", {**secret, "data": {"answers.v1": base64.b64encode(msgspec.msgpack.encode(kept)).decode()}})
+    site.fail()
+    async with site.replica() as replica:
+        for secrets in (LOGIN, pullsecrets.of("second")):
+            assert await pullsecrets.workload_verdict(replica, site.image, imagePullSecrets=secrets) == UNKNOWN

@@ -78,6 +78,18 @@ class Installation:
         async with self.operator() as operator:
             return operator
 
+    async def next_round(self, operator: OperatorProcess) -> int:
+        """Run a round an hour later, and return the number of blobs that it has downloaded."""
+        done = int(
+            operator.telemetry.registry.get_sample_value("sigward_reverification_rounds_total", {"outcome": "done"}) or 0
+        )
+        self.clock.pass_(HOUR)
+        self.registry.requests.clear()
+        unused = {"images": [f"unused.example.com/{next(self._folders).name}"]}
+        put(self.api, policy("unused", match=unused, authorities=[authority("release", RELEASE)]))
+        await until_stored(operator, done + 1)
+        return sum(request.method == "GET" for request in self.registry.requests.of(Kind.BLOB))
+
     def replica(self) -> AbstractAsyncContextManager[Webhook]:
         return webhook_in_cluster(self.api, next(self._folders), self.settings, clock=self.clock)
 
@@ -99,6 +111,12 @@ class Installation:
                 answers[key] = msgspec.structs.replace(answer, packed=zlib.compress(change(zlib.decompress(answer.packed))))
             secret["data"]["answers.v1"] = base64.b64encode(msgspec.msgpack.encode(answers)).decode()
             self.api.put("secrets", secret)
+
+
+def coverage(operator: OperatorProcess) -> dict[str, float]:
+    """Return the numbers of running images by their state, without zeros."""
+    (metric,) = operator.telemetry.outage_images.collect()
+    return {sample.labels["state"]: sample.value for sample in metric.samples if sample.value}
 
 
 async def until_stored(operator: OperatorProcess, rounds: int) -> None:

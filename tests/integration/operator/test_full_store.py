@@ -1,0 +1,78 @@
+"""If the Secrets overflow, they keep what lets images start, and the operator says how many can."""
+
+import random
+from pathlib import Path
+
+import pytest
+
+from controller.base.units import KIB
+from controller.tools.demo.signer import Signer, Style
+from tests.support.builders.reviews import pod, review
+from tests.support.drivers.gates import authority, policy
+from tests.support.drivers.webhook_in_cluster import asked, put, until
+from tests.support.scenes.shared_evidence import ADMITTED, ALL_GOOD, ATTESTED, RELEASE, TYPE, Installation, coverage
+from tests.support.servers.apiserver import ApiServer
+from tests.support.servers.registry import FaultyRegistry
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+async def site(api: ApiServer, faulty_registry: FaultyRegistry, tmp_path: Path) -> Installation:
+    return Installation(api, faulty_registry, tmp_path)
+
+
+@pytest.mark.parametrize("style", [Style.TAG, Style.BUNDLE])
+async def test_documents_for_audit_displace_no_enforced_evidence_of_the_same_listing(
+    site: Installation, style: Style
+) -> None:
+    signer, release = Signer(site.registry), [authority("release", RELEASE)]
+    built = {"predicateType": "https://example.com/built/v1"}
+    put(
+        site.api,
+        policy(authorities=release, require=[{"name": "signed", "signature": {}}, {"name": "built", "attestation": built}]),
+    )
+    put(site.api, policy("trial", mode="Audit", authorities=release, require=[{"name": "good", "attestation": ALL_GOOD}]))
+    images = [site.image, *(site.run(f"app-{number}") for number in range(5))]
+    for number, image in enumerate(images):
+        signer.sign(image, RELEASE, style=style)
+        signer.attest(image, RELEASE, predicate_type=built["predicateType"], predicate={}, style=style)
+        document = {"good": True, "padding": random.Random(number).randbytes(4 * KIB * number).hex()}
+        signer.attest(image, RELEASE, predicate_type=TYPE, predicate=document, style=style)
+    async with site.operator() as operator:
+        assert operator.telemetry.registry.get_sample_value("sigward_shared_evidence_dropped_total")
+        assert coverage(operator) == {"covered": 6}
+        site.fail()
+        await site.next_round(operator)
+        assert coverage(operator) == {"covered": 6}, "a round in the outage drops nothing"
+    async with site.operator() as operator, site.replica() as replica:
+        assert coverage(operator) == {"covered": 6}, "neither does a new leader"
+        assert [(await asked(replica, image))[0] for image in images] == [True] * 6
+
+
+async def test_a_gap_is_announced_and_what_cannot_fit_is_not_downloaded_again(site: Installation) -> None:
+    put(site.api, ATTESTED)
+    large = site.run("large")
+    site.attest(good=True)
+    site.attest(good=True, padding=80 * KIB, image=large)
+    site.attest(good=False, image=site.run("bad"))
+    async with site.operator() as operator:
+        assert coverage(operator) == {"covered": 1, "no_room": 1, "refused": 1}
+        await until(lambda: any(each["reason"] == "OutageStoreFull" for each in site.api.all("events")))
+        (note,) = (each["note"] for each in site.api.all("events") if each["reason"] == "OutageStoreFull")
+        assert note.startswith("1 of 3 running images can start again in an outage")
+        assert "sharedCache.outages" in note
+        assert await site.next_round(operator) == 0
+        site.api.delete("pods", "bad", "shop")
+        await site.next_round(operator)
+        assert coverage(operator) == {"covered": 1, "no_room": 1}
+    site.fail()
+    async with site.replica() as replica:
+        assert await asked(replica, site.image) == ADMITTED
+        for name in (large.pinned, f"{large.repository}:unknown"):
+            assert (
+                "no earlier evidence that admits this image was stored"
+                in (await replica.validate(review(pod(str(name))))).message
+            )
+        site.fail(status=401)
+        assert "earlier evidence" not in (await replica.validate(review(pod(str(large.pinned))))).message
