@@ -15,6 +15,7 @@ from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.base.units import MIB
 from controller.gate.decision.report import Report
+from controller.kube.running_pods import PodKey
 from controller.kube.shared_evidence import EVIDENCE_SECRETS, Answers, secret_of
 from controller.operator.outages.content_uploads import ContentUploads
 from controller.operator.outages.images import EvaluatedImages, State, with_needed
@@ -93,6 +94,8 @@ class HeldAnswers:
         is_repeated = earlier is not None and _has_content_of(earlier.answer, answer)
         if earlier and is_repeated:
             answer = replace(answer, time=self._renewed_time(earlier.answer, time))
+            if key in self._placement.wanted and not self.images.is_in_round:  # the end of a round writes anyway
+                self._changed()
         elif earlier and _is_later(earlier.answer, time):
             return
         else:
@@ -177,9 +180,9 @@ class HeldAnswers:
             self.forget(blob)
         self._changed()
 
-    def note_report(self, report: Report, *, is_of_workload: bool = False) -> None:
-        """Learn which answers an image needs. Only the images of workloads are counted."""
-        if self.images.note(report, self._clock(), self._held, is_of_workload=is_of_workload):
+    def note_report(self, report: Report, pod: PodKey | None = None) -> None:
+        """Learn which answers an image needs. It is counted only with the Pod or template that has it."""
+        if self.images.note(report, self._clock(), self._held, pod):
             self._changed()
         if needs := report.outage_needs:
             for key in (*needs.to_start, *needs.further):

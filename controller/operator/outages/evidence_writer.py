@@ -13,7 +13,7 @@ import asyncio
 import contextlib
 import logging
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final
 
 from controller.base.errors import SigwardError
@@ -30,6 +30,7 @@ from controller.operator.outages.content_uploads import ContentUploads
 from controller.operator.outages.placement import pointer_bytes
 
 if TYPE_CHECKING:
+    from controller.kube.running_pods import PodKey
     from controller.report.status_models import OutageCoverage
 
 _RETRY: Final = 30.0
@@ -52,6 +53,8 @@ class EvidenceWriter:
         answers: The copy in memory.
         coverage: How many running images can start with what is written; None before the end of the first round.
         on_coverage: Called with the earlier and the new `coverage` when it has changed.
+        refill: Called with Pods to evaluate again, because the store has room for answers that it has dropped or lost.
+        refilling: These Pods. The receiver removes each after its evaluation.
     """
 
     def __init__(
@@ -65,6 +68,7 @@ class EvidenceWriter:
     ) -> None:
         self._secrets = secrets
         self._writer = writer
+        self._gate = gate
         self._max_stale = settings.cache.max_stale
         self._telemetry = telemetry
         self._clock = clock
@@ -80,12 +84,14 @@ class EvidenceWriter:
         )
         self.coverage: OutageCoverage | None = None
         self.on_coverage: Callable[[OutageCoverage | None, OutageCoverage], None] = lambda _earlier, _new: None
+        self.refill: Callable[[Collection[PodKey]], None] = lambda _: None
+        self.refilling: set[PodKey] = set()
         gate.read, gate.writer, gate.on_report = secrets.answer, self.answers, self.answers.note_report
         telemetry.evidence_pending.set_function(self._count_pending)
 
     def _count_pending(self) -> int:
         has_work = self._is_changed or self._woken.is_set() or (self._uploads is not None and self._uploads.is_busy)
-        return max(EVIDENCE_SECRETS - len(self._written), len(self._unwritten), has_work)
+        return max(EVIDENCE_SECRETS - len(self._written), len(self._unwritten), has_work or bool(self.refilling))
 
     def _note_change(self) -> None:
         self._is_changed = True
@@ -107,6 +113,7 @@ class EvidenceWriter:
     def end_round(self) -> None:
         """Let the images that have stopped give up their room, and write the renewed times."""
         self.answers.images.end_round(self._clock())
+        self.refilling.clear()
         self.write_renewals()
 
     def write_renewals(self) -> None:
@@ -147,6 +154,7 @@ class EvidenceWriter:
         written_bytes = await self._write_changed() if self._is_changed or self._renewals_due <= now() else 0
         if finished_round:  # otherwise the counts would rest on the Secrets of a part of the first round
             self._publish_coverage()
+            self._ask_for_refills()
         await asyncio.sleep(max(written_bytes / _BYTES_PER_SECOND, self.answers.count / _ANSWERS_PER_SECOND))
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(min(_EXPIRY_CHECK, max(self._renewals_due - now(), 0))):
@@ -178,6 +186,15 @@ class EvidenceWriter:
             await asyncio.sleep(written_bytes / _BYTES_PER_SECOND)
             raise failure
         return written_bytes
+
+    def _ask_for_refills(self) -> None:
+        """Only the end of a round shows what has room, for example after a change of mode. The next round may be far off."""
+        answers = self.answers
+        if refills := answers.images.take_refills(lambda key: answers.find(key) is not None and answers.wants(key)):
+            for pod, repository in refills:
+                self._gate.expire(repository)
+                self.refilling.add(pod)
+            self.refill(self.refilling)
 
     def _publish_coverage(self) -> None:
         answers = self.answers

@@ -10,9 +10,11 @@ from enum import IntEnum
 
 from msgspec import Struct
 
+from controller.base.model.reference import Repository
 from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.gate.decision.report import OutageNeeds, Report, Verdict
+from controller.kube.running_pods import PodKey
 from controller.operator.outages.placement import Group, Held
 from controller.report.status_models import OutageCoverage
 
@@ -48,9 +50,11 @@ class EvaluatedImages:
         self._settings = settings
         self._images: dict[Hashable, _Image] = {}
         self._round = 0
+        self._pods: dict[Hashable, tuple[PodKey, Repository]] = {}  # a Pod for each image of this round
+        self._refilled: set[Hashable] = set()
         self.finished_round = 0
 
-    def note(self, report: Report, now: float, held: Collection[bytes], *, is_of_workload: bool) -> bool:
+    def note(self, report: Report, now: float, held: Collection[bytes], pod: PodKey | None) -> bool:
         """Take the needs of a report, and return whether anything has changed."""
         if not report.policies:
             return False
@@ -64,10 +68,9 @@ class EvaluatedImages:
         image = _Image(
             named.namespace, needs, self._state_if_stored(report), self._round, now, earlier and earlier.counted_as
         )
-        if is_of_workload:
-            image.counted_as = (
-                (report.reference.repository, report.digest) if report.reference and report.digest else named.image
-            )
+        if pod and report.reference:
+            self._pods[key] = pod, report.reference.repository
+            image.counted_as = (report.reference.repository, report.digest) if report.digest else named.image
         self._images[key] = image
         return not (earlier and self._is_running(earlier)) or replace(earlier, round=image.round, seen_at=now) != image
 
@@ -82,6 +85,7 @@ class EvaluatedImages:
     def begin_round(self) -> None:
         """Start to look for the images that still run."""
         self._round += 1
+        self._pods, self._refilled = {}, set()
 
     def end_round(self, now: float) -> None:
         """Let the images that the round has not met become past ones, and forget the oldest of these."""
@@ -91,6 +95,21 @@ class EvaluatedImages:
             image.counted_as = None
             if position >= cache.entries or image.seen_at <= now - cache.max_stale:
                 del self._images[key]
+
+    @property
+    def is_in_round(self) -> bool:
+        """Whether a round has begun, and not ended."""
+        return self._round != self.finished_round
+
+    def take_refills(self, is_wanted: Callable[[bytes], bool]) -> list[tuple[PodKey, Repository]]:
+        """Return a Pod for each image with wanted answers, at most once between two rounds, and none during a round."""
+        refills = []
+        for key, pod in () if self.is_in_round else self._pods.items():
+            needs = self._images[key].needs
+            if key not in self._refilled and not needs.has_failures and any(map(is_wanted, needs.to_start + needs.further)):
+                self._refilled.add(key)
+                refills.append(pod)
+        return refills
 
     def _is_running(self, image: _Image) -> bool:
         return image.round >= self.finished_round

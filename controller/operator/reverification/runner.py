@@ -128,6 +128,8 @@ class Reverification:
         self._history = history
         self._opinions = opinions
         self._evidence = evidence
+        if evidence is not None:
+            evidence.refill = self._queue_pods
         self._clock = clock
         image_table = ImageTable(settings.image_paths, settings.limits)
         self._pod_watch = PodWatch(client, settings.limits, telemetry, self._pod_changed, self._request_round)
@@ -243,10 +245,13 @@ class Reverification:
 
     def _registry_changed(self, pods: Collection[PodKey]) -> None:
         """Publish the unavailable registries, and verify the Pods that have waited for a registry."""
+        self._queue_pods(pods)
+        self._publish_outages()
+
+    def _queue_pods(self, pods: Collection[PodKey]) -> None:
         for key in pods:
             self._changed_pods.setdefault(key, _PodChange.UPDATED)
         self._woken.set()
-        self._publish_outages()
 
     def _publish_outages(self) -> None:
         outages = self._probes.unavailable()
@@ -357,6 +362,8 @@ class Reverification:
             existing = [pod for pod in pods if pod is not None]
             undecided = await self._verify(existing, self._tally, self._gate, short_timeout=True)
             self._retries.schedule([pod.key for pod in undecided])
+        if self._evidence is not None:
+            self._evidence.refilling.difference_update(changed.keys() - self._changed_pods.keys())
         self._publish({namespace for namespace, _ in changed})
 
     async def _verify(self, pods: Sequence[Pod], tally: Tally, gate: Gate, *, short_timeout: bool = False) -> list[Pod]:
@@ -403,7 +410,7 @@ class Reverification:
             self._history.add(pod, reports)
         if self._evidence is not None:
             for report in reports:
-                self._evidence.answers.note_report(report, is_of_workload=True)
+                self._evidence.answers.note_report(report, pod.key)
 
     def _owner_label(self, pod: Pod) -> str:
         """Return the value of the first of `owner_labels` that the Pod or its namespace has."""
