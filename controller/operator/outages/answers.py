@@ -79,10 +79,8 @@ class HeldAnswers:
 
     async def put(self, key: bytes, content: AnswerContent, time: float, namespace: str) -> None:
         """Store an answer that a registry gave to `namespace` at `time` (POSIX seconds)."""
-        if len(content.raw) > self._settings.limits.large_payload_bytes:
-            packed, content_fingerprint = await asyncio.to_thread(_pack, content.raw)
-        else:
-            packed, content_fingerprint = _pack(content.raw)
+        is_long = len(content.raw) > self._settings.limits.large_payload_bytes
+        packed, content_fingerprint = await asyncio.to_thread(_pack, content.raw) if is_long else _pack(content.raw)
         if self._early_absences:
             self._early_absences.pop(key, None)  # the registry has the content, so queued "not found" answers are outdated
         earlier = self._held.get(key)
