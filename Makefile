@@ -18,7 +18,7 @@ OTHER_SUITES  := tests/attacks tests/compatibility tests/integration tests/repos
 QUICK_SUITES  := $(SHORT_SUITES) $(OTHER_SUITES)
 
 .DEFAULT_GOAL := help
-.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-package simulate fuzz lint format types contracts dockerfile image image-archive image-test bench growth soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
+.PHONY: help env dev demo test test-short-suites test-other-suites test-long test-package simulate fuzz lint format types contracts dockerfile image image-archive image-test bench growth scale soak compare conformance conformance-data tools interop e2e nodes cluster docs screenshot examples check-publishers crds chart lock clean
 
 help: ## List the targets
 	@grep -E '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -119,7 +119,7 @@ bench: dev ## Measure the performance budgets
 	$(BIN)/python -m bench
 
 # `make compare` runs both commits with the image's version of Python. POLICY_CONTROLLER= leaves policy-controller out.
-BASELINE          ?= 0d3570a6
+BASELINE          ?= 7ac8446e
 COMPARE_PYTHON    ?= .build/compare/python/bin/python
 POLICY_CONTROLLER ?= .build/tools/policy-controller
 
@@ -142,6 +142,9 @@ compare: dev .build/compare/commits/$(BASELINE) $(COMPARE_PYTHON) $(POLICY_CONTR
 
 growth: dev ## Measure how costs grow with images, policies and namespaces (options: ARGS=--help)
 	$(BIN)/python -m bench.growth $(ARGS)
+
+scale: dev $(if $(COMMIT),.build/compare/commits/$(COMMIT)) ## Measure rounds, outages and commands in a cluster of real size (options: COMMIT=7ac8446e, ARGS=--help)
+	$(BIN)/python -m bench.scale $(if $(COMMIT),--source .build/compare/commits/$(COMMIT)) $(ARGS)
 
 soak: dev ## Run replicas under load and faults for 20 minutes (options: ARGS=--help)
 	$(BIN)/python -m bench.soak $(ARGS)

@@ -15,8 +15,7 @@ from typing import Final
 import msgspec
 
 from bench.processes import Server, trusting
-from bench.serving import realistic_pod
-from tests.support.builders.reviews import UID, review
+from tests.support.builders.reviews import UID, realistic_pod, review
 
 _LONGEST: Final = 30
 """Seconds that an API server waits for a webhook at most."""
@@ -52,16 +51,17 @@ class NoAnswerError(Exception):
 
 
 @cache
-def _template(containers: int) -> str:
+def _template(containers: int, *pull_secrets: str) -> str:
     """Return the review of a Pod, with named `%` fields for its uid, namespace and images."""
-    text = json.dumps(review(realistic_pod([f"%({number})s" for number in range(containers)])))
+    text = json.dumps(review(realistic_pod([f"%({number})s" for number in range(containers)], *pull_secrets)))
     return text.replace(UID, "%(uid)s").replace('"shop"', '"%(namespace)s"')
 
 
 class Client:
     """Uses a fixed number of TLS connections in turn. Further requests wait for a connection."""
 
-    def __init__(self, server: Server, connections: int) -> None:
+    def __init__(self, server: Server, connections: int, *pull_secrets: str) -> None:
+        self._pull_secrets = pull_secrets
         self.server = server
         self._context = trusting(server)
         self._free = asyncio.Semaphore(connections)
@@ -82,7 +82,7 @@ class Client:
                 raise TimeoutError
             uid = f"{UID[:24]}{next(self._numbers):012x}"
             fields = {str(number): image for number, image in enumerate(images)} | {"uid": uid, "namespace": namespace}
-            body = _template(len(images)) % fields
+            body = _template(len(images), *self._pull_secrets) % fields
             head = (
                 f"POST {path}?timeout={round(left, 1):g}s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"
             )

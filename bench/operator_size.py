@@ -16,7 +16,6 @@ import yaml
 
 from bench.cluster import Cluster, avoid_own_pauses, metric, running_cluster, until_metric
 from bench.processes import Server, resident
-from bench.serving import realistic_pod
 from bench.table import HEAD, Row
 from controller.policy.api.predicate_types import CYCLONEDX
 from controller.tools.demo.images import Image, ImageBuilder
@@ -24,6 +23,7 @@ from controller.tools.demo.signer import Signer
 from tests.e2e.processes import free_port
 from tests.support.builders.documents import syft_components
 from tests.support.builders.evidence import bill
+from tests.support.builders.reviews import realistic_pod
 from tests.support.drivers.cluster import NAMESPACE, put_installation, running_pod
 from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook_in_cluster import named, put

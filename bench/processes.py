@@ -62,13 +62,13 @@ async def run_measured(*arguments: object, **variables: str) -> Run:
     finished = asyncio.create_task(process.communicate())
     peak = 0.0
     while not finished.done():  # the peak in `getrusage` would include the memory of this process
-        peak = max(peak, _peak_memory(process.pid))
+        peak = max(peak, peak_memory(process.pid))
         await asyncio.wait([finished], timeout=0.1)
     seconds, after = time.perf_counter() - started, resource.getrusage(resource.RUSAGE_CHILDREN)
     return Run(finished.result()[0], seconds, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime, peak)
 
 
-def _peak_memory(pid: int) -> float:
+def peak_memory(pid: int) -> float:
     """Return the highest resident memory of a process so far in MiB; 0 if it has ended."""
     with suppress(OSError):
         if found := re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{pid}/status").read_text(encoding="ascii")):
@@ -96,7 +96,7 @@ async def sigward(
     arguments += ["--port", port, "--metrics-port", metrics]
     start = time.perf_counter()
     with _process([sys.executable, "-m", "controller", *map(str, arguments)], folder / "serve.log", output=audit) as process:
-        await _ready(f"http://127.0.0.1:{metrics}/readyz", process, folder / "serve.log")
+        await until_ready(f"http://127.0.0.1:{metrics}/readyz", process, folder / "serve.log")
         yield Server(port, process.pid, str(certificate), time.perf_counter() - start, metrics)
 
 
@@ -145,7 +145,7 @@ def _stop(process: subprocess.Popen[bytes]) -> None:
         process.kill()
 
 
-async def _ready(url: str, process: subprocess.Popen[bytes], log: Path) -> None:
+async def until_ready(url: str, process: subprocess.Popen[bytes], log: Path) -> None:
     ends = time.perf_counter() + _READY
     async with aiohttp.ClientSession() as session:
         while time.perf_counter() < ends and process.poll() is None:

@@ -4,7 +4,7 @@ import asyncio
 import json
 import statistics
 import tempfile
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +18,7 @@ from controller.tools.demo.images import ImageBuilder
 from controller.tools.demo.registry import EmbeddedRegistry
 from controller.tools.demo.signer import Signer
 from controller.tools.demo.signing_keys import SigningKey
-from tests.support.builders.reviews import pod, review
+from tests.support.builders.reviews import pod, realistic_pod, review
 from tests.support.drivers.gates import authority, policy
 from tests.support.drivers.webhook_in_cluster import named, put
 from tests.support.servers.apiserver import ApiServer
@@ -115,25 +115,6 @@ def _body(registry: EmbeddedRegistry, key: SigningKey, count: int) -> str:
     for image in images:
         sign.sign(image, key)
     return json.dumps(review(realistic_pod([str(image.reference) for image in images])))
-
-
-def realistic_pod(images: Sequence[str]) -> dict[str, Any]:
-    """Return a Pod of realistic size, with probes, volumes and managed fields."""
-    document = pod(*images)
-    for container in document["spec"]["containers"]:
-        container |= {
-            "env": [{"name": f"SETTING_{number}", "value": f"value-{number}"} for number in range(12)],
-            "ports": [{"containerPort": 8080, "protocol": "TCP"}],
-            "resources": {"limits": {"cpu": "1", "memory": "512Mi"}, "requests": {"cpu": "100m", "memory": "128Mi"}},
-            "livenessProbe": {"httpGet": {"path": "/healthz", "port": 8080, "scheme": "HTTP"}, "periodSeconds": 10},
-            "readinessProbe": {"httpGet": {"path": "/readyz", "port": 8080, "scheme": "HTTP"}, "periodSeconds": 10},
-            "volumeMounts": [{"name": "token", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"}],
-            "terminationMessagePath": "/dev/termination-log",
-            "imagePullPolicy": "IfNotPresent",
-        }
-    fields: dict[str, Any] = {f"f:spec-{number}": {"f:value": {}, ".": {}} for number in range(120)}
-    document["metadata"]["managedFields"] = [{"manager": "kube-controller-manager", "fieldsV1": fields}]
-    return document
 
 
 async def _fill(server: Server, registry: EmbeddedRegistry, key: SigningKey) -> float:

@@ -71,10 +71,13 @@ class Running:
 
     def cpu(self) -> float:
         """Return the processor time of all its threads and child processes in seconds; NaN if it is unknown."""
-        if not self.pid:
-            return float("nan")
-        # The clock of clock_getcpuclockid(3) on Linux, which Python does not offer. /proc counts in steps of 10 ms.
-        return sum(time.clock_gettime(~pid << 3 | 2) for pid in with_children(self.pid)) + _ended_children_cpu(self.pid)
+        return cpu(self.pid) if self.pid else float("nan")
+
+
+def cpu(pid: int) -> float:
+    """Return the processor time of a process and its child processes in seconds."""
+    # The clock of clock_getcpuclockid(3) on Linux, which Python does not offer. /proc counts in steps of 10 ms.
+    return sum(time.clock_gettime(~member << 3 | 2) for member in with_children(pid)) + _ended_children_cpu(pid)
 
 
 def memory(pid: int | None) -> float:

@@ -1,6 +1,5 @@
 """The kinds of images that the webhooks are asked about, and Sigward's policies for them."""
 
-import secrets
 import uuid
 from collections.abc import Collection
 from enum import Enum
@@ -26,7 +25,7 @@ from tests.support.builders.evidence import statement
 from tests.support.drivers.gates import authority, policy
 from tests.support.signers import rekor
 from tests.support.signers.authorities import SUBJECT, Identity, b64
-from tests.support.signers.keyless import trust_root_of, trusting
+from tests.support.signers.keyless import github_claims, trust_root_of, trusting
 from tests.support.signers.sigstore import CERTIFICATE, CHAIN, ENTRY, PrivateSigstore
 
 DENIED_PACKAGE = "pkg:npm/event-stream@3.3.6"
@@ -121,7 +120,7 @@ class Publisher:
     def _keyless(self, path: str, workload: Workload, sigstore: PrivateSigstore, subject: str) -> Image:
         """Push an image that a workflow of GitHub Actions has signed, with a key and a certificate for this run alone."""
         image = self._builder.image(_unique(path), "v1")
-        holder = sigstore.ca.certify(SigningKey.generate(), Identity(subject, claims=_claims(subject)))
+        holder = sigstore.ca.certify(SigningKey.generate(), Identity(subject, claims=github_claims(subject)))
         if workload.style is Style.TAG:
             claim = payloads.claim(image.digest, str(image.repository))
             signature = holder.key.sign(claim)
@@ -148,32 +147,6 @@ class Publisher:
 def _sigstore(name: str = "bench") -> PrivateSigstore:
     """Return an instance with the types of keys of Sigstore's public one."""
     return PrivateSigstore(name, KeyType.P384)
-
-
-def _claims(subject: str) -> dict[str, str]:
-    """Return the claims that Fulcio certifies for a run of GitHub Actions."""
-    commit, repository, ref = secrets.token_hex(20), "https://github.com/acme/shop", "refs/heads/main"
-    return {
-        "githubWorkflowTrigger": "push",
-        "githubWorkflowSHA": commit,
-        "githubWorkflowName": "Release",
-        "githubWorkflowRepository": "acme/shop",
-        "githubWorkflowRef": ref,
-        "buildSignerURI": subject,
-        "buildSignerDigest": commit,
-        "runnerEnvironment": "github-hosted",
-        "sourceRepositoryURI": repository,
-        "sourceRepositoryDigest": commit,
-        "sourceRepositoryRef": ref,
-        "sourceRepositoryIdentifier": "123456789",
-        "sourceRepositoryOwnerURI": "https://github.com/acme",
-        "sourceRepositoryOwnerIdentifier": "12345678",
-        "buildConfigURI": subject,
-        "buildConfigDigest": commit,
-        "buildTrigger": "push",
-        "runInvocationURI": f"{repository}/actions/runs/{secrets.randbelow(10**11)}/attempts/1",
-        "sourceRepositoryVisibilityAtSigning": "public",
-    }
 
 
 def _unique(path: str) -> str:

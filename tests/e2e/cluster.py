@@ -160,11 +160,17 @@ def running_cluster(folder: Path) -> Iterator[Cluster]:
         yield Cluster(kubeconfig, folder, own)
 
 
-def served_schemas(program: str, folder: Path) -> bytes:
-    """Start the API server of this name, and return its OpenAPI 2 document."""
+@contextmanager
+def without_controllers(folder: Path, program: str = "kube-apiserver") -> Iterator[Cluster]:
+    """Start only etcd and the API server of this name."""
     with ExitStack() as stack:
         own = _start_api_server(stack, folder, _start_etcd(stack, folder), program)
-        cluster = Cluster(_kubeconfig(folder, own.server, own.certificate), folder)
+        yield Cluster(_kubeconfig(folder, own.server, own.certificate), folder, own)
+
+
+def served_schemas(program: str, folder: Path) -> bytes:
+    """Start the API server of this name, and return its OpenAPI 2 document."""
+    with without_controllers(folder, program) as cluster:
         return cluster.kubectl("get", "--raw", "/openapi/v2").stdout.encode()
 
 

@@ -6,7 +6,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -35,15 +35,15 @@ class CacheServer(Struct, frozen=True):
         return {name: entry for name in self.call("KEYS", "*") if (entry := self.call("GET", name))}
 
 
-def program() -> Path:
-    try:
-        return tools.find("valkey-server")
-    except tools.ToolMissingError:
-        return tools.find("redis-server")
+def program(*preferred: str) -> Path:
+    for name in (*preferred, "valkey-server"):
+        with suppress(tools.ToolMissingError):
+            return tools.find(name)
+    return tools.find("redis-server")
 
 
 @contextmanager
-def cache_server(*options: object, tls: bool = False) -> Iterator[CacheServer]:
+def cache_server(*options: object, tls: bool = False, server: Path | None = None) -> Iterator[CacheServer]:
     # The path of a Unix socket must be short. The bound port is not given to other tests, but the server can listen on it.
     with tempfile.TemporaryDirectory(dir="/tmp") as name, socket.socket() as reserved:
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -52,7 +52,8 @@ def cache_server(*options: object, tls: bool = False) -> Iterator[CacheServer]:
         (folder / "keys").write_text(secrets.token_hex(32))
         log, admin = folder / "log", folder / "admin"
         log.touch()
-        command = [program(), "--bind", "127.0.0.1", "--dir", folder, "--save", "", "--logfile", log, "--unixsocket", admin]
+        command = [server or program(), "--bind", "127.0.0.1", "--dir", folder, "--save", ""]
+        command += ["--logfile", log, "--unixsocket", admin]
         command += ["--port", 0, "--tls-port", port] if tls else ["--port", port]
         with subprocess.Popen([*map(str, command), *map(str, options)]) as process:
             try:

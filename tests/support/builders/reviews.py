@@ -1,6 +1,7 @@
 """AdmissionReviews as an API server writes them, and an independent resolver for JSON pointers."""
 
 import json
+from collections.abc import Sequence
 from typing import Any
 
 Document = dict[str, Any]
@@ -89,3 +90,24 @@ def resolve(document: Any, pointer: str) -> Any:
         name = token.replace("~1", "/").replace("~0", "~")
         value = value[int(name)] if isinstance(value, list) else value[name]
     return value
+
+
+def realistic_pod(images: Sequence[str], *pull_secrets: str) -> dict[str, Any]:
+    """Return a Pod of realistic size, with probes, volumes and managed fields."""
+    document = pod(*images)
+    if pull_secrets:
+        document["spec"]["imagePullSecrets"] = [{"name": name} for name in pull_secrets]
+    for container in document["spec"]["containers"]:
+        container |= {
+            "env": [{"name": f"SETTING_{number}", "value": f"value-{number}"} for number in range(12)],
+            "ports": [{"containerPort": 8080, "protocol": "TCP"}],
+            "resources": {"limits": {"cpu": "1", "memory": "512Mi"}, "requests": {"cpu": "100m", "memory": "128Mi"}},
+            "livenessProbe": {"httpGet": {"path": "/healthz", "port": 8080, "scheme": "HTTP"}, "periodSeconds": 10},
+            "readinessProbe": {"httpGet": {"path": "/readyz", "port": 8080, "scheme": "HTTP"}, "periodSeconds": 10},
+            "volumeMounts": [{"name": "token", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"}],
+            "terminationMessagePath": "/dev/termination-log",
+            "imagePullPolicy": "IfNotPresent",
+        }
+    fields: dict[str, Any] = {f"f:spec-{number}": {"f:value": {}, ".": {}} for number in range(120)}
+    document["metadata"]["managedFields"] = [{"manager": "kube-controller-manager", "fieldsV1": fields}]
+    return document

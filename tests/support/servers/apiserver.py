@@ -94,7 +94,7 @@ class ApiServer:
 
     async def start(self) -> None:
         """Listen. After `stop`, use the same port again."""
-        application = web.Application()
+        application = web.Application(client_max_size=3 * 1024 * 1024)  # the limit of a real API server
         application.router.add_route("*", "/{path:.*}", self._answer)
         self._runner = web.AppRunner(application, access_log=None, handle_signals=False, shutdown_timeout=0.1)
         await self._runner.setup()
@@ -149,6 +149,12 @@ class ApiServer:
         self._objects[key] = value
         self._happened("ADDED" if before is None else "MODIFIED", plural, value)
         return value
+
+    def load(self, plural: str, document: Mapping[str, Any]) -> None:
+        """Add an object before any watch begins. It is not copied, so that thousands of objects can share their parts."""
+        defaults = {"uid": f"loaded-{len(self._objects)}", "creationTimestamp": "2026-01-01T00:00:00Z", "generation": 1}
+        metadata = {**defaults, **document["metadata"], "resourceVersion": str(self.version)}
+        self._objects[plural, metadata.get("namespace", ""), metadata["name"]] = {**document, "metadata": metadata}
 
     def delete(self, plural: str, name: str, namespace: str = "") -> None:
         """Delete an object, and notify watches."""
@@ -248,11 +254,12 @@ class ApiServer:
 
     def _selected(self, request: web.Request, where: ResourcePath) -> list[dict[str, Any]]:
         name = _name_asked(request)
-        return [
-            value
-            for (plural, namespace, own), value in sorted(self._objects.items())
+        keys = [
+            (plural, namespace, own)
+            for plural, namespace, own in self._objects
             if plural == where.plural and where.namespace in {"", namespace} and name in {"", own}
         ]
+        return [self._objects[key] for key in sorted(keys)]
 
     def _get(self, request: web.Request, where: ResourcePath) -> web.Response:
         if f"{_METADATA}List" in request.headers.get("Accept", ""):

@@ -1,6 +1,7 @@
 """Keyless signatures of a private Sigstore, in all shapes that signers store in a registry."""
 
 import json
+import secrets
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -65,6 +66,32 @@ ATTESTATIONS: Final[Mapping[str, Attach]] = {
 
 PRIVATE_REPOSITORY: Final = _bundle((), 1)
 """A signature as GitHub makes it for private repositories: a timestamp and no log entry."""
+
+
+def github_claims(subject: str) -> dict[str, str]:
+    """Return the claims that Fulcio certifies for a run of GitHub Actions."""
+    commit, repository, ref = secrets.token_hex(20), "https://github.com/acme/shop", "refs/heads/main"
+    return {
+        "githubWorkflowTrigger": "push",
+        "githubWorkflowSHA": commit,
+        "githubWorkflowName": "Release",
+        "githubWorkflowRepository": "acme/shop",
+        "githubWorkflowRef": ref,
+        "buildSignerURI": subject,
+        "buildSignerDigest": commit,
+        "runnerEnvironment": "github-hosted",
+        "sourceRepositoryURI": repository,
+        "sourceRepositoryDigest": commit,
+        "sourceRepositoryRef": ref,
+        "sourceRepositoryIdentifier": "123456789",
+        "sourceRepositoryOwnerURI": "https://github.com/acme",
+        "sourceRepositoryOwnerIdentifier": "12345678",
+        "buildConfigURI": subject,
+        "buildConfigDigest": commit,
+        "buildTrigger": "push",
+        "runInvocationURI": f"{repository}/actions/runs/{secrets.randbelow(10**11)}/attempts/1",
+        "sourceRepositoryVisibilityAtSigning": "public",
+    }
 
 
 def trusting(**changes: Any) -> dict[str, Any]:

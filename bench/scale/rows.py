@@ -1,0 +1,135 @@
+"""The rows of `make scale`, and their goals. Rows share an operator and its first round where they can."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Collection
+from pathlib import Path
+from typing import Final
+
+from bench.cluster import metric
+from bench.processes import Server
+from bench.scale.installation import TRUSTED_ROOT, Admissions, Cost, Installation, Testbed
+from bench.table import Row
+from tests.interop.cache_server import cache_server, program
+from tests.support.builders.long_documents import COMMON_PACKAGE
+from tests.support.drivers.chart import NAMESPACE
+
+ROWS: Final = {
+    "second": "a second round against the first",
+    "scans": "a round after one new scan of each image",
+    "secrets": "an outage with Secrets alone, all enforced",
+    "audit": "an outage with Secrets alone, documents in Audit",
+    "valkey": "an outage with Valkey, all enforced",
+    "replica": "a replica after cache.evidenceTtl",
+    "commands": "status, find, report and suggest",
+}
+PROCESSOR_TIME: Final = "second round against the first: processor time"
+
+_KNOWN_IMAGES: Final = 30
+_COMMANDS: Final = (
+    ("status", "--namespace", NAMESPACE),
+    ("find", "--package", COMMON_PACKAGE),
+    ("report",),
+    ("suggest", "--trusted-root", TRUSTED_ROOT),
+)
+
+
+async def measure(bed: Testbed, folder: Path, chosen: Collection[str]) -> AsyncIterator[Row]:
+    """Yield the rows for the chosen keys of `ROWS`."""
+    with_secrets = {"second", "scans", "secrets", "audit"}.intersection(chosen)
+    if with_secrets:
+        async for row in _with_secrets(bed, folder, with_secrets):
+            yield row
+    if "valkey" in chosen:
+        server = program("valkey")
+        with cache_server(server=server) as valkey:
+            async with bed.installed(folder, valkey=valkey) as sigward, sigward.operator() as (operator, first):
+                yield await _round("Valkey: first round", operator, first)
+                async for row in _outage("Valkey, all enforced", sigward, operator, must_all_start=True):
+                    yield row
+            memory = valkey.call("INFO", "memory")
+            used, resident = memory["used_memory_peak"] / 2**20, memory["used_memory_rss"] / 2**20
+            value = f"{used:.0f} MiB used, {resident:.0f} MiB resident, {valkey.call('DBSIZE'):,} entries"
+            yield Row(f"Valkey: memory of {server.name}", value, "", None)
+    if "replica" in chosen:
+        async with bed.installed(folder) as sigward:
+            again = await sigward.readmission(_KNOWN_IMAGES)
+        documents = len(bed.cluster.documents.intersection(again.cost.traffic.blobs))
+        yield _admissions("replica after evidenceTtl", again)
+        yield Row("replica after evidenceTtl: documents downloaded", f"{documents:,}", "0", not (documents or again.refused))
+    if "commands" in chosen:
+        async with bed.installed(folder) as sigward:
+            for words in _COMMANDS:
+                status, _, cost = await sigward.command(*words)
+                yield Row(f"`{words[0]}`", f"exit status {status}; {_shown(cost)}", "", None)
+
+
+async def _with_secrets(bed: Testbed, folder: Path, chosen: set[str]) -> AsyncIterator[Row]:
+    mode = "Audit" if chosen == {"audit"} else "Enforce"
+    async with bed.installed(folder, mode) as sigward, sigward.operator() as (operator, first):
+        yield await _round("first round", operator, first)
+        if "second" in chosen:
+            second = await sigward.next_round(operator)
+            yield await _round("second round", operator, second)
+            yield _ratio("second round against the first: bytes", second.traffic.size / first.traffic.size, 0.03)
+            yield _ratio("second round against the first: requests", second.traffic.requests / first.traffic.requests, 1)
+            yield _ratio(PROCESSOR_TIME, second.processor_seconds / first.processor_seconds, 0.4)
+            writes = max(second.writes.values(), default=0)
+            yield Row("second round: most writes of an evidence Secret", str(writes), "<= 1", writes <= 1)
+        if "scans" in chosen:
+            new = await asyncio.to_thread(bed.cluster.scan_all, int(time.time()))  # the operator must keep its Lease
+            cost = await sigward.next_round(operator)
+            blobs = set(cost.traffic.blobs)
+            yield await _round("round after new scans", operator, cost)
+            value = f"{len(blobs & new):,} new scans, {len(blobs - new):,} others"
+            yield Row("round after new scans: blobs downloaded", value, f"{len(new):,} and 0", blobs == new)
+        if "secrets" in chosen:
+            async for row in _outage("Secrets, all enforced", sigward, operator, must_all_start=False):
+                yield row
+        if "audit" in chosen:
+            if mode != "Audit":
+                await sigward.audit_documents()
+                yield await _round("round after the change to Audit", operator, await sigward.next_round(operator))
+            async for row in _outage("Secrets, documents in Audit", sigward, operator, must_all_start=True):
+                yield row
+
+
+async def _outage(what: str, sigward: Installation, operator: Server, *, must_all_start: bool) -> AsyncIterator[Row]:
+    prediction = await sigward.prediction()
+    answers, total = await sigward.outage(), len(sigward.cluster.images)
+    yield _admissions(f"{what}: new replica in an outage", answers)
+    goal, is_met = ("all", not answers.refused) if must_all_start else ("as many as fit", None)
+    yield Row(f"{what}: images that start", f"{answers.images:,} of {total:,}", goal, is_met)
+    states = ("covered", "no_room", "incomplete")
+    counts = [await metric(operator, f'sigward_outage_images{{state="{state}"}}') for state in states]
+    yield Row(f"{what}: the metric's {' / '.join(states)}", " / ".join(f"{count:,.0f}" for count in counts), "", None)
+    covered, running = prediction or (0, 0)
+    is_close = running == total and abs(covered - answers.images) <= 0.02 * answers.images
+    yield Row(
+        f"{what}: `status` predicts", f"{covered:,} of {running:,}" if prediction else "nothing", "within 2 %", is_close
+    )
+
+
+async def _round(what: str, operator: Server, cost: Cost) -> Row:
+    """Describe a round. Its figures mean little if images have failed, as after timeouts."""
+    passed = await metric(operator, 'sigward_running_images{verdict="Allow"}')
+    failed = await metric(operator, "sigward_running_images") - passed
+    value = f"{_shown(cost)}, {cost.writes.total():,} of them write evidence; {failed:.0f} images fail"
+    return Row(what, value, "no image fails", passed > 0 and not failed)
+
+
+def _admissions(what: str, answers: Admissions) -> Row:
+    pods = f"{len(answers.asked) - len(answers.refused):,} of {len(answers.asked):,} Pods, {answers.retries:,} retries"
+    return Row(what, f"{pods}; {_shown(answers.cost)}", "", None)
+
+
+def _ratio(what: str, ratio: float, goal: float) -> Row:
+    return Row(what, f"{ratio:.3f}", f"<= {goal:g}", ratio <= goal)
+
+
+def _shown(cost: Cost) -> str:
+    return (
+        f"{cost.seconds:.0f} s, processor {cost.processor_seconds:.1f} s, peak {cost.mebibytes:.0f} MiB; "
+        f"registry: {cost.traffic.requests:,} requests, {cost.traffic.size / 1e6:,.1f} MB; "
+        f"API: {cost.api_requests:,} requests"
+    )

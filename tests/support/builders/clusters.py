@@ -1,0 +1,213 @@
+"""Generates a company's cluster: the content of its registry, its policies, and its workloads.
+
+    cluster = GeneratedCluster(ORDINARY.with_images(10), registry, feed_registry)
+    for document in cluster.objects():
+        api.load(plural_of(document), document)
+
+Each image is an index of two platforms with a keyless bundle. An image with documents also has an SBOM on each platform, and
+seven nightly scans. Each Deployment has three Pods. The first image is the sidecar of all Pods, and each other image runs in one
+namespace. Each namespace has its own login for the registry.
+"""
+
+import math
+import time
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, Self
+
+import msgspec
+
+from controller.base.model.reference import Digest
+from controller.base.structs import replace
+from controller.policy.api.predicate_types import CYCLONEDX, VULN
+from controller.tools.demo import payloads
+from controller.tools.demo.images import Image, ImageBuilder
+from controller.tools.demo.media_types import (
+    BUNDLE_CONTENT,
+    BUNDLE_PREDICATE_TYPE,
+    COSIGN_SIGN,
+    SIGSTORE_BUNDLE,
+    STATEMENT_V1,
+)
+from controller.tools.demo.registry import EmbeddedRegistry
+from controller.tools.demo.signer import Signer
+from controller.tools.demo.signing_keys import KeyType, SigningKey
+from tests.support.builders import long_documents
+from tests.support.builders.pullsecrets import account, pull_secret
+from tests.support.builders.reviews import realistic_pod
+from tests.support.drivers.gates import policy
+from tests.support.drivers.webhook_in_cluster import named
+from tests.support.scenes.feeds import advisory_feed, naming, push_feed
+from tests.support.servers.authentication import Account, TokenAuthentication
+from tests.support.signers import rekor
+from tests.support.signers.authorities import SUBJECT, Identity, exact_moment
+from tests.support.signers.keyless import github_claims, trust_root_of, trusting
+from tests.support.signers.sigstore import PrivateSigstore, raw_signature
+
+Document = dict[str, Any]
+
+READER: Final = Account("reader", "password-of-reader")
+"""The login of a person who runs commands."""
+PULL_SECRET: Final = "registry"
+
+_SBOM_BYTES: Final = (300_000, 300_000, 600_000, 600_000, 1_200_000, 3_000_000)
+_SCAN_BYTES: Final = 100_000
+_NIGHTS: Final = 7
+_DAY: Final = 86_400
+_REPLICAS: Final = 3
+_LOG_SIZE: Final = 255
+
+
+class Size(msgspec.Struct, frozen=True):
+    """The numbers of a cluster. `documented` is the number of images with SBOMs and scans."""
+
+    pods: int
+    namespaces: int
+    images: int
+    documented: int
+
+    def with_images(self, images: int) -> Self:
+        """Return a model with the same proportions, and at least two images. Its documents keep their sizes."""
+        pods, namespaces, documented = (
+            math.ceil(number * images / self.images) for number in (self.pods, self.namespaces, self.documented)
+        )
+        return replace(self, pods=pods, namespaces=namespaces, images=images, documented=documented)
+
+
+ORDINARY: Final = Size(pods=3000, namespaces=150, images=500, documented=500)
+LARGE: Final = Size(pods=30_000, namespaces=1500, images=5000, documented=500)
+
+
+class GeneratedCluster:
+    """Fills two started registries, and describes the Kubernetes objects. All images pass all policies.
+
+    Attributes:
+        images: All images.
+        documented: The images with SBOMs and scans.
+        documents: The digests of the blobs with these SBOMs and scans.
+        sigstore: The instance that certifies and logs all signatures.
+        sidecar: The image that all Pods have.
+        deployments: The namespace and the main image of each Deployment.
+    """
+
+    def __init__(self, size: Size, registry: EmbeddedRegistry, feed_registry: EmbeddedRegistry) -> None:
+        self.size = size
+        self._registry, self._feed_registry = registry, feed_registry
+        self.sigstore = PrivateSigstore("company", KeyType.P384)
+        self._logins = [Account(f"team-{number}", f"password-{number}") for number in range(size.namespaces)]
+        registry.authentication = TokenAuthentication(READER, *self._logins)
+        push_feed(feed_registry, naming("event-stream"))
+
+        self.images: list[Image] = []
+        self.documented: list[Image] = []
+        self.documents: set[Digest] = set()
+        now = int(time.time())
+        for number in range(size.images):
+            has_documents = (number + 1) * size.documented % size.images < size.documented  # evenly spread
+            self._push_image(number, now - (_NIGHTS + 1) * _DAY, has_documents=has_documents)
+        for night in range(_NIGHTS, 0, -1):
+            self.scan_all(now - night * _DAY)
+
+        self.sidecar, *applications = self.images
+        self.deployments: list[tuple[str, Image]] = []
+        for number in range(size.pods // _REPLICAS):
+            position = number % len(applications)
+            self.deployments.append((self._logins[position % size.namespaces].name, applications[position]))
+
+    def running(self) -> list[tuple[str, Image]]:
+        """Return each image once for each namespace in which it runs."""
+        return list(dict.fromkeys((name, image) for name, main in self.deployments for image in (main, self.sidecar)))
+
+    def scan_all(self, at: int) -> set[Digest]:
+        """Add a scan to each image with documents at this POSIX time, and return the digests of the new blobs."""
+        added = {
+            self._attest(image, VULN, long_documents.scan(image.path, _SCAN_BYTES, str(image.pinned), at), at)
+            for image in self.documented
+        }
+        self.documents |= added
+        return added
+
+    def documents_policy(self, mode: str) -> Document:
+        """Return the policy for SBOMs and scans."""
+        denying = {"onMissing": "Deny", "onFailure": "Deny"}
+        require = [
+            {"name": "sbom", "platforms": "Each", "sbom": {"advisories": ["daily"]}, **denying},
+            {"name": "scan", "vulnerabilities": {"select": "Newest", "failOn": "High"}, **denying},
+        ]
+        match = {"images": [f"{self._registry.host}/documented/**"]}
+        return policy("documents", mode=mode, match=match, authorities=[trusting()], require=require)
+
+    def objects(self, documents_mode: str = "Enforce") -> Iterator[Document]:
+        """Yield all objects, each after its namespace and owner. They share parts, so copy an object to change it."""
+        yield trust_root_of(self.sigstore)
+        yield advisory_feed(self._feed_registry)
+        match, require = {"images": [f"{self._registry.host}/**"]}, [{"name": "signed", "signature": {}}]
+        yield policy("signatures", mode="Enforce", match=match, authorities=[trusting()], require=require)
+        yield self.documents_policy(documents_mode)
+        model = realistic_pod(["main", "sidecar"], PULL_SECRET)
+        for login in self._logins:
+            yield named(login.name)
+            yield pull_secret(PULL_SECRET, self._registry.host, login, login.name)
+            yield account(namespace=login.name)
+        for number, (namespace, image) in enumerate(self.deployments):
+            yield from _workload(model, f"app-{number}", namespace, (image, self.sidecar))
+
+    def _push_image(self, number: int, at: int, *, has_documents: bool) -> None:
+        image = ImageBuilder(self._registry).index(f"{'documented' if has_documents else 'signed'}/app-{number}", "1.0")
+        self._attest(image, COSIGN_SIGN, {}, at)
+        self.images.append(image)
+        if has_documents:
+            size = _SBOM_BYTES[len(self.documented) % len(_SBOM_BYTES)]
+            for platform in image.platforms:
+                self.documents.add(self._attest(platform, CYCLONEDX, long_documents.sbom(platform.digest.hex, size), at))
+            self.documented.append(image)
+
+    def _attest(self, image: Image, predicate_type: str, predicate: Document, at: int) -> Digest:
+        """Attach a bundle as cosign 3 does in GitHub Actions, with its own certificate. Return the digest of its blob."""
+        sigstore, encode = self.sigstore, msgspec.json.encode
+        holder = sigstore.ca.certify(SigningKey.generate(), Identity(SUBJECT, claims=github_claims(SUBJECT)), time=at)
+        statement = {"_type": STATEMENT_V1, "subject": [payloads.subject(image.digest)], "predicateType": predicate_type}
+        envelope = payloads.envelope(encode({**statement, "predicate": predicate}), holder.key)
+        del sigstore.rekor1.leaves[_LOG_SIZE:]  # the log hashes all its leaves again for each entry
+        entry = sigstore.rekor1.entry(rekor.dsse(encode(envelope), envelope, holder.pem), at)
+        stamp = sigstore.tsa.stamp(raw_signature(envelope), at + 1)
+        material = sigstore.material(holder, [entry], [stamp])
+        bundle = encode(
+            {"mediaType": SIGSTORE_BUNDLE, "verificationMaterial": material, **payloads.bundle_envelope(envelope)}
+        )
+        hints = {BUNDLE_CONTENT: "dsse-envelope", BUNDLE_PREDICATE_TYPE: predicate_type}
+        signer = Signer(self._registry, clock=lambda: exact_moment(at))
+        [layer] = msgspec.json.decode(signer.refer(image, SIGSTORE_BUNDLE, bundle, hints).content)["layers"]
+        return Digest.parse(layer["digest"])
+
+
+def plural_of(document: Mapping[str, Any]) -> str:
+    """Return the name of an object's resource."""
+    kind: str = document["kind"].lower()
+    return f"{kind[:-1]}ies" if kind.endswith("y") else f"{kind}s"
+
+
+def _workload(model: Document, name: str, namespace: str, images: tuple[Image, Image]) -> Iterator[Document]:
+    """Yield a Deployment and its ReplicaSet, which name tags, and their Pods, which the webhook has pinned."""
+    labels = {"app": name}
+
+    def pod_spec(names: list[str]) -> Document:
+        containers = [each | {"image": image} for each, image in zip(model["spec"]["containers"], names, strict=True)]
+        return {**model["spec"], "containers": containers, "volumes": [{"name": "token", "emptyDir": {}}]}
+
+    def metadata(own_name: str, owner_kind: str = "", owner: str = "") -> Document:
+        reference = {"apiVersion": "apps/v1", "kind": owner_kind, "name": owner, "uid": f"uid-{owner}", "controller": True}
+        own = {"name": own_name, "namespace": namespace, "uid": f"uid-{own_name}", "labels": labels}
+        return {**own, "managedFields": model["metadata"]["managedFields"], "ownerReferences": [reference] if owner else []}
+
+    template = {"metadata": {"labels": labels}, "spec": pod_spec([str(image.reference) for image in images])}
+    controller = {
+        "apiVersion": "apps/v1",
+        "spec": {"replicas": _REPLICAS, "selector": {"matchLabels": labels}, "template": template},
+        "status": {"observedGeneration": 1, "replicas": _REPLICAS, "readyReplicas": _REPLICAS},
+    }
+    yield {**controller, "kind": "Deployment", "metadata": metadata(name)}
+    yield {**controller, "kind": "ReplicaSet", "metadata": metadata(f"{name}-1", "Deployment", name)}
+    pinned = pod_spec([f"{image.reference}@{image.digest}" for image in images])
+    for number in range(_REPLICAS):
+        own = metadata(f"{name}-1-{number}", "ReplicaSet", f"{name}-1")
+        yield {"apiVersion": "v1", "kind": "Pod", "metadata": own, "spec": pinned, "status": {"phase": "Running"}}
