@@ -61,6 +61,7 @@ class Options:
         webhook_timeout: Seconds for each call of a webhook.
         patience: Seconds for a round or a command.
         settings: The chart's value `settings`.
+        shared_cache: Further keys of the setting `sharedCache`.
     """
 
     source: Path = Path(__file__).parents[2]
@@ -70,6 +71,7 @@ class Options:
     webhook_timeout: float = 10
     patience: float = 3600
     settings: Mapping[str, Any] = field(default_factory=dict)
+    shared_cache: Mapping[str, Any] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -103,8 +105,6 @@ class Admissions:
 class Testbed:
     """A generated cluster and its registries. Several installations can use it in turn."""
 
-    __test__ = False
-
     cluster: GeneratedCluster
     registry: CountingRegistry
     feed_registry: EmbeddedRegistry
@@ -121,7 +121,7 @@ class Testbed:
         settings = yaml.safe_load(chart.one("ConfigMap", values=values)["data"]["config.yaml"])
         settings["roots"] = {"refresh": "0s"}
         if valkey:
-            settings["sharedCache"] = {**valkey.defaults(), "outages": True, **settings.get("sharedCache", {})}
+            settings["sharedCache"] = {**valkey.defaults(), "outages": True, **self.options.shared_cache}
         (folder / "settings.yaml").write_text(yaml.safe_dump(settings), encoding="utf-8")
         own = [chart.one(kind, values=values) for kind in ("ConfigMap", "Deployment")]
         objects = [named(chart.NAMESPACE), *own, *self.cluster.objects(documents_mode)]

@@ -86,6 +86,9 @@ class Publisher:
     def attest_sbom(self, image: Image) -> None:
         sbom = self._folder / "sbom.json"
         self._shell.run("syft", self._platform, f"registry:{image.source}", f"--output=cyclonedx-json={sbom}")
+        self.attest(image, sbom)
+
+    def attest(self, image: Image, sbom: Path) -> None:
         predicate = ("--type=cyclonedx", f"--predicate={sbom}")
         self._shell.run(
             "cosign", "attest", "--yes", f"--key={self.key}", *_WITHOUT_PUBLIC_SERVICES, *predicate, image.source

@@ -52,6 +52,7 @@ class Lab:
         self.files = files
         self._started: list[subprocess.Popen[bytes]] = []
         self._nodes: dict[Node, subprocess.Popen[bytes]] = {}
+        self._registries: list[subprocess.Popen[bytes]] = []
         for folder in (files.logs, files.root / "bin", files.root / "home"):
             folder.mkdir()
         (files.root / "bin" / "runc").symlink_to(program("runc"))
@@ -71,8 +72,21 @@ class Lab:
         for name, http in (("registry", {"addr": f"{HUB}:443", "tls": tls}), ("plain-registry", {"addr": PLAIN_REGISTRY})):
             settings = self.files.root / f"{name}.json"
             settings.write_text(json.dumps({"version": "0.1", "log": {"level": "warn"}, "storage": storage, "http": http}))
-            self._start(name, program("docker-registry"), "serve", settings)
+            self._registries.append(self._start(name, program("docker-registry"), "serve", settings))
         wait_until("the registry answers", lambda: self.cluster.shell.attempt("crane", "catalog", REGISTRY).returncode == 0)
+
+    @contextmanager
+    def registry_outage(self) -> Iterator[None]:
+        """Stop the registries until the block ends. They keep their content."""
+        while self._registries:
+            process = self._registries.pop()
+            (registry,) = children(process.pid)
+            os.kill(registry, signal.SIGKILL)
+            process.wait(PATIENCE)
+        try:
+            yield
+        finally:
+            self.start_registries()
 
     def power_on(self, node: Node) -> None:
         """Boot a node, unless it runs."""

@@ -5,8 +5,8 @@
         api.load(plural_of(document), document)
 
 Each image is an index of two platforms with a keyless bundle. An image with documents also has an SBOM on each platform, and
-seven nightly scans. Each Deployment has three Pods. The first image is the sidecar of all Pods, and each other image runs in one
-namespace. Each namespace has its own login for the registry.
+seven nightly scans. Each Deployment has three Pods. The first image is the sidecar of all Pods, and each other image runs
+in one namespace. Each namespace has its own login for the registry.
 """
 
 import math

@@ -1,0 +1,46 @@
+"""Small models of the clusters of `make scale` meet its goals for counts. Sigward runs in its own processes."""
+
+from pathlib import Path
+
+import pytest
+
+from bench.scale.installation import Options, generated
+from bench.scale.rows import PROCESSOR_TIME, measure
+from tests.interop.cache_server import program
+from tests.interop.conftest import missing
+from tests.interop.tools import ToolMissingError
+from tests.support.builders.clusters import LARGE, ORDINARY, Size
+
+
+async def measured(size: Size, shared_bytes: int, folder: Path, *chosen: str) -> dict[str, str]:
+    """Check the goals of the chosen rows, and return their values. Pauses are short, and timeouts long."""
+    timeouts = dict.fromkeys(("objectTimeout", "clusterTimeout", "connectTimeout", "readTimeout", "followTimeout"), "60s")
+    lease = {"leaseRetry": "200ms", "leaseRenewDeadline": "100s", "leaseDuration": "150s"}
+    settings = {
+        "cache": {"sharedBytes": shared_bytes},
+        "reverification": {"delay": "10ms", "probe": "0s"},
+        "limits": {"retries": 0, **timeouts, **lease},
+    }
+    options = Options(
+        delay=0, webhook_timeout=30, patience=300, settings=settings, shared_cache={"timeout": "60s", "wait": "60s"}
+    )
+    async with generated(size, options) as bed:
+        rows = [row async for row in measure(bed, folder, chosen)]
+    assert not [row for row in rows if row.met is False and row.what != PROCESSOR_TIME], "\n".join(map(str, rows))
+    return {row.what: row.value for row in rows}
+
+
+async def test_the_ordinary_cluster_downloads_documents_once_and_predicts_an_outage(tmp_path: Path) -> None:
+    values = await measured(ORDINARY.with_images(6), 4_000_000, tmp_path, "second", "scans", "secrets", "audit", "replica")
+    started = int(values["Secrets, all enforced: images that start"].split()[0])
+    assert 0 < started < 6, "the model must overflow the Secrets, as the whole cluster does"
+
+
+@pytest.mark.parametrize("size", [ORDINARY.with_images(4), LARGE.with_images(20)], ids=["ordinary", "large"])
+async def test_with_valkey_all_images_start_although_no_documents_fit_into_the_secrets(size: Size, tmp_path: Path) -> None:
+    try:
+        program("valkey")
+    except ToolMissingError:
+        missing("neither Valkey nor Redis is in .build/tools or on PATH")
+    values = await measured(size, 200_000, tmp_path, "valkey")
+    assert values["Valkey, all enforced: images that start"] == f"{size.images} of {size.images}"
