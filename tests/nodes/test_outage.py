@@ -6,11 +6,11 @@ import shlex
 import textwrap
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import replace
 
 import msgspec
 import pytest
 
+from controller.base.structs import replace
 from tests.nodes.cluster import ROOT, TIMEOUT
 from tests.nodes.commands import missing, program, wait_until
 from tests.nodes.installation import Installation
