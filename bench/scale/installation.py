@@ -44,6 +44,8 @@ TRUSTED_ROOT: Final = "trusted-root.json"
 _LEASE: Final = f"/apis/coordination.k8s.io/v1/namespaces/{chart.NAMESPACE}/leases/sigward-operator"
 _POLICY: Final = "/apis/sigward.dev/v1alpha1/clustertrustpolicies/documents"
 _PREDICTION: Final = re.compile(r"([\d,]+) of ([\d,]+) running images can start again in an outage")
+_BUSY: Final = re.compile(r"try again in a moment|(being evaluated|short of processor time); try again")
+"""The messages for the code `Busy`. An API server gets only the message."""
 _AT_ONCE: Final = 16
 _ATTEMPTS: Final = 10
 _POLL: Final = 0.25
@@ -190,11 +192,19 @@ class Installation:
         """Change the mode of the policy for documents to Audit."""
         await self._api.send("PATCH", _POLICY, {"spec": {"mode": "Audit"}})
 
-    async def prediction(self) -> tuple[int, int] | None:
-        """Return N and M from `status`: N of M running images can start in an outage. None if it does not say."""
-        _, output, _ = await self.command("status", "--namespace", chart.NAMESPACE)
-        found = _PREDICTION.search(output)
-        return (int(found[1].replace(",", "")), int(found[2].replace(",", ""))) if found else None
+    async def prediction(self, covered: int) -> tuple[int, int] | None:
+        """Return N and M from `status`: N of M running images can start in an outage. None if it does not say.
+
+        The operator publishes N a moment after its metric, which has the value `covered`.
+        """
+        for _attempt in range(_ATTEMPTS):
+            _, output, _ = await self.command("status", "--namespace", chart.NAMESPACE)
+            found = _PREDICTION.search(output)
+            numbers = (int(found[1].replace(",", "")), int(found[2].replace(",", ""))) if found else None
+            if (numbers[0] if numbers else 0) == covered:
+                break
+            await asyncio.sleep(1)
+        return numbers
 
     async def outage(self) -> Admissions:
         """Ask a new replica for every running image while the registry answers 503, and no stored answer is fresh."""
@@ -268,7 +278,7 @@ class Installation:
             for namespace, image in waiting:
                 for _ in range(_ATTEMPTS):
                     answer = await create_pod(namespace, [str(image.reference)])
-                    if answer.allowed or "Busy" not in answer.status.message:
+                    if answer.allowed or not _BUSY.search(answer.status.message):
                         break
                     retries += 1
                     await asyncio.sleep(1)

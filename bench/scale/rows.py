@@ -95,13 +95,13 @@ async def _with_secrets(bed: Testbed, folder: Path, chosen: set[str]) -> AsyncIt
 
 
 async def _outage(what: str, sigward: Installation, operator: Server, *, must_all_start: bool) -> AsyncIterator[Row]:
-    prediction = await sigward.prediction()
+    states = ("covered", "no_room", "incomplete", "refused")
+    counts = [await metric(operator, f'sigward_outage_images{{state="{state}"}}') for state in states]
+    prediction = await sigward.prediction(int(counts[0]))
     answers, total = await sigward.outage(), len(sigward.cluster.images)
     yield _admissions(f"{what}: new replica in an outage", answers)
     goal, is_met = ("all", not answers.refused) if must_all_start else ("as many as fit", None)
     yield Row(f"{what}: images that start", f"{answers.images:,} of {total:,}", goal, is_met)
-    states = ("covered", "no_room", "incomplete")
-    counts = [await metric(operator, f'sigward_outage_images{{state="{state}"}}') for state in states]
     yield Row(f"{what}: the metric's {' / '.join(states)}", " / ".join(f"{count:,.0f}" for count in counts), "", None)
     covered, running = prediction or (0, 0)
     is_close = running == total and abs(covered - answers.images) <= 0.02 * answers.images
