@@ -46,7 +46,9 @@ _POLICY: Final = "/apis/sigward.dev/v1alpha1/clustertrustpolicies/documents"
 _PREDICTION: Final = re.compile(r"([\d,]+) of ([\d,]+) running images can start again in an outage")
 _BUSY: Final = re.compile(r"try again in a moment|(being evaluated|short of processor time); try again")
 """The messages for the code `Busy`. An API server gets only the message."""
-_AT_ONCE: Final = 16
+_AT_ONCE: Final = 96
+_DOCUMENTED_AT_ONCE: Final = 24
+"""Pods that are created at the same time. In an outage, each waits seconds for the replica's retries at the registry."""
 _ATTEMPTS: Final = 10
 _POLL: Final = 0.25
 
@@ -285,7 +287,8 @@ class Installation:
                 if not answer.allowed:
                     refused[namespace, image] = answer.status.message
 
-        await asyncio.gather(*(work() for _ in range(_AT_ONCE)))
+        all_documented = {image for _, image in pairs}.issubset(self.cluster.documented)
+        await asyncio.gather(*(work() for _ in range(_DOCUMENTED_AT_ONCE if all_documented else _AT_ONCE)))
         return Admissions(pairs, refused, retries, meter())
 
     def _reset_counts(self) -> None:
