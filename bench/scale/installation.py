@@ -199,6 +199,7 @@ class Installation:
 
         The operator publishes N a moment after its metric, which has the value `covered`.
         """
+        numbers = None
         for _attempt in range(_ATTEMPTS):
             _, output, _ = await self.command("status", "--namespace", chart.NAMESPACE)
             found = _PREDICTION.search(output)
@@ -278,12 +279,13 @@ class Installation:
         async def work() -> None:
             nonlocal retries
             for namespace, image in waiting:
-                for _ in range(_ATTEMPTS):
-                    answer = await create_pod(namespace, [str(image.reference)])
+                answer = await create_pod(namespace, [str(image.reference)])
+                for _ in range(_ATTEMPTS - 1):
                     if answer.allowed or not _BUSY.search(answer.status.message):
                         break
                     retries += 1
                     await asyncio.sleep(1)
+                    answer = await create_pod(namespace, [str(image.reference)])
                 if not answer.allowed:
                     refused[namespace, image] = answer.status.message
 

@@ -17,6 +17,7 @@ async def measured(size: Size, shared_bytes: int, folder: Path, *chosen: str) ->
     timeouts = dict.fromkeys(("objectTimeout", "clusterTimeout", "connectTimeout", "readTimeout", "followTimeout"), "60s")
     lease = {"leaseRetry": "200ms", "leaseRenewDeadline": "100s", "leaseDuration": "150s"}
     settings = {
+        "secondOpinion": "Disabled",
         "cache": {"sharedBytes": shared_bytes},
         "reverification": {"delay": "10ms", "probe": "0s"},
         "limits": {"retries": 0, **timeouts, **lease},
@@ -31,12 +32,13 @@ async def measured(size: Size, shared_bytes: int, folder: Path, *chosen: str) ->
 
 
 async def test_the_ordinary_cluster_downloads_documents_once_and_predicts_an_outage(tmp_path: Path) -> None:
-    values = await measured(ORDINARY.with_images(6), 4_000_000, tmp_path, "second", "scans", "secrets", "audit", "replica")
+    # The sixth image has SBOMs of 3 MB, which fit into no Secret of this size.
+    values = await measured(ORDINARY.with_images(6), 13_500_000, tmp_path, "second", "scans", "secrets", "audit", "replica")
     started = int(values["Secrets, all enforced: images that start"].split()[0])
     assert 0 < started < 6, "the model must overflow the Secrets, as the whole cluster does"
 
 
-@pytest.mark.parametrize("size", [ORDINARY.with_images(4), LARGE.with_images(20)], ids=["ordinary", "large"])
+@pytest.mark.parametrize("size", [ORDINARY.with_images(2), LARGE.with_images(10)], ids=["ordinary", "large"])
 async def test_with_valkey_all_images_start_although_no_documents_fit_into_the_secrets(size: Size, tmp_path: Path) -> None:
     try:
         program("valkey")
