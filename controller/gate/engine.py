@@ -47,6 +47,7 @@ from controller.verify.roots import TrustedRoot
 
 if TYPE_CHECKING:
     from controller.gate.feeds.keeper import RefreshedFeeds
+    from controller.gate.shared_cache.contents import ContentServer
 
 _LOG: Final = logging.getLogger("sigward")
 
@@ -87,6 +88,7 @@ class Engine:
         load: The load of the process. Only a replica starts measuring it.
         outage_gate: `gate` if evidence is stored in Secrets for registry outages; otherwise None. If it is set, the caller
             must connect it to these Secrets: it assigns `read`, and in the operator also `writer`.
+        contents: Has the content that does not fit into these Secrets; None without `sharedCache.outages`.
         credentials: Sigward's own registry credentials.
         source: The registries, accessed with these credentials.
     """
@@ -147,10 +149,12 @@ class Engine:
         # An empty name prefix for the Secrets, or a maximum age of 0, turns the stored evidence off.
         stores_evidence = in_cluster and settings.cache.shared_secrets and settings.cache.max_stale
         self.outage_gate = self.gate if stores_evidence else None
+        self.contents: ContentServer | None = None
         if stores_evidence and settings.shared_cache and settings.shared_cache.outages:
             with _needing_valkey():
-                from controller.gate.shared_cache.contents import ContentServer  # noqa: PLC0415 - an extra
-            self.gate.contents = ContentServer(settings.shared_cache, settings, telemetry)
+                from controller.gate.shared_cache import contents  # noqa: PLC0415 - an extra
+            self.contents = contents.ContentServer(settings.shared_cache, settings, telemetry)
+            self.gate.read_content = self.contents.read
 
     def _may_have_private_address(self, host: str) -> bool:
         return host in self._configured_hosts or host in self._policy_hosts
@@ -304,6 +308,8 @@ class Engine:
         await self._roots.close()
         await self._kms_keys.close()
         await self.gate.close()
+        if self.contents is not None:
+            await self.contents.close()
         if self._shared is not None:
             await self._shared.close()
         await self._transport.close()

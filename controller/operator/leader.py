@@ -164,7 +164,7 @@ class Leader:
         if not outage_gate:
             return
         secrets = EvidenceSecrets(self._client, self._places.namespace, settings.cache.shared_secrets, settings.limits)
-        self._evidence = EvidenceWriter(secrets, self._writer, outage_gate, settings, self._telemetry, self._clock)
+        self._evidence = EvidenceWriter(secrets, self._writer, self._engine, settings, self._telemetry, self._clock)
         self._evidence.on_coverage = self._coverage_changed
 
     def _set_up_reverification(self, election: LeaderElection) -> None:

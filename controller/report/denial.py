@@ -136,9 +136,17 @@ def _paragraph(report: Report, room: int, *, previous: Report | None = None) -> 
         if list(map(_phrase, causes)) == list(map(_phrase, refusals(previous))):
             return f"{head}the same reason{ending}"
     if report.lacks_earlier:
-        ending = f"; no earlier evidence that admits this image was stored{ending}"
+        ending = f"; {_why_not_bridged(report)}{ending}"
     reason_room = min(max(room - len(head) - len(ending), _MIN_REASON_LENGTH), _REASON_LENGTH)
     return head + _fit_phrases(causes, reason_room) + ending
+
+
+def _why_not_bridged(report: Report) -> str:
+    if report.digest is None:  # `/validate` cannot tell why `/mutate` has left the tag
+        return "no earlier evidence was stored for this tag, or Sigward was too busy to pin it"
+    if report.is_earlier_late:
+        return "Sigward was too busy to read the earlier evidence, try again in a moment"
+    return "no earlier evidence that admits this image was stored"
 
 
 def _next_step(report: Report) -> Step:

@@ -243,7 +243,7 @@ class _Running:
             stored = EvidenceSecrets(secrets, "sigward", "evidence", settings.limits)
             gate.read = stored.answer
             if not is_replica:
-                self._writer = writer = EvidenceWriter(stored, secrets, gate, settings, _telemetry(), time.time)
+                self._writer = writer = EvidenceWriter(stored, secrets, self._engine, settings, _telemetry(), time.time)
                 self._writing = self.start(writer.run())
 
     def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from controller.base.concurrency.cache import gather
 from controller.base.concurrency.load import Load
@@ -29,11 +29,15 @@ from controller.gate.pipeline.memory.resolved import Resolved
 from controller.policy.compile.compiled import Snapshot
 from controller.policy.compile.effect import Effect
 from controller.registry.ping import RegistryPings
-from controller.registry.replay.shared_answers import AnswerWriter, ObservedSource, ReadAnswer, ReplayedSource, SeenAnswers
+from controller.registry.replay.shared_answers import (
+    AnswerWriter,
+    ObservedSource,
+    ReadAnswer,
+    ReadContent,
+    ReplayedSource,
+    SeenAnswers,
+)
 from controller.registry.silence import SilentHosts
-
-if TYPE_CHECKING:
-    from controller.gate.shared_cache.contents import ContentServer
 
 _STORED_CACHE_DIVISOR: Final = 16
 """The caches of the readers for stored answers have a sixteenth of the usual size: they serve only one request."""
@@ -46,7 +50,7 @@ class OutageGate(Gate):
         read: Reads the stored answers; None until the process is connected to its cluster.
         writer: Receives the answers of registries; None unless this process is the leading operator.
         on_report: Receives the reports, if there is a `writer`.
-        contents: Has the bytes of stored answers that do not fit into the Secrets; None without `sharedCache.outages`.
+        read_content: Reads the bytes of stored answers that do not fit into the Secrets; None without `sharedCache.outages`.
         seen: The last answers of registries to this process.
         unawaited: Describes the lookups in silent registries. Inside `not_awaiting(unawaited)`, they time out at once.
     """
@@ -79,7 +83,7 @@ class OutageGate(Gate):
         self.read: ReadAnswer | None = None
         self.writer: AnswerWriter | None = None
         self.on_report: Callable[[Report], None] = lambda _: None
-        self.contents: ContentServer | None = None
+        self.read_content: ReadContent | None = None
         self.seen = SeenAnswers(settings.cache.entries)
         entries = settings.cache.entries // _STORED_CACHE_DIVISOR + 1
         cache = settings.cache.model_copy(
@@ -95,10 +99,9 @@ class OutageGate(Gate):
     def _secrets(self) -> Secrets | None:
         if (read := self.read) is None:
             return None
-        read_content = self.contents.read if self.contents else None
         return Secrets(
             self._stored_readers,
-            lambda source: ReplayedSource(source, read, self.seen, self._settings, self._clock(), read_content),
+            lambda source: ReplayedSource(source, read, self.seen, self._settings, self._clock(), self.read_content),
         )
 
     def _prepares_outage(self) -> bool:
@@ -228,8 +231,6 @@ class OutageGate(Gate):
         await super().close()
         await self._hosts.close()
         await self._stored_readers.close()
-        if self.contents:
-            await self.contents.close()
 
 
 def is_outage(report: Report, outage_codes: frozenset[Code] = UNAVAILABLE) -> bool:

@@ -4,8 +4,8 @@ import asyncio
 import logging
 import socket
 import ssl
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
 from ipaddress import ip_address
 from typing import Final
 
@@ -13,6 +13,7 @@ from valkey import exceptions
 from valkey._parsers import _AsyncRESP2Parser
 from valkey.asyncio import Connection
 
+from controller.base.concurrency.load import lag_error
 from controller.base.errors import Code, Invalid, Undecided
 from controller.base.net.tls import client_context
 from controller.base.settings import Limits, SharedCacheSettings
@@ -112,8 +113,10 @@ class Connections:
         self._tls_file_versions: list[tuple[int, ...]] = []  # of the files from which `_tls_context` was loaded
         self._new_connection()  # the result is dropped: this only raises early if a file is invalid
 
-    async def send(self, *commands: Command) -> list[object]:
+    async def send(self, *commands: Command, outlasts_lag: bool = False) -> list[object]:
         """Return a reply per command. If the server rejects a command, its error is put in the list, and not raised.
+
+        With `outlasts_lag`, the wait continues while the replica's own lag explains it.
 
         Raises:
             Undecided: The server is unavailable.
@@ -122,7 +125,7 @@ class Connections:
         async with self._slots:
             if loop.time() >= self._paused_until:
                 try:
-                    async with asyncio.timeout(self._settings.timeout):
+                    async with self._timeout_without_lag() if outlasts_lag else asyncio.timeout(self._settings.timeout):
                         return await self._send_on_any_connection(commands)
                 except TimeoutError:
                     self._report_error("timeout", "no answer within sharedCache.timeout")
@@ -132,6 +135,24 @@ class Connections:
                 self._paused_until = loop.time() + self._settings.retry_after
                 self._close_idle()
         raise Undecided(Code.UNREACHABLE, "the shared cache is unavailable")
+
+    @asynccontextmanager
+    async def _timeout_without_lag(self) -> AsyncIterator[None]:
+        loop, seconds = asyncio.get_running_loop(), self._settings.timeout
+
+        def check() -> None:
+            nonlocal timer
+            if lag_error(self._settings.host, seconds):
+                timer = loop.call_later(seconds, check)
+            else:
+                timeout.reschedule(loop.time())
+
+        async with asyncio.timeout(None) as timeout:
+            timer = loop.call_later(seconds, check)
+            try:
+                yield
+            finally:
+                timer.cancel()
 
     async def _send_on_any_connection(self, commands: Sequence[Command]) -> list[object]:
         """Send the commands on an idle connection, or on a new connection if none is idle or the server closed it."""

@@ -54,7 +54,7 @@ class ContentServer:
         with suppress(Undecided):
             for key in self._key_file.current():
                 name = key.entry_name(_LABEL + fingerprint)
-                (sealed,) = await self._server.send(("GETRANGE", name, 0, self.settings.entry_bytes - 1))
+                (sealed,) = await self._server.send(("GETRANGE", name, 0, self.settings.entry_bytes - 1), outlasts_lag=True)
                 if sealed and isinstance(sealed, bytes) and (packed := key.open(_LABEL + fingerprint, sealed)):
                     return packed
         return b""

@@ -21,7 +21,7 @@ from controller.base.settings import Settings
 from controller.base.structs import replace
 from controller.base.telemetry import Telemetry
 from controller.base.units import KIB
-from controller.gate.pipeline.outage import OutageGate
+from controller.gate.engine import Engine
 from controller.kube import resources
 from controller.kube.shared_evidence import EVIDENCE_SECRETS, Answers, EvidenceSecrets, secret_of
 from controller.kube.writer import Writer
@@ -47,7 +47,7 @@ _LOG: Final = logging.getLogger("sigward.evidence")
 
 
 class EvidenceWriter:
-    """Collects the answers of a gate, and writes the Secrets that have changed in the background. It runs in the leader.
+    """Collects the answers of an engine, and writes the Secrets that have changed in the background. It runs in the leader.
 
     Attributes:
         answers: The copy in memory.
@@ -61,14 +61,14 @@ class EvidenceWriter:
         self,
         secrets: EvidenceSecrets,
         writer: Writer,
-        gate: OutageGate,
+        engine: Engine,
         settings: Settings,
         telemetry: Telemetry,
         clock: Callable[[], float],
     ) -> None:
         self._secrets = secrets
         self._writer = writer
-        self._gate = gate
+        self._gate = gate = engine.gate
         self._max_stale = settings.cache.max_stale
         self._telemetry = telemetry
         self._clock = clock
@@ -78,7 +78,7 @@ class EvidenceWriter:
         self._unwritten: set[int] = set()  # the Secrets whose write is in progress or has failed
         self._is_changed = True
         self._renewals_due = math.inf  # when the renewed times must be written, in event loop time
-        self._uploads = ContentUploads(gate.contents, settings.cache, clock, self._woken.set) if gate.contents else None
+        self._uploads = ContentUploads(engine.contents, settings.cache, clock, self._woken.set) if engine.contents else None
         self.answers = HeldAnswers(
             gate.seen, self._uploads, settings, telemetry, clock, changed=self._note_change, renewed=self._note_renewal
         )

@@ -1,14 +1,19 @@
 """With `sharedCache.outages`, a real server holds what does not fit into the Secrets. It can only withhold."""
 
+import asyncio
 import json
+import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 
+from controller.base.concurrency.load import Load
 from controller.base.model.reference import Digest
-from controller.base.settings import SharedCacheSettings
+from controller.base.settings import Limits, Settings, SharedCacheSettings
+from controller.base.telemetry import Telemetry
 from controller.base.units import KIB
+from controller.gate.shared_cache.contents import ContentServer
 from controller.tools.demo.request_log import Kind
 from tests.interop.shared_cache.fleet import Fleet
 from tests.support.drivers.webhook_in_cluster import put
@@ -112,3 +117,21 @@ async def test_entries_last_while_a_stored_listing_needs_them(site: Installation
         await site.next_round(operator)
         await site.next_round(operator)
         assert not fleet.server.entries()
+
+
+async def test_the_lag_of_a_replica_is_no_failure_of_the_server(fleet: Fleet) -> None:
+    settings, load = Settings(limits=Limits(object_timeout=0.3)), Load()
+    operator, replica = (
+        ContentServer(SharedCacheSettings.model_validate(fleet.server.settings(timeout=timeout)), settings, Telemetry())
+        for timeout in ("60s", "300ms")
+    )
+    await operator.write_some({b"fingerprint": b"content"})
+    load.start()
+    load.begin_request()
+    reading = asyncio.create_task(replica.read(b"fingerprint"))
+    while not reading.done():
+        time.sleep(0.4)  # noqa: ASYNC251 - each turn of the loop takes longer than the timeout
+        await asyncio.sleep(0)
+    load.stop()
+    await asyncio.gather(operator.close(), replica.close())
+    assert reading.result() == b"content"

@@ -14,7 +14,7 @@ from functools import partial
 
 from msgspec import Struct
 
-from controller.base.errors import Code, Refused
+from controller.base.errors import Code, Refused, Undecided
 from controller.base.model.locations import Location, Place
 from controller.base.model.reference import Digest, Reference, Repository
 from controller.base.settings import Settings
@@ -318,6 +318,8 @@ class _Evaluation:
         if step:
             return [step]
         if not inquiries.is_replaced(case.result, result, view):
+            checks = (each for results in known.results.values() for each in results.values())
+            known.is_earlier_late |= any(isinstance(each, Undecided) and each.reason.code is Code.BUSY for each in checks)
             return view.overdue
         in_doubt = inquiries.registries_in_doubt(case.view, view, known)
         if not in_doubt:
@@ -370,6 +372,8 @@ class _Evaluation:
             self._suppliers.count("evidence", "stale")
         errors = [error for case in cases if case.policy.revoked.digests and (error := case.view.unreadable)]
         report = self._decision.report([case.result for case in cases], resolved.digest, errors[0] if errors else None)
+        if self._known.is_earlier_late:
+            report = replace(report, is_earlier_late=True)
         return replace(report, stale=True) if resolved.stale or origins else report
 
     def _need_for_absence(self, report: Report) -> ExplanationNeed | None:

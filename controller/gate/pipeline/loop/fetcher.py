@@ -8,7 +8,6 @@ import asyncio
 import math
 import time
 from collections.abc import Callable, Coroutine, Hashable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -343,9 +342,12 @@ class Fetcher:
         if secrets := self._suppliers.secrets:
             locations: Locations = tuple(need.location for need in needs)
             # The caller may have chosen not to wait for a silent registry. Its stored answers must still be read.
-            with suppress(Undecided), not_awaiting(None):
-                source = secrets.replay(self._caller.source)
-                answers = await secrets.readers.evidence.stored_first_round(self._caller, source, locations)
+            try:
+                with not_awaiting(None):
+                    source = secrets.replay(self._caller.source)
+                    answers = await secrets.readers.evidence.stored_first_round(self._caller, source, locations)
+            except Undecided:
+                self._known.is_earlier_late = True
         for need in needs:
             self._known.answers[need] = answers.get(need.location)
         self._finish(job)
@@ -356,6 +358,7 @@ class Fetcher:
             with not_awaiting(None):
                 stored_caller = self._caller._replace(source=secrets.replay(self._caller.source))
                 content = await self._content(need, secrets.readers, stored_caller)
+            self._known.is_earlier_late |= isinstance(content, Undecided) and content.reason.code in UNANSWERED
         else:
             content = await self._content(need, self._suppliers.registry, self._caller)
         if isinstance(content, Undecided) and self._reason_for(content, job) is _ASKED_LATE:

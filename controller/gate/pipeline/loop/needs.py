@@ -125,6 +125,7 @@ class Known(Struct):
         overdue: The needs that are slow. They have a provisional failure, so that the evaluation can look ahead.
         queued: The overdue needs that wait in Sigward's own queues.
         is_half_time: Whether half of the time has passed.
+        is_earlier_late: Whether the time has ended before the earlier evidence was read and verified.
         is_down: Whether a registry is down, by a ping or by the lookup of the tag.
         results: The results of the verification, by the ID of the piece and the digest to which it is attached.
         config_results: The results of the rules for configurations.
@@ -150,6 +151,7 @@ class Known(Struct):
     overdue: set[Need] = field(default_factory=set)
     queued: set[Need] = field(default_factory=set)
     is_half_time: bool = False
+    is_earlier_late: bool = False
     is_down: dict[str, bool] = field(default_factory=dict)
     results: dict[tuple[str, Digest], Mapping[str, VerificationResult]] = field(default_factory=dict)
     config_results: ConfigResults = field(default_factory=dict)
