@@ -1,0 +1,276 @@
+"""Follows a runbook of the manual in a cluster of its own, while Pods keep arriving.
+
+    with following("guides/operations/PAGE.md", tmp_path, loop) as day:
+        ...                                                  # the state before the bad day
+        day.expect(starting=[good], refused=[unsigned])
+        day.step(1)                                          # no result may change, not even for a moment
+        day.step(2, refused=[good])                          # only the result of `good` may change
+
+The form of a page:
+
+- A step is a section with a heading such as `## 2. Publish the feed`. Its fenced blocks are followed in their order.
+- A block `yaml` or `json` is a file. Its name is the last one in backticks, such as `feed.yaml`, in the text before it.
+- A block `console` has commands after `$ `. Lines that begin with `> `, or follow a backslash, continue a command.
+- A command without output runs once, and must succeed. Its variables stay set.
+- A command with output is a check. It is repeated until it prints this output (standard error first), with any exit status.
+  `…` stands for any text, and all white space is equal.
+"""
+
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+
+from controller.tools.demo.images import Image
+from tests.e2e.background import Loop
+from tests.e2e.cluster import PROGRAMS, running_cluster
+from tests.e2e.conftest import require, settings
+from tests.e2e.load import Load
+from tests.e2e.objects import CUSTOM, definition, named, pod, workload_object
+from tests.e2e.operators import Operated, Operator
+from tests.e2e.processes import PATIENCE, until
+from tests.e2e.replicas import CHART, REPOSITORY, Replica
+from tests.e2e.shop import DENIED, SCOPE, Shop
+from tests.interop import tools
+from tests.interop.refusing_proxy import refusing_proxy
+from tests.support.builders.reviews import pod_spec
+from tests.support.servers.registry import FaultyRegistry
+
+INSTALLATION: Final = "sigward-system"
+_STEP: Final = re.compile(r"^#{2,3} (\d+)\. [^\n]*\n((?:^```.*?^```\n|(?!#)[^\n]*\n)*)", re.MULTILINE | re.DOTALL)
+_BLOCK: Final = re.compile(r"(.*?)^```(\w*)\n(.*?)^```\n", re.MULTILINE | re.DOTALL)
+_COMMAND: Final = re.compile(r"^\$ ((?:.*\\\n|.*\n(?=> ))*.*)\n((?:(?!\$ ).*\n)*)", re.MULTILINE)
+_READY: Final = '{"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}'
+_QUICK: Final[dict[str, Any]] = {
+    "reverification": {"delay": "1s", "follow": "1s"},
+    "cache": {"refusalTtl": "1s"},
+    "roots": {"refresh": "0s"},
+}
+
+
+@dataclass
+class _Arrivals:
+    """The Pods of an image, and the result that all of them must have since `Load` was last cleared."""
+
+    load: Load
+    starts: bool = True
+
+    def clear(self) -> None:
+        self.load.admitted, self.load.failed = 0, []
+
+    def wait_for_new_pod(self) -> None:
+        wanted = self.load.answers + 2  # the first may have been under way
+        until(lambda: self.load.answers >= wanted, "the answer for a Pod")
+
+    def surprises(self) -> list[str]:
+        if self.starts:
+            return self.load.failed
+        return ["admitted"] * self.load.admitted + [message for message in self.load.failed if DENIED not in message]
+
+
+@dataclass
+class Day:
+    """A terminal with `sigward`, `kubectl`, `cosign`, `oras` and `jq`, and a cluster with the namespace `shop`.
+
+    Attributes:
+        folder: The working directory.
+        steps: The text of each step that is still to be followed.
+        values: Replaces texts of the page, such as the example of a digest. `registry.example.com` is preset.
+    """
+
+    shop: Shop
+    release: Operated
+    replica: Replica
+    operator: Operator
+    folder: Path
+    steps: dict[int, str]
+    values: dict[str, str]
+    _environment: dict[str, str]
+    _loop: Loop
+    _stack: ExitStack
+    _arrivals: dict[str, _Arrivals] = field(default_factory=dict)
+
+    def step(self, number: int, *, starting: Sequence[Image | str] = (), refused: Sequence[Image | str] = ()) -> list[str]:
+        """Follow the next step, and then call `expect`. Return the output of each command."""
+        assert number == min(self.steps), f"step {min(self.steps)} was not followed"
+        outputs = self.follow(self.steps.pop(number))
+        assert outputs, f"step {number} has no command"
+        self.expect(starting=starting, refused=refused)
+        return outputs
+
+    def follow(self, text: str) -> list[str]:
+        """Write the files and run the commands in a part of a page. Return the output of each command."""
+        outputs = []
+        for prose, language, block in _BLOCK.findall(text):
+            if language == "console":
+                for lines, output in _COMMAND.findall(block):
+                    command = lines.replace("\n> ", "\n")
+                    outputs.append(self.check(command, output) if output.strip() else self.must(command))
+            elif language in {"yaml", "json"}:
+                names = re.findall(rf"`([\w/.-]+\.{language})`", prose)
+                assert names, f"the page names no file for:\n{block}"
+                path = self.folder / names[-1]
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_text(self._filled(block), encoding="utf-8")
+        return outputs
+
+    def expect(self, *, starting: Sequence[Image | str] = (), refused: Sequence[Image | str] = ()) -> None:
+        """Wait until Pods of these images start or are refused, and keep sending such Pods, as dry runs.
+
+        Every other Pod since the last call must have had the result that was last expected for its image.
+        """
+        changed = []
+        for image, starts in (dict.fromkeys(map(named, starting), True) | dict.fromkeys(map(named, refused), False)).items():
+            if image in self._arrivals and self._arrivals[image].starts is starts:
+                continue
+            self.shop.settles(image, admitted=starts, saying="" if starts else DENIED)
+            if image not in self._arrivals:
+                assert self.shop.cluster.own
+                load = Load(self.shop.cluster.own, pod("load", self.shop.namespace, image), workers=1, pause=0.2)
+                self._stack.enter_context(self._loop.beside(load.run()))
+                self._arrivals[image] = _Arrivals(load)
+            self._arrivals[image].starts = starts
+            changed.append(self._arrivals[image])
+        for arrivals in changed:
+            arrivals.wait_for_new_pod()
+            arrivals.clear()
+        for image, arrivals in self._arrivals.items():
+            arrivals.wait_for_new_pod()
+            assert not arrivals.surprises(), f"{image}: {arrivals.surprises()[0]}"
+
+    def run(self, command: str) -> "subprocess.CompletedProcess[str]":
+        """Run a command line, without a check of its exit status."""
+        script = f"set -aeo pipefail; . ~/variables; trap 'export -p > ~/variables' EXIT\n{self._filled(command)}"
+        return subprocess.run(
+            [str(tools.find("bash")), "-c", script],
+            cwd=self.folder,
+            env=self._environment,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=2 * PATIENCE,
+        )
+
+    def must(self, command: str) -> str:
+        """Run a command line that must succeed. Return its standard output."""
+        done = self.run(command)
+        assert done.returncode == 0, f"{command}\n{done.stderr}{done.stdout}"
+        return done.stdout
+
+    def check(self, command: str, output: str) -> str:
+        """Repeat a command line until it prints `output`, with or without its standard error. Return all that it printed."""
+        parts = " ".join(self._filled(output).split()).split("…")
+        pattern, log = ".*".join(re.escape(part.strip()) for part in parts), self.release.folder / "command.log"
+
+        def prints() -> bool:
+            done = self.run(command)
+            log.write_text(done.stderr + done.stdout, encoding="utf-8")
+            return any(re.fullmatch(pattern, " ".join(text.split())) for text in (done.stdout, done.stderr + done.stdout))
+
+        until(prints, f"$ {command}\n{output}", log)
+        return log.read_text(encoding="utf-8")
+
+    def key(self, name: str) -> str:
+        """Let cosign write `NAME.key` and `NAME.pub`. Return the public key."""
+        return self.must(f"cosign generate-key-pair --output-key-prefix {name} && cat {name}.pub")
+
+    def signed(self, path: str, key: str, tag: str = "1") -> Image:
+        """Push a new image, and let cosign sign it with `KEY.key`."""
+        image = self.shop.unsigned(path, tag)
+        self.must(f"cosign sign --key {key}.key {image.repository}@{image.digest}")
+        return image
+
+    def deploy(self, name: str, image: Image | str, replicas: int = 1) -> None:
+        """Create a Deployment in `shop`, and report its Pods as running."""
+        document = workload_object("Deployment", self.shop.namespace, pod_spec(named(image)), name)
+        document["spec"] |= {"replicas": replicas, "selector": {"matchLabels": {"app": name}}}
+        document["spec"]["template"]["metadata"]["labels"] = {"app": name}
+        self.shop.cluster.apply(document)
+        if replicas:
+            self.start_pods(self.shop.namespace, f"app={name}")
+
+    def start_pods(self, namespace: str, selector: str) -> None:
+        """Wait for Pods with these labels, and report them as ready, as a kubelet would."""
+        kubectl = self.shop.cluster.kubectl
+        listing = ("-n", namespace, "get", "pods", "-l", selector, "-o", "name")
+        until(lambda: bool(kubectl(*listing).stdout), f"Pods with {selector}")
+        for name in kubectl(*listing).stdout.split():  # a rollout may delete one meanwhile
+            kubectl("-n", namespace, "patch", name, "--subresource=status", "-p", _READY, check=False)
+
+    def _filled(self, text: str) -> str:
+        for example, value in self.values.items():
+            text = text.replace(example, value)
+        return text
+
+
+@contextmanager
+def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iterator[Day]:
+    """Yield the day of a page below `docs`. The block must follow all its steps.
+
+    The cluster is new, because the commands of a page expect a single installation, and list the whole cluster.
+    """
+    if os.environ.get("KUBECONFIG"):
+        pytest.skip("a runbook changes the whole cluster")
+    require(*PROGRAMS, "cosign3", "oras", "jq")
+    steps = {int(number): text for number, text in _STEP.findall((REPOSITORY / "docs" / page).read_text(encoding="utf-8"))}
+    assert steps, f"{page} has no numbered steps"
+    for name in ("cluster", "home", "work"):
+        (folder / name).mkdir()
+    with ExitStack() as stack:
+        registry = FaultyRegistry()
+        loop.run(registry.start())
+        stack.callback(lambda: loop.run(registry.stop()))
+        cluster = stack.enter_context(running_cluster(folder / "cluster"))
+        cluster.kubectl("apply", "--server-side", "-f", str(CHART / "files" / "crds"))
+        cluster.apply(*map(definition, CUSTOM))
+        cluster.add_namespace("shop")
+        cluster.kubectl("label", "namespace", "shop", f"{SCOPE}={INSTALLATION}")
+        cluster.wait_for_definitions()
+
+        release = Operated(cluster, folder, INSTALLATION, settings(registry.host, **_QUICK | more_settings))
+        release.install()
+        operator = stack.enter_context(release.operator())
+        replica = stack.enter_context(release.replica())
+        release.configure()
+        until(lambda: all(release.bundles()), "every caBundle", operator.log)
+        cluster.catch_up()
+
+        environment = _terminal(folder / "home", registry.host, replica) | stack.enter_context(refusing_proxy())
+        environment["KUBECONFIG"] = str(cluster.kubeconfig)
+        shop, values = Shop(cluster, registry, "shop"), {"registry.example.com": registry.host}
+        day = Day(shop, release, replica, operator, folder / "work", steps, values, environment, loop, stack)
+        day.start_pods(INSTALLATION, "app.kubernetes.io/name=sigward")
+        yield day
+        assert not day.steps, f"steps {sorted(day.steps)} were not followed"
+        day.expect()
+
+
+def _terminal(home: Path, host: str, replica: Replica) -> dict[str, str]:
+    """Return the environment of the commands. Scripts make up for the lack of TLS, Sigstore's servers and kubelets."""
+    offline = "--yes --tlog-upload=false --use-signing-config=false --allow-http-registry"
+    sigward = f"""
+        case "$1" in verify|explain|find|report|suggest|record|tree) set -- "$@" --insecure-registry {host};; esac
+        exec "{sys.executable}" -m controller "$@"
+    """
+    scripts = {
+        "sigward": sigward,
+        "kubectl-sigward": sigward,
+        "kubectl": f'case " $* " in *" logs "*) exec cat "{replica.log}";; esac; exec "{tools.find("kubectl")}" "$@"',
+        "cosign": f'case "$1" in sign|attest) set -- "$@" {offline};; esac; exec "{tools.find("cosign3")}" "$@"',
+        "oras": f'exec "{tools.find("oras")}" "$@" --plain-http',
+    }
+    (home / "bin").mkdir()
+    (home / "variables").touch()
+    for name, script in scripts.items():
+        (home / "bin" / name).write_text(f"#!/bin/sh\n{script}\n", encoding="utf-8")
+        (home / "bin" / name).chmod(0o755)
+    guard = {name: value for name, value in os.environ.items() if name.startswith(("PYTHON", "SIGWARD_"))}
+    return tools.environment(home, **guard, PATH=os.pathsep.join((str(home / "bin"), str(tools.BUILT), os.environ["PATH"])))
