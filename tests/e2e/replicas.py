@@ -113,7 +113,7 @@ class Installation:
         """The replica's user name at the API server."""
         return f"system:serviceaccount:{self.name}:{self.name}"
 
-    def install(self) -> None:
+    def install(self, **more_values: Any) -> None:
         """`helm install` without webhooks. `configure` adds them once a replica runs."""
         self.cluster.add_namespace(self.name)
         self.values = {
@@ -129,6 +129,7 @@ class Installation:
             "tests": {"enabled": False},
             **NO_CHECK,
             **self._certificate_values(),
+            **more_values,
         }
         with self._helm() as helm:
             helm.install(self.chart, self.name, self.values, namespace=self.name)

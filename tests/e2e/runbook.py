@@ -236,7 +236,8 @@ def following(page: str, folder: Path, loop: Loop, **more_settings: Any) -> Iter
         cluster.wait_for_definitions()
 
         release = Operated(cluster, folder, INSTALLATION, settings(registry.host, **_QUICK | more_settings))
-        release.install()
+        # `find` also searches Sigward's own Pods. The chart's default name of their image would lead to Docker Hub.
+        release.install(image={"repository": f"localhost:{registry.host.rpartition(':')[2]}/sigward"})
         operator = stack.enter_context(release.operator())
         replica = stack.enter_context(release.replica())
         release.configure()
