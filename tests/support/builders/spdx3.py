@@ -34,6 +34,19 @@ def expression(text: str, kind: str = "hasDeclaredLicense") -> tuple[dict[str, A
     return licence, related(kind, licence["spdxId"])
 
 
+def only_declared(identifier: str, **members: Any) -> tuple[dict[str, Any], ...]:
+    """A declared licence of `PACKAGE`, and the object that stands for no concluded one. `members` change this object."""
+    members = {"spdxId": "https://spdx.org/rdf/3.0.1/terms/ExpandedLicensing/NoAssertionLicense", **members}
+    nothing = node("expandedlicensing_IndividualLicensingInfo", "", **members)
+    licence = node("expandedlicensing_ListedLicense", "Listed-1", name=identifier, simplelicensing_licenseText="NOASSERTION")
+    return (
+        nothing,
+        related("hasConcludedLicense", nothing["spdxId"]),
+        licence,
+        related("hasDeclaredLicense", licence["spdxId"]),
+    )
+
+
 def document(*nodes: dict[str, Any], image: Digest | None = IMAGE) -> dict[str, Any]:
     """An SBOM of an image with these elements."""
     hashes = [{"type": "Hash", "algorithm": "sha256", "hashValue": image.hex}] if image else None

@@ -87,9 +87,10 @@ class Licences:
         if listed_licence := _LISTED_LICENCE_URL.fullmatch(identifier):
             return listed_licence[1]
         name = text(node.get("name"))
-        # SPDX writes `NoAssertion` or `None` as the name of an object, or as a reference such as `…/NoAssertionLicense`.
-        term = vocabulary_term(name) if node else vocabulary_term(identifier)
-        if _NO_LICENCE.fullmatch(term) and not node.get("simplelicensing_licenseText"):
+        # SPDX writes `NoAssertion` or `None` as a name, or as an identifier such as `…/NoAssertionLicense`. Syft puts an
+        # object without a name behind this identifier, and writes `NOASSERTION` in place of a missing text.
+        has_text = text(node.get("simplelicensing_licenseText")).upper() not in {"", "NONE", _NO_ASSERTION}
+        if _NO_LICENCE.fullmatch(vocabulary_term(name or identifier)) and not has_text:
             return _NO_ASSERTION
         if kind(node).startswith("expandedlicensing_Listed") and is_identifier(name):
             return name
