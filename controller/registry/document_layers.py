@@ -14,9 +14,9 @@ def document_layers(manifest: Manifest) -> list[DocumentLayer]:
     """Return the layers that hold an in-toto statement, an SBOM or a scan, without their content."""
     documents: list[DocumentLayer] = []
     for number, layer in enumerate(manifest.layers, 1):
-        media_type = layer.media_type
-        if media_type in media_types.UNSPECIFIC_LAYERS:
-            media_type = artifact_type_of(manifest)  # the layer has a generic type, so the manifest says what it is
+        media_type = media_types.without_parameters(layer.media_type)
+        if media_type in media_types.UNSPECIFIC_LAYERS:  # the layer has a generic type, so the manifest says what it is
+            media_type = media_types.without_parameters(artifact_type_of(manifest))
         if _is_statement(media_type):
             predicate_type = layer.annotations.get(media_types.PREDICATE_TYPE_ANNOTATION, "")
             documents.append(DocumentLayer(number, layer, predicate_type, is_statement=True))

@@ -70,7 +70,7 @@ def read_manifest(raw: bytes, limits: Limits, *, content_type: str = "", expecte
     # An artifact manifest can only be a referrer, and referrers are requested by digest. Under a tag it is refused below.
     if expected and document.get("mediaType") == media_types.OCI_ARTIFACT:
         return _read_artifact(document, digest, raw, limits)
-    _check_image_or_index(document, _strip_parameters(content_type))
+    _check_image_or_index(document, media_types.without_parameters(content_type))
     if "manifests" in document:
         return _read_index(document, digest, raw, limits, content_type)
     return _read_image(document, digest, raw, limits, content_type)
@@ -319,9 +319,5 @@ def _choose_media_type(document: Mapping[str, Any], content_type: str, default: 
     """
     if declared_type := strict_json.optional_string_member(document, "mediaType", "manifest"):
         return declared_type
-    content_media_type = _strip_parameters(content_type)
+    content_media_type = media_types.without_parameters(content_type)
     return content_media_type if content_media_type in allowed_types else default
-
-
-def _strip_parameters(content_type: str) -> str:
-    return content_type.partition(";")[0].strip().lower()

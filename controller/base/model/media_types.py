@@ -85,3 +85,8 @@ UNSPECIFIC_LAYERS: Final = frozenset(
 
 PREDICATE_TYPE_ANNOTATION: Final = "in-toto.io/predicate-type"
 """The annotation of a layer that names the predicate type of its statement (BuildKit, attestation-storage.md)."""
+
+
+def without_parameters(media_type: str) -> str:
+    """Return type and subtype in lower case, without parameters such as `;version=1.6` (RFC 9110, 8.3.1)."""
+    return media_type.partition(";")[0].strip().lower()

@@ -98,8 +98,8 @@ def describe_unsigned_referrers(
     """
     holders_by_type: dict[str, Digest] = {}
     for referrer in discovery.referrers:
-        if referrer.artifact_type in media_types.DOCUMENTS:
-            holders_by_type[media_types.DOCUMENTS[referrer.artifact_type]] = referrer.digest
+        if document_type := media_types.DOCUMENTS.get(media_types.without_parameters(referrer.artifact_type)):
+            holders_by_type[document_type] = referrer.digest
     holders_by_type |= bare_statements
     place = DocumentPlace.SIGNED_REFERRERS
     known = [UnusedDocument(place, predicate_type, repository, holder) for predicate_type, holder in holders_by_type.items()]
@@ -117,7 +117,9 @@ def describe_unknown(repository: Repository, referrer: Digest, artifact_type: st
 def _is_unknown_artifact(artifact_type: str) -> bool:
     if artifact_type.startswith(media_types.BUNDLE_PREFIX) or media_types.IN_TOTO_NAMED.fullmatch(artifact_type):
         return False
-    known = (media_types.DOCUMENTS, media_types.SIGNED_ARTIFACTS, media_types.UNSPECIFIC_ARTIFACTS)
+    if media_types.without_parameters(artifact_type) in media_types.DOCUMENTS:
+        return False
+    known = (media_types.SIGNED_ARTIFACTS, media_types.UNSPECIFIC_ARTIFACTS)
     return not any(artifact_type in types for types in known)
 
 
@@ -160,7 +162,7 @@ def _pair_with_signatures(held: HeldDocuments, layer: DocumentLayer, signatures:
     evidence_format = Format.SIGNED_INDEX if held.place is DocumentPlace.SIGNED_INDEX else Format.SIGNED_MANIFEST
     origin = replace(held.origin, place=f"{held.origin.place}, layer {layer.number}")
     # The document is wrapped as an envelope without signatures. The signature that counts is in `holder`.
-    envelope = Envelope(layer.descriptor.media_type, content, signatures=())
+    envelope = Envelope(media_types.without_parameters(layer.descriptor.media_type), content, signatures=())
     for signature in signatures:
         # The ID must change with the content. The content need not be hashed again for that: the manifest's digest and the
         # layer's number determine it.
