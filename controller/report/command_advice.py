@@ -53,7 +53,10 @@ def command_line_step(reason: Reason, kind: str = "", demand: Demand = NO_DEMAND
     if code is Code.UNAUTHORIZED and not reason.has(Clue.NEEDS_TOKEN_REALM):
         return Step("log in to this registry with an account that may pull the image", "docker login")
     if code is Code.KEY_UNAVAILABLE and (user := reason.value_of(Clue.NEEDS_PERMITTED_USER)):
-        return Step(f"ask {user} to run this command, or pass policies that contain the key itself with --policy")
+        return Step(
+            f"ask {user} to run this command, ask for this right ('Access' in the manual), or pass policies that contain "
+            "the key itself with --policy"
+        )
     return _RAISE_TIMEOUT if code is Code.DEADLINE else next_step(reason, kind, demand)
 
 

@@ -12,7 +12,7 @@ from tests.e2e.conftest import settings
 from tests.e2e.processes import until
 from tests.e2e.replicas import REPOSITORY, Installation
 from tests.e2e.scenes.release_changes import empty
-from tests.e2e.shop import Shop
+from tests.e2e.shop import RELEASE, Shop
 from tests.support.drivers.commandline import run
 from tests.support.servers.registry import FaultyRegistry
 
@@ -59,6 +59,35 @@ def test_the_admin_of_a_namespace_explains_a_refusal(
     for image, code in ((shop.signed(), 0), (shop.unsigned(), 1)):  # only the settings allow this registry
         ran = run("explain", image.reference, "--kubeconfig", acting_as(release, "jane", "developers", "others"))
         assert ran.code == code, ran.err
+
+
+def test_a_developer_explains_a_refusal_with_keys_in_a_config_map(
+    empty: Cluster, release: Installation, registry: FaultyRegistry
+) -> None:
+    shop = Shop(empty, registry, "default")
+    empty.kubectl(
+        "-n", release.name, "create", "configmap", "trusted-keys", f"--from-literal=release.pub={RELEASE.public_pem}"
+    )
+    key = {"configMapKeyRef": {"namespace": release.name, "name": "trusted-keys", "key": "release.pub"}}
+    with release.replica():  # it validates the policy
+        empty.apply(shop.corp(authorities=[{"name": "release", "keys": [key]}]))
+    empty.kubectl("create", "rolebinding", "joe", "--clusterrole=edit", "--user=joe")
+    needed = (("list", "trustpolicies"), ("get", "serviceaccounts"))
+    until(lambda: all(empty.may("joe", *each) for each in needed), "the aggregated role")
+    joe = ("--kubeconfig", acting_as(release, "joe", "developers"))
+    ran = run("explain", shop.signed().reference, "-n", "default", *joe)
+    assert ran.code == 3
+    assert "may get ConfigMap trusted-keys" in " ".join(ran.out.split())
+
+    page = (REPOSITORY / "docs/guides/operations/access.md").read_text(encoding="utf-8")
+    for command in re.findall(r"^    kubectl (.*trusted-keys.*)", page, re.MULTILINE):
+        empty.kubectl(*command.split())
+    empty.catch_up()
+    for image, code in ((shop.signed(), 0), (shop.unsigned(), 1)):
+        assert run("explain", image.reference, "-n", "default", *joe).code == code
+    ran = run("status", "--failing", "default", *joe)
+    assert (ran.code, "try again" in ran.err) == (3, False)
+    assert "describe deployments" in ran.err
 
 
 def test_the_example_roles(empty: Cluster, release: Installation) -> None:

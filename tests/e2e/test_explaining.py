@@ -60,7 +60,7 @@ def test_a_key_in_a_secret_needs_permission_to_read_it(shop: Shop, developer: Pa
     ran = run("explain", signed.reference, "-n", shop.namespace, "--kubeconfig", developer)
     assert ran.code == 3
     assert "(KeyUnavailable)" in ran.out
-    assert f"ask a user who may get Secrets in namespace {shop.namespace}" in " ".join(ran.out.split())
+    assert f"ask a user who may get Secret keys in namespace {shop.namespace}" in " ".join(ran.out.split())
     ran = run("explain", signed.reference, "-n", shop.namespace, "--kubeconfig", shop.cluster.kubeconfig)
     assert (ran.code, ran.err) == (0, "")
     assert "Enforcement:" not in ran.out  # the chart's webhook configuration receives every Pod of this namespace

@@ -220,15 +220,24 @@ def _advise_on_unknown_field(model: type[BaseModel], location: tuple[int | str, 
     for name in valid_names:
         if name.casefold() == unknown_name.casefold():
             return f"{name} (did you mean it?)"
-    if right_path := _find_unique_path(unknown_name, model):
+    similar_names = difflib.get_close_matches(unknown_name, valid_names, n=1, cutoff=0.6)
+    right_path = _find_unique_path(unknown_name, model)
+    # A field of this name in another branch has another meaning, so a similar name in this place is the better advice.
+    if right_path and (not similar_names or _is_above_or_below(right_path, parents)):
         return f"{right_path} (move it there)"
     if wrong_parent := _find_wrong_parent(unknown_name, model, parents):
         return f"{unknown_name} beside {wrong_parent}, not inside it (move it there)"
-    if similar_names := difflib.get_close_matches(unknown_name, valid_names, n=1, cutoff=0.6):
+    if similar_names:
         return f"{similar_names[0]} (did you mean it?)"
     if valid_names:
         return "one of " + ", ".join(valid_names)
     return "no such field"
+
+
+def _is_above_or_below(path: str, parents: Sequence[int | str]) -> bool:
+    """Whether a field in `parents` would only have to move outwards, or only inwards, to get this path."""
+    names = [parent for parent in parents if isinstance(parent, str)]
+    return all(name == other for name, other in zip(names, path.replace("[]", "").split(".")[:-1], strict=False))
 
 
 def _find_unique_path(name: str, model: type[BaseModel]) -> str:

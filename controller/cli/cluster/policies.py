@@ -239,7 +239,7 @@ async def _read_object(client: ClusterClient, ref: ObjectRef, keys: MaxBytesByKe
     except Undecided as error:
         reason = error.reason
     if reason.code is Code.UNAUTHORIZED:
-        user = f"a user who may get {ref.kind}s in namespace {ref.namespace}"
+        user = f"a user who may get {ref.kind} {ref.name} in namespace {ref.namespace}"
         problem = Reason(Code.KEY_UNAVAILABLE, "may not be read by you", f"{user}, as Sigward itself may", reason.found)
         problem = problem.noting(Clue.NEEDS_PERMITTED_USER, user)
     else:

@@ -82,7 +82,7 @@ async def test_a_key_in_a_forbidden_secret_is_undecided(world: QuickstartCluster
     assert ran.code == 3
     text = " ".join(ran.out.replace("│", "").split())
     assert f"Secret {NAMESPACE}/keys may not be read by you (KeyUnavailable)" in text
-    assert f"ask a user who may get Secrets in namespace {NAMESPACE}" in text
+    assert f"ask a user who may get Secret keys in namespace {NAMESPACE}" in text
     assert "--policy" in text
     ran = await world.ask("verify", world.name("shop/web:1"), "-o", "json")
     assert ran.document["result"] == "Undecided"

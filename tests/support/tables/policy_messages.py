@@ -15,6 +15,7 @@ SHAPES = [
     (spec(matchConditions=[]), "spec.matchConditions", "spec.match.matchConditions (move it there)", ""),
     (spec(threshold=2), "spec.threshold", "spec.require[].signature.threshold (move it there)", ""),
     (matching(onUnavailable="Warn"), "spec.match.onUnavailable", "spec.onUnavailable (move it there)", ""),
+    (matching(namespaces=["shop"]), "spec.match.namespaces", "namespaceSelector (did you mean it?)", ""),
     (spec(on_unavailable="Warn"), "spec.on_unavailable", "onUnavailable (did you mean it?)", ""),
     (without(spec(), "match"), "spec.match", "", ""),
     (spec(match=[]), "spec.match", "a mapping", "an empty list"),

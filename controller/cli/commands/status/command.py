@@ -77,7 +77,7 @@ def run(arguments: argparse.Namespace) -> int:
     workloads = status_workloads.document(overview, arguments.failing or "")
     if arguments.failing is not None:
         if workloads is None:
-            raise _missing_list_error(overview)
+            raise _missing_list_error(overview, arguments)
         print_result(workloads, status_workloads.table(workloads), arguments)
         return workloads.exit_code
 
@@ -98,7 +98,7 @@ async def _read_overview(arguments: argparse.Namespace, limits: Limits) -> "Over
             return await read_overview(client, arguments.namespace, limits)
 
 
-def _missing_list_error(overview: "Overview") -> Undecided:
+def _missing_list_error(overview: "Overview", arguments: argparse.Namespace) -> Undecided:
     """Return the error for `--failing` if the operator's list of failing workloads is missing or unreadable."""
     unreadable = dict(overview.unreadable)
     # Sigward's namespace is found through its Deployments. So a failure to read them also explains a missing list.
@@ -109,12 +109,19 @@ def _missing_list_error(overview: "Overview") -> Undecided:
         found = f"no list in namespace {overview.namespace}"
     else:
         found = "no installation"
-    return Undecided(
+    error = Undecided(
         Code.CLUSTER_ERROR,
         "the operator's list of failing workloads could not be read",
         expected="Sigward's own namespace in --namespace, that of the workloads after --failing, and reverification.enabled",
         found=found,
     )
+    if reason and reason.code is Code.UNAUTHORIZED:
+        namespace = shlex.quote(arguments.failing or "NAMESPACE")
+        command = f"{_kubectl_prefix(arguments)}describe deployments,statefulsets,daemonsets,jobs -n {namespace}"
+        return error.advising(
+            f"ask for the rights of platform operators ('Access' in the manual), or read the Events: {command}"
+        )
+    return error
 
 
 def _kubectl_prefix(arguments: argparse.Namespace) -> str:
